@@ -19,6 +19,7 @@ WORKDIR /src
 COPY rust-toolchain.toml Cargo.toml Cargo.lock LICENSE ./
 COPY src src
 COPY wire wire
+COPY cluster cluster
 COPY replica replica
 COPY gateway gateway
 COPY console console

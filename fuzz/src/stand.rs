@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use holdfast_cluster::membership::{Dial, Membership};
+use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::auth::{Buckets, RootKey, Secret};
 use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::membership::{Dial, Membership};
-use holdfast_gateway::router::{Router, RouterOptions};
 use holdfast_gateway::s3::replica::Replica;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_wire::seam::{Clock, Connection, Listener, Net, Random, Seams, SystemClock, Turns};

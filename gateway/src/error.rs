@@ -1,5 +1,6 @@
 //! Facts into S3's errors: the one place where HTTP statuses and error codes are chosen.
 
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::{ReadRefusal, Unmet};
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal};
@@ -11,7 +12,6 @@ use crate::body::BodyError;
 use crate::call::BadArgument;
 use crate::checksum::claim::{BadClaim, Mismatch};
 use crate::header::{SEQ, http_date};
-use crate::router::RouteError;
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");

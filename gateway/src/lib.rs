@@ -3,7 +3,6 @@
 pub mod access_log;
 pub mod audit;
 pub mod auth;
-pub mod balance;
 pub mod body;
 mod breaker;
 pub mod cache;
@@ -14,10 +13,8 @@ pub mod fetch;
 pub mod form;
 pub mod guard;
 pub mod header;
-pub mod hedge;
 pub mod http;
 pub mod limits;
-pub mod membership;
 pub mod metrics;
 pub mod operation;
 pub mod ownership;
@@ -25,7 +22,6 @@ pub mod pace;
 pub mod policy;
 pub mod public_access;
 pub mod remote;
-pub mod router;
 pub mod s3;
 pub mod s3s;
 pub mod sampling;
@@ -33,6 +29,3 @@ pub mod seal;
 pub mod sts;
 pub mod trace;
 pub mod xml;
-
-#[cfg(test)]
-mod fake;

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, select_all};
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditSink, Record};
 use holdfast_gateway::auth::KeyError;
 use holdfast_gateway::http::{Gateway, GatewayError};
 use holdfast_gateway::limits::Limits;
-use holdfast_gateway::membership::Membership;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::remote::{Common, Remotes};
-use holdfast_gateway::router::{RouteError, Router, RouterOptions};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::EngineError;

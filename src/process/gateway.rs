@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::Router;
 use holdfast_gateway::audit::Auditor;
 use holdfast_gateway::auth::{Buckets, Keyring, RootKey, Secret};
 use holdfast_gateway::cache::Cache;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::remote::{Everywhere, Remotes};
-use holdfast_gateway::router::Router;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::sts::oidc::Nets;
 use holdfast_replica::node::faults::Faults;

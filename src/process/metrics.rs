@@ -5,8 +5,8 @@ pub mod process;
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use holdfast_cluster::router::{Cause, RouterMetrics};
 use holdfast_gateway::cache::Counts;
-use holdfast_gateway::router::{Cause, RouterMetrics};
 use holdfast_replica::node::NodeMetrics;
 use holdfast_wire::usage::{Quota, Usage};
 

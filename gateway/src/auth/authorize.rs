@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use holdfast_cluster::router::{Modes, RouteError, Router};
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -18,7 +19,6 @@ use crate::ownership::{self, Ownership};
 use crate::policy::lists::{self, Grant, Listed, Lists};
 use crate::policy::{Decision, Policy, PolicySet, Question, evaluate, public};
 use crate::public_access::PublicAccess;
-use crate::router::{Modes, RouteError, Router};
 
 /// What is known of a bucket's existence.
 pub enum Lookup {

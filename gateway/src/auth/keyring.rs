@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::seal::Seal;
@@ -23,7 +24,6 @@ use super::keys::RootKey;
 use super::session::Sessions;
 use crate::call::Who;
 use crate::error::slow_down;
-use crate::router::{RouteError, Router};
 
 /// Between two confirmations of the copy.
 pub const CONFIRM_EVERY: Duration = Duration::from_millis(500);

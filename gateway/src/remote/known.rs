@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::elsewhere::{self, Remote};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seal::Seal;
@@ -13,7 +14,6 @@ use tokio::time::{Instant, timeout};
 use super::store::{Common, Store};
 use super::trouble::Trouble;
 use crate::auth::Secret;
-use crate::router::{RouteError, Router};
 
 /// A copy is used for so long without a question.
 const FRESH_FOR: Duration = Duration::from_millis(500);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::Router;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Elsewhere;
 use http::{Method, header};
@@ -12,7 +13,6 @@ use super::request::{Outgoing, leads_out};
 use super::store::Refused;
 use crate::auth::{Buckets, Lookup, Record, Unreadable};
 use crate::call::Basis;
-use crate::router::Router;
 
 /// Buckets here, and those in other stores.
 pub struct Everywhere {

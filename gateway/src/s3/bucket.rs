@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
@@ -25,7 +26,6 @@ use super::{ResponseStatus, S3Service, tags};
 use crate::call::Call;
 use crate::header::PLACEMENT;
 use crate::ownership::Ownership;
-use crate::router::RouteError;
 
 /// The region in which creating one's own bucket again succeeds, and which `GetBucketLocation` names by nothing.
 const CLASSIC_REGION: &str = "us-east-1";

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
+use holdfast_cluster::router::{Got, Modes};
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::Object;
@@ -14,7 +15,6 @@ use http::HeaderMap;
 use super::S3Service;
 use super::read::Unread;
 use crate::cache::{Body, Identity, Rest};
-use crate::router::{Got, Modes};
 
 impl S3Service {
     /// As [`read`](Self::read). Where bytes of the object that was here last are in the cache, the record comes first, and alone.

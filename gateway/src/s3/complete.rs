@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::{Modes, RouteError, Router, Written};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
@@ -23,7 +24,6 @@ use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
 use crate::checksum::claim::Mismatch;
 use crate::checksum::{self, combine};
-use crate::router::{Modes, RouteError, Router, Written};
 
 /// Parts of one upload.
 const PARTS_MAX: usize = 10_000;

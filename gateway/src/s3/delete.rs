@@ -1,5 +1,6 @@
 //! DeleteObject, DeleteObjects.
 
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Write, WriteOutcome};
 use s3s::dto::{
     DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject, ETagCondition,
@@ -12,7 +13,6 @@ use super::put::unexpected;
 use super::request::{Named, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
 use crate::call::Call;
-use crate::router::RouteError;
 
 /// Keys of one DeleteObjects.
 const KEYS_MAX: usize = 1000;

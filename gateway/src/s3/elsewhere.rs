@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Elsewhere;
 use holdfast_wire::id::BucketName;
@@ -35,7 +36,6 @@ use crate::remote::share::Share;
 use crate::remote::store::{LONG_PATIENCE, PATIENCE, Payload, Refused};
 use crate::remote::upload::{self, Arriving};
 use crate::remote::{Store, Trouble, answer, bulk};
-use crate::router::RouteError;
 
 /// A bucket elsewhere that a request names.
 pub struct There {

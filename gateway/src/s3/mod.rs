@@ -42,6 +42,7 @@ pub(crate) mod versions;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_cluster::router::Router;
 use holdfast_wire::seam::Random;
 use http::StatusCode;
 use tokio_util::task::TaskTracker;
@@ -52,7 +53,6 @@ pub use list::{token, untoken};
 use crate::cache::Cache;
 use crate::ownership::Ownership;
 use crate::remote::Remotes;
-use crate::router::Router;
 use crate::seal::KeyRing;
 
 /// What operations need to know of the configuration.

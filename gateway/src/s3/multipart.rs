@@ -1,5 +1,6 @@
 //! Multipart uploads: create, upload a part, abort.
 
+use holdfast_cluster::router::{Modes, RouteError, Written};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
@@ -20,7 +21,6 @@ use super::request::{key, modes, not_implemented, part_number, raw_attributes, r
 use crate::checksum::claim::Claim;
 use crate::checksum::{self, combine};
 use crate::ownership::Ownership;
-use crate::router::{Modes, RouteError, Written};
 
 /// The checksum that Create names.
 fn named_checksum(

@@ -1,6 +1,7 @@
 //! PutObject, and taking a body in for any write that brings bytes.
 
 use futures::future::BoxFuture;
+use holdfast_cluster::router::{RouteError, Uploaded, Written};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BlobId, ObjectKey};
 use holdfast_wire::object::NewBody;
@@ -20,7 +21,6 @@ use super::request::{key, modes, not_implemented, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::body::{BodyError, Intake, Received};
 use crate::checksum::claim::Claim;
-use crate::router::{RouteError, Uploaded, Written};
 use crate::seal::{self, SegmentKey};
 
 /// The largest object of one request, and the largest part: 5 GiB.
@@ -167,7 +167,7 @@ impl S3Service {
         &'a self,
         bucket: &'a Bucket,
         key: &'a ObjectKey,
-        modes: crate::router::Modes,
+        modes: holdfast_cluster::router::Modes,
         write: Write,
         (body, name_by): (&'a NewBody, Option<Instant>),
     ) -> BoxFuture<'a, S3Result<Written>> {

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_cluster::router::{Got, Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::error::CallError;
@@ -22,7 +23,6 @@ use super::condition::IfRange;
 use super::request::{key, modes};
 use crate::call::{BasedOn, Basis, Call};
 use crate::error::slow_down;
-use crate::router::{Got, Modes, RouteError};
 
 /// Whether an object is the one whose access control list let the request in. Otherwise it was replaced meanwhile, and the
 /// client is to ask again.

@@ -87,12 +87,29 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::bucket::BucketState;
+    use holdfast_wire::id::BucketId;
+    use holdfast_wire::placement::Placement;
+
     use super::*;
-    use crate::fake::bucket;
+
+    fn bucket() -> Bucket {
+        Bucket {
+            id: BucketId(1),
+            name: "bucket".parse().unwrap(),
+            owner: "owner".to_owned(),
+            created_ms: 0,
+            revision: 1,
+            state: BucketState::Active,
+            placement: Placement::RootDirectory,
+            tags: Vec::new(),
+            configuration: Default::default(),
+        }
+    }
 
     #[test]
     fn a_token_stands_for_one_rename_of_one_caller() {
-        let bucket = bucket(1, "bucket");
+        let bucket = bucket();
         let key = |text: &str| key(text.to_owned()).unwrap();
         let id =
             |token: &str, caller: &str, from: &str| once(token, caller, &bucket, (&key(from), &key("new"))).unwrap();
@@ -104,7 +121,7 @@ mod tests {
 
     #[test]
     fn the_source_is_decoded_once_and_may_name_the_bucket() {
-        let bucket = bucket(1, "bucket");
+        let bucket = bucket();
         for (text, expected) in [
             ("old", "old"),
             ("/bucket/old", "old"),

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
+use holdfast_cluster::router::{Modes, RouteError};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState, ReadMode};
 use holdfast_wire::id::{BucketName, NotAKey, NotAVersionId, ObjectKey, Seq, UploadId, VersionId};
 use holdfast_wire::object::{Attributes, Headers};
@@ -15,7 +16,6 @@ use super::{S3Service, tags};
 use crate::call::{BadArgument, Call, Who};
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
-use crate::router::{Modes, RouteError};
 
 /// User metadata, names and values together.
 const METADATA_BYTES_MAX: usize = 2 << 10;

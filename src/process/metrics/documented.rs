@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_cluster::router::RouterMetrics;
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::router::RouterMetrics;
 
 use super::*;
 use crate::status::tests::healthy;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::auth::{Buckets, RootKey, Secret};
 use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::membership::Membership;
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::router::{Router, RouterOptions};
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_replica::file::{Cut, Files, SimulatedFiles};
 use holdfast_replica::group::Timings;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use holdfast_gateway::router::{Modes, RouteError, Router};
+use holdfast_cluster::router::{Modes, RouteError, Router};
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::condition::{ReadCondition, WriteCondition};
 use holdfast_wire::deleted::Undelete;

@@ -5,8 +5,20 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Folders whose files pages name.
-const FOLDERS: [&str; 11] =
-    ["src", "wire", "replica", "gateway", "tests", "fuzz", "examples", "docs", "openshift", "observability", "compose"];
+const FOLDERS: [&str; 12] = [
+    "src",
+    "wire",
+    "cluster",
+    "replica",
+    "gateway",
+    "tests",
+    "fuzz",
+    "examples",
+    "docs",
+    "openshift",
+    "observability",
+    "compose",
+];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this crate is in a folder of the repository")

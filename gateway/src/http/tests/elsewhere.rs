@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_wire::elsewhere::{self, Remote};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seal::Seal;
@@ -14,9 +16,7 @@ use tokio::task::JoinSet;
 
 use super::*;
 use crate::cache::Cache;
-use crate::membership::Membership;
 use crate::remote::{Common, Everywhere, Reach, Remotes, known};
-use crate::router::{RouteError, Router, RouterOptions};
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
 

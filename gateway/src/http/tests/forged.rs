@@ -10,6 +10,8 @@ mod session;
 
 use std::collections::BTreeSet;
 
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::identity::{Identities, IdentityChange, Role};
 use holdfast_wire::seam::OsRandom;
@@ -18,8 +20,6 @@ use holdfast_wire::service::Service;
 use super::*;
 use crate::auth::session::{Claims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
-use crate::membership::Membership;
-use crate::router::{RouteError, Router, RouterOptions};
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
 

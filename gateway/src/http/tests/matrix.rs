@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use futures::StreamExt;
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, Role, User};
 use holdfast_wire::seal::Seal;
@@ -18,7 +19,6 @@ use crate::auth::required::{Place, Required, Target, required};
 use crate::auth::session::{Claims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
 use crate::operation::Operation;
-use crate::router::RouteError;
 
 const SECRET: &str = "secret-of-every-user";
 

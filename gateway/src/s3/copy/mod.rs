@@ -7,6 +7,7 @@ mod directives;
 pub mod part;
 mod source;
 
+use holdfast_cluster::router::{RouteError, Written};
 use holdfast_wire::object::{Checksum, ChecksumKind, Object};
 use holdfast_wire::request::{CopyObject, PutObject, RangeSpec, Refusal, Write, WriteOutcome};
 use holdfast_wire::sealed::Encryption;
@@ -26,7 +27,6 @@ use super::request::{key, modes, raw_attributes, requester};
 use crate::body::BodyError;
 use crate::checksum::claim::Mismatch;
 use crate::checksum::{self, DEFAULT};
-use crate::router::{RouteError, Written};
 use crate::seal;
 
 /// How often a copy begins again because its source was replaced meanwhile.

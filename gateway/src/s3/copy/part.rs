@@ -1,5 +1,6 @@
 //! UploadPartCopy.
 
+use holdfast_cluster::router::{RouteError, Written};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
@@ -10,7 +11,6 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::ATTEMPTS;
 use super::source::Origin;
 use crate::checksum::DEFAULT;
-use crate::router::{RouteError, Written};
 use crate::s3::S3Service;
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::condition;

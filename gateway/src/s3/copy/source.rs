@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::{Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::id::{ObjectKey, VersionId};
@@ -14,7 +15,6 @@ use s3s::{S3Result, s3_error};
 use crate::body::Intake;
 use crate::checksum::claim::Claim;
 use crate::guard::copied;
-use crate::router::{Modes, RouteError};
 use crate::s3::S3Service;
 use crate::s3::request::{key, not_implemented, version};
 use crate::seal;

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_cluster::membership::{Dial, Membership};
+use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
@@ -24,8 +26,6 @@ use super::replica::{OWNER, Replica};
 use super::{ResponseDocument, ResponseStatus, S3Config, S3Service};
 use crate::cache::Cache;
 use crate::checksum::{encode, of};
-use crate::membership::{Dial, Membership};
-use crate::router::{Router, RouterOptions};
 use crate::seal::KeyRing;
 
 const MIB: usize = 1 << 20;
