@@ -47,27 +47,26 @@ fn with_headers(mut error: S3Error, headers: impl IntoIterator<Item = (HeaderNam
     error
 }
 
-impl From<RouteError> for S3Error {
-    fn from(error: RouteError) -> Self {
-        match error {
-            RouteError::NoSuchBucket => s3_error!(NoSuchBucket),
-            RouteError::Root(refusal) => of_root(refusal),
-            RouteError::Refused(refusal) => of_shard(refusal),
-            RouteError::Absent(seq) => {
-                let seq = HeaderValue::try_from(seq.to_string()).ok();
-                with_headers(s3_error!(NoSuchKey), seq.map(|seq| (HeaderName::from_static(SEQ), seq)))
-            }
-            RouteError::NotRead(reason) => of_read(reason),
-            RouteError::SlowDown(reason) => {
-                tracing::debug!(reason, "answered SlowDown: nothing was applied");
-                slow_down()
-            }
-            RouteError::Unknown(reason) => {
-                tracing::warn!(reason, "answered SlowDown: the write may have been applied");
-                slow_down()
-            }
-            RouteError::Aborted => BodyError::Incomplete.into(),
+/// What a client is told of a request that the cluster did not carry out.
+pub fn of_route(error: RouteError) -> S3Error {
+    match error {
+        RouteError::NoSuchBucket => s3_error!(NoSuchBucket),
+        RouteError::Root(refusal) => of_root(refusal),
+        RouteError::Refused(refusal) => of_shard(refusal),
+        RouteError::Absent(seq) => {
+            let seq = HeaderValue::try_from(seq.to_string()).ok();
+            with_headers(s3_error!(NoSuchKey), seq.map(|seq| (HeaderName::from_static(SEQ), seq)))
         }
+        RouteError::NotRead(reason) => of_read(reason),
+        RouteError::SlowDown(reason) => {
+            tracing::debug!(reason, "answered SlowDown: nothing was applied");
+            slow_down()
+        }
+        RouteError::Unknown(reason) => {
+            tracing::warn!(reason, "answered SlowDown: the write may have been applied");
+            slow_down()
+        }
+        RouteError::Aborted => BodyError::Incomplete.into(),
     }
 }
 
@@ -214,7 +213,7 @@ mod tests {
             RouteError::Refused(Refusal::SourceChanged),
             RouteError::Refused(Refusal::WrongShard),
         ] {
-            let error = S3Error::from(error);
+            let error = of_route(error);
             assert_eq!(error.code(), &S3ErrorCode::SlowDown);
             assert_eq!(error.status_code(), Some(StatusCode::SERVICE_UNAVAILABLE));
             assert_eq!(error.headers().unwrap()[RETRY_AFTER], "1");
@@ -224,20 +223,23 @@ mod tests {
 
     #[test]
     fn refusals_are_those_of_s3() {
-        let refused = |refusal| answer(RouteError::Refused(refusal));
+        let refused = |refusal| answer(of_route(RouteError::Refused(refusal)));
         assert_eq!(refused(Refusal::Condition(Unmet::Missing)), ("NoSuchKey".into(), 404));
         assert_eq!(refused(Refusal::Condition(Unmet::Different)), ("PreconditionFailed".into(), 412));
         assert_eq!(refused(Refusal::BucketFrozen), ("OperationAborted".into(), 409));
         assert_eq!(refused(Refusal::PartTooSmall { number: 1, size: 1 }), ("EntityTooSmall".into(), 400));
         assert_eq!(refused(Refusal::NoSuchUpload), ("NoSuchUpload".into(), 404));
-        assert_eq!(answer(RouteError::NotRead(NotRead::NoSuchPart { parts: 2 })), ("InvalidPart".into(), 400));
-        assert_eq!(answer(RouteError::Root(RootRefusal::BucketNotEmpty)), ("BucketNotEmpty".into(), 409));
-        assert_eq!(answer(RouteError::Aborted), ("IncompleteBody".into(), 400));
+        assert_eq!(
+            answer(of_route(RouteError::NotRead(NotRead::NoSuchPart { parts: 2 }))),
+            ("InvalidPart".into(), 400)
+        );
+        assert_eq!(answer(of_route(RouteError::Root(RootRefusal::BucketNotEmpty))), ("BucketNotEmpty".into(), 409));
+        assert_eq!(answer(of_route(RouteError::Aborted)), ("IncompleteBody".into(), 400));
     }
 
     #[test]
     fn who_changes_a_delete_marker_is_told_that_it_is_one() {
-        let error = S3Error::from(RouteError::Refused(Refusal::IsMarker));
+        let error = of_route(RouteError::Refused(Refusal::IsMarker));
         assert_eq!(error.status_code(), Some(StatusCode::METHOD_NOT_ALLOWED));
         assert_eq!(error.headers().unwrap()[DELETE_MARKER], "true");
         assert_eq!(error.headers().unwrap()[ALLOW], "DELETE");
@@ -263,7 +265,7 @@ mod tests {
 
     #[test]
     fn an_unsatisfiable_range_tells_the_size() {
-        let error = S3Error::from(RouteError::NotRead(NotRead::RangeNotSatisfiable { size: 7 }));
+        let error = of_route(RouteError::NotRead(NotRead::RangeNotSatisfiable { size: 7 }));
         assert_eq!(error.status_code(), Some(StatusCode::RANGE_NOT_SATISFIABLE));
         assert_eq!(error.headers().unwrap()[CONTENT_RANGE], "bytes */7");
     }

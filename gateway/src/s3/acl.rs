@@ -16,6 +16,7 @@ use super::grants::{self, Parties, acl_request, shown};
 use super::lock::Subject;
 use super::read::as_judged;
 use super::request::version;
+use crate::error::of_route;
 use crate::ownership::{self, Ownership};
 
 /// GetBucketAcl
@@ -60,7 +61,10 @@ pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3
     s3.resolve(&list, &parties).await?;
     let text = ownership::document(&list);
     if bucket.document(Document::Acl) != Some(text.as_str()) {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Document(Document::Acl, Some(text))).await?;
+        s3.router
+            .change_bucket(bucket.name.clone(), BucketChange::Document(Document::Acl, Some(text)))
+            .await
+            .map_err(of_route)?;
     }
     Ok(S3Response::new(PutBucketAclOutput {}))
 }

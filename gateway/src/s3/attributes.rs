@@ -13,6 +13,7 @@ use super::answer::{etag, int, read, set_checksum, set_checksum_and_kind, timest
 use super::encryption::customer;
 use super::list::page_size;
 use super::request::{key, modes, version};
+use crate::error::of_route;
 
 /// What the client asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,7 +89,7 @@ pub async fn object(
         version,
         seq: None,
     };
-    let got = s3.router.get(&bucket, modes, get).await?;
+    let got = s3.router.get(&bucket, modes, get).await.map_err(of_route)?;
     s3.key_of(&got.object, customer.as_ref())?;
     let object = &got.object;
     let checksum = object.checksum().filter(|_| wanted.checksum).map(|checksum| {

@@ -24,6 +24,7 @@ use super::grants::{Parties, acl_request};
 use super::request::{not_implemented, requester};
 use super::{ResponseStatus, S3Service, tags};
 use crate::call::Call;
+use crate::error::of_route;
 use crate::header::PLACEMENT;
 use crate::ownership::Ownership;
 
@@ -78,7 +79,7 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
                 return Err(s3_error!(BucketAlreadyOwnedByYou));
             }
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(of_route(error)),
     }
     Ok(S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")), ..Default::default() }))
 }
@@ -125,7 +126,7 @@ pub async fn list(s3: &S3Service, req: S3Request<ListBucketsInput>) -> S3Result<
             && after.as_deref().is_none_or(|after| bucket.name.as_str() > after)
     };
     let mut buckets: Vec<Bucket> = Vec::new();
-    for bucket in s3.router.buckets().await?.into_iter().filter(shown) {
+    for bucket in s3.router.buckets().await.map_err(of_route)?.into_iter().filter(shown) {
         let own = everything || bucket.owner == requester;
         if own || matches!(call, Some(call) if call.shows(&bucket).await) {
             buckets.push(bucket);
@@ -162,7 +163,7 @@ fn untoken(token: &str) -> S3Result<String> {
 /// DeleteBucket
 pub async fn delete(s3: &S3Service, req: S3Request<DeleteBucketInput>) -> S3Result<S3Response<DeleteBucketOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    s3.router.delete_bucket(bucket.name.clone()).await?;
+    s3.router.delete_bucket(bucket.name.clone()).await.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketOutput {}))
 }
 
@@ -197,7 +198,7 @@ pub async fn put_tagging(
     let input = req.input;
     let tags = tags::of_bucket(input.tagging.tag_set)?;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(tags)).await?;
+    s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(tags)).await.map_err(of_route)?;
     let mut response = S3Response::new(PutBucketTaggingOutput {});
     response.extensions.insert(ResponseStatus(StatusCode::NO_CONTENT));
     Ok(response)
@@ -210,7 +211,7 @@ pub async fn delete_tagging(
 ) -> S3Result<S3Response<DeleteBucketTaggingOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     if !bucket.tags.is_empty() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(Vec::new())).await?;
+        s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(Vec::new())).await.map_err(of_route)?;
     }
     Ok(S3Response::new(DeleteBucketTaggingOutput {}))
 }

@@ -24,6 +24,7 @@ use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
 use crate::checksum::claim::Mismatch;
 use crate::checksum::{self, combine};
+use crate::error::of_route;
 
 /// Parts of one upload.
 const PARTS_MAX: usize = 10_000;
@@ -177,7 +178,7 @@ async fn finish(
             let etag = combine::etag(asked.parts.iter().map(|part| part.etag.as_str()));
             (etag.ok_or_else(|| s3_error!(NoSuchUpload))?, None)
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(of_route(error)),
     };
     let complete = CompleteUpload {
         bucket: bucket.id,
@@ -188,7 +189,7 @@ async fn finish(
         etag,
         checksum,
     };
-    Ok((router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await?, seal, expires))
+    Ok((router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await.map_err(of_route)?, seal, expires))
 }
 
 /// CompleteMultipartUpload
@@ -216,8 +217,10 @@ pub async fn upload(
     // A client that leaves must not stop this half way: the work is its own task.
     let work = finish(s3.router.clone(), bucket.clone(), key.clone(), modes, asked);
     let work = s3.tasks.spawn(context::within(context::current(), work));
-    let (answer, seal, expires) =
-        work.await.map_err(|_| RouteError::Unknown("completing an upload was interrupted".to_owned()))??;
+    let (answer, seal, expires) = work
+        .await
+        .map_err(|_| RouteError::Unknown("completing an upload was interrupted".to_owned()))
+        .map_err(of_route)??;
     let WriteOutcome::Stored { seq, etag: tag, checksum, version, modified_ms } = &answer.outcome else {
         return Err(unexpected(&answer));
     };

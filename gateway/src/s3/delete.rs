@@ -13,6 +13,7 @@ use super::put::unexpected;
 use super::request::{Named, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
 use crate::call::Call;
+use crate::error::of_route;
 
 /// Keys of one DeleteObjects.
 const KEYS_MAX: usize = 1000;
@@ -38,12 +39,12 @@ pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3
     };
     let keys = vec![DeleteKey { key: key.clone(), version, condition }];
     let write = Write::Delete { bucket: bucket.id, keys, bypass_governance };
-    let answer = s3.router.write(&bucket, &key, modes, write).await?;
+    let answer = s3.router.write(&bucket, &key, modes, write).await.map_err(of_route)?;
     match &answer.outcome {
         WriteOutcome::Deleted { seq, keys } => match keys.first() {
             None | Some(Err(Refusal::NoSuchKey)) => Ok(written(shown(Deleted::default()), *seq, answer.ack)),
             Some(Ok(deleted)) => Ok(written(shown(*deleted), *seq, answer.ack)),
-            Some(Err(refusal)) => Err(RouteError::Refused(refusal.clone()).into()),
+            Some(Err(refusal)) => Err(of_route(RouteError::Refused(refusal.clone()))),
         },
         WriteOutcome::Stored { .. } | WriteOutcome::Refused(_) => Err(unexpected(&answer)),
     }
@@ -141,8 +142,8 @@ fn outcome(answer: Option<Result<Deleted, RouteError>>) -> S3Result<Deleted> {
     match answer {
         Some(Ok(deleted)) => Ok(deleted),
         Some(Err(RouteError::Refused(Refusal::NoSuchKey))) => Ok(Deleted::default()),
-        Some(Err(error)) => Err(error.into()),
-        None => Err(S3Error::from(RouteError::Unknown("a delete was not answered".to_owned()))),
+        Some(Err(error)) => Err(of_route(error)),
+        None => Err(of_route(RouteError::Unknown("a delete was not answered".to_owned()))),
     }
 }
 

@@ -17,6 +17,7 @@ use super::S3Service;
 use super::encryption;
 use super::request::not_implemented;
 use super::unconfigured::Absent;
+use crate::error::of_route;
 
 /// Rules of one CORS configuration.
 const CORS_RULES_MAX: usize = 100;
@@ -48,7 +49,10 @@ impl S3Service {
     ) -> S3Result<()> {
         let bucket = self.bucket_now(name, expected_owner).await?;
         if bucket.document(kind) != text.as_deref() {
-            self.router.change_bucket(bucket.name.clone(), BucketChange::Document(kind, text)).await?;
+            self.router
+                .change_bucket(bucket.name.clone(), BucketChange::Document(kind, text))
+                .await
+                .map_err(of_route)?;
         }
         Ok(())
     }

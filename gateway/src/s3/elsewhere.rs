@@ -26,7 +26,7 @@ use super::request::not_implemented;
 use crate::body::Received;
 use crate::call::{BasedOn, Call};
 use crate::checksum;
-use crate::error::slow_down;
+use crate::error::{of_route, slow_down};
 use crate::operation::Operation;
 use crate::remote::cached::Cached;
 use crate::remote::document::{self, Ours, Read};
@@ -91,7 +91,7 @@ impl S3Service {
         match self.router.bucket(&name).await {
             Ok(bucket) => Ok(Elsewhere::of(&bucket).map(|at| (bucket, at))),
             Err(RouteError::NoSuchBucket) => Ok(None),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(of_route(error)),
         }
     }
 
@@ -184,7 +184,7 @@ impl S3Service {
                     Err(refused) if !gone(&refused) => return Err(refused.into()),
                     Ok(_) | Err(_) => {}
                 }
-                self.router.delete_bucket(there.bucket.name.clone()).await?;
+                self.router.delete_bucket(there.bucket.name.clone()).await.map_err(of_route)?;
                 let mut answer = Response::new(s3s::Body::empty());
                 *answer.status_mut() = StatusCode::NO_CONTENT;
                 Ok(answer)

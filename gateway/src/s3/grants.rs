@@ -11,7 +11,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use super::S3Service;
 use super::request::not_implemented;
 use crate::call::{ANONYMOUS, BadArgument};
-use crate::error::custom;
+use crate::error::{custom, of_route};
 use crate::ownership::Ownership;
 use crate::public_access::PublicAccess;
 
@@ -275,7 +275,7 @@ impl S3Service {
         if named.is_empty() {
             return Ok(());
         }
-        let identities = self.router.identities(0).await?.unwrap_or_default();
+        let identities = self.router.identities(0).await.map_err(of_route)?.unwrap_or_default();
         let is_known = |name: &str| match name.strip_prefix("role/") {
             Some(role) => identities.roles.contains_key(role),
             None => identities.users.contains_key(name),

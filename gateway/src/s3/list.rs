@@ -17,6 +17,7 @@ use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, timestamp};
 use super::request::modes;
 use crate::checksum;
+use crate::error::of_route;
 
 /// Keys and common prefixes of one page.
 pub const PAGE_MAX: i32 = 1000;
@@ -197,7 +198,7 @@ impl S3Service {
             after: query.after,
             limit,
         };
-        Ok(self.router.list(&bucket, modes, list).await?)
+        self.router.list(&bucket, modes, list).await.map_err(of_route)
     }
 }
 

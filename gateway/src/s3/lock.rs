@@ -21,7 +21,7 @@ use super::S3Service;
 use super::answer::written;
 use super::put::unexpected;
 use super::request::{key, modes, version};
-use crate::error::custom;
+use crate::error::{custom, of_route};
 
 /// The longest default retention, as S3 has it.
 const DAYS_MAX: i32 = 36_500;
@@ -148,7 +148,7 @@ pub async fn put_configuration(
     let input = req.input;
     let lock = bucket_lock(input.object_lock_configuration)?;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.router.change_bucket(bucket.name.clone(), BucketChange::Lock(lock)).await?;
+    s3.router.change_bucket(bucket.name.clone(), BucketChange::Lock(lock)).await.map_err(of_route)?;
     Ok(S3Response::new(PutObjectLockConfigurationOutput::default()))
 }
 
@@ -231,7 +231,7 @@ impl S3Service {
         let (key, version) = (key(subject.key)?, version(subject.version)?);
         let bucket = self.bucket(subject.bucket, subject.owner).await?;
         let amend = Amend { bucket: bucket.id, key: key.clone(), version, change };
-        let answer = self.router.write(&bucket, &key, modes, Write::Amend(amend)).await?;
+        let answer = self.router.write(&bucket, &key, modes, Write::Amend(amend)).await.map_err(of_route)?;
         let WriteOutcome::Stored { seq, version, .. } = answer.outcome else { return Err(unexpected(&answer)) };
         Ok(written(output(version.map(|version| version.to_string())), seq, answer.ack))
     }

@@ -20,6 +20,7 @@ use super::put::{Taken, client_body, unexpected};
 use super::request::{key, modes, not_implemented, part_number, raw_attributes, requester, upload_id};
 use crate::checksum::claim::Claim;
 use crate::checksum::{self, combine};
+use crate::error::of_route;
 use crate::ownership::Ownership;
 
 /// The checksum that Create names.
@@ -81,7 +82,11 @@ pub async fn create(
     attributes.seal.clone_from(&seal);
     let id = UploadId(s3.random.next_u128());
     let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum };
-    let answer = s3.router.write(&bucket, &key, modes, Write::CreateUpload { bucket: bucket.id, upload }).await?;
+    let answer = s3
+        .router
+        .write(&bucket, &key, modes, Write::CreateUpload { bucket: bucket.id, upload })
+        .await
+        .map_err(of_route)?;
     let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
     let mut output = CreateMultipartUploadOutput {
         bucket: Some(bucket.name.to_string()),
@@ -119,7 +124,7 @@ pub fn type_mismatch(expected: ChecksumAlgorithm, actual: ChecksumAlgorithm) -> 
 impl S3Service {
     /// An open upload. Asked before a part's body is read: an upload that is gone costs no bytes.
     pub(super) async fn open_upload(&self, bucket: &Bucket, key: &ObjectKey, id: UploadId) -> S3Result<Upload> {
-        let (upload, _, _) = self.router.list_parts(bucket, key, id, u16::MAX, 1).await?;
+        let (upload, _, _) = self.router.list_parts(bucket, key, id, u16::MAX, 1).await.map_err(of_route)?;
         Ok(upload)
     }
 
@@ -192,11 +197,11 @@ pub async fn abort(
     }
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let write = Write::AbortUpload { bucket: bucket.id, key: key.clone(), upload };
-    let answer = s3.router.write(&bucket, &key, modes, write).await?;
+    let answer = s3.router.write(&bucket, &key, modes, write).await.map_err(of_route)?;
     match &answer.outcome {
         WriteOutcome::Deleted { seq, keys } => match keys.first() {
             None | Some(Ok(_)) => Ok(written(AbortMultipartUploadOutput::default(), *seq, answer.ack)),
-            Some(Err(refusal)) => Err(RouteError::Refused(refusal.clone()).into()),
+            Some(Err(refusal)) => Err(of_route(RouteError::Refused(refusal.clone()))),
         },
         WriteOutcome::Stored { .. } | WriteOutcome::Refused(_) => Err(unexpected(&answer)),
     }

@@ -18,14 +18,14 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::unconfigured::Absent;
 use super::{ResponseStatus, S3Service};
-use crate::error::custom;
+use crate::error::{custom, of_route};
 use crate::ownership::{self, Ownership};
 use crate::policy::{Policy, public};
 use crate::public_access::PublicAccess;
 
 async fn set(s3: &S3Service, bucket: &Bucket, kind: Document, text: Option<String>) -> S3Result<()> {
     if bucket.document(kind) != text.as_deref() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Document(kind, text)).await?;
+        s3.router.change_bucket(bucket.name.clone(), BucketChange::Document(kind, text)).await.map_err(of_route)?;
     }
     Ok(())
 }

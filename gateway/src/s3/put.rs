@@ -21,6 +21,7 @@ use super::request::{key, modes, not_implemented, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::body::{BodyError, Intake, Received};
 use crate::checksum::claim::Claim;
+use crate::error::of_route;
 use crate::seal::{self, SegmentKey};
 
 /// The largest object of one request, and the largest part: 5 GiB.
@@ -101,7 +102,7 @@ pub fn client_body(
 
 /// A write that was answered as another one is: never by a replica of this version.
 pub fn unexpected(answer: &Written) -> s3s::S3Error {
-    RouteError::Unknown(format!("an answer of another kind: {:?}", answer.outcome)).into()
+    of_route(RouteError::Unknown(format!("an answer of another kind: {:?}", answer.outcome)))
 }
 
 /// A body that was taken in.
@@ -150,10 +151,10 @@ impl S3Service {
             // Answered before the end of the body: it cannot be whole.
             (Ok(Uploaded { id, .. }), None) => {
                 self.reclaim(bucket, key, id);
-                Err(RouteError::SlowDown("an upload was answered before its end".to_owned()).into())
+                Err(of_route(RouteError::SlowDown("an upload was answered before its end".to_owned())))
             }
             (Err(_), Some(Err(error))) => Err(error.into()),
-            (Err(error), _) => Err(error.into()),
+            (Err(error), _) => Err(of_route(error)),
         }
     }
 
@@ -182,7 +183,7 @@ impl S3Service {
                     if let (NewBody::Blob { id, .. }, false) = (body, matches!(error, RouteError::Unknown(_))) {
                         self.reclaim(bucket, key, *id);
                     }
-                    Err(error.into())
+                    Err(of_route(error))
                 }
             }
         })

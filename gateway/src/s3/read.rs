@@ -22,7 +22,7 @@ use super::S3Service;
 use super::condition::IfRange;
 use super::request::{key, modes};
 use crate::call::{BasedOn, Basis, Call};
-use crate::error::slow_down;
+use crate::error::{of_route, slow_down};
 
 /// Whether an object is the one whose access control list let the request in. Otherwise it was replaced meanwhile, and the
 /// client is to ask again.
@@ -50,7 +50,7 @@ impl Unread {
     /// The error for the client, who may have chosen what caches are told.
     pub fn told(self, overrides: &HeaderMap) -> S3Error {
         let Headers { cache_control, expires, .. } = *self.caches;
-        let mut error = S3Error::from(self.error);
+        let mut error = of_route(self.error);
         let mut headers = error.headers().cloned().unwrap_or_default();
         for (name, value) in [(header::CACHE_CONTROL, cache_control), (header::EXPIRES, expires)] {
             let Some(value) = value.and_then(|value| HeaderValue::try_from(value).ok()) else { continue };
@@ -136,7 +136,7 @@ impl S3Service {
             version,
             seq: None,
         };
-        let object = self.router.get(&bucket, modes, get).await?.object;
+        let object = self.router.get(&bucket, modes, get).await.map_err(of_route)?.object;
         Ok((bucket, object))
     }
 }

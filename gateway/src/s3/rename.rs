@@ -11,7 +11,7 @@ use super::answer::written;
 use super::put::unexpected;
 use super::request::{key, modes, requester};
 use super::{S3Service, condition};
-use crate::error::custom;
+use crate::error::{custom, of_route};
 use crate::guard::copied;
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
@@ -80,7 +80,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     };
     let rename =
         RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition: target, from_condition: origin };
-    let answer = s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await?;
+    let answer = s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await.map_err(of_route)?;
     let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
     Ok(written(RenameObjectOutput {}, seq, answer.ack))
 }

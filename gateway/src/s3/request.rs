@@ -14,6 +14,7 @@ use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use super::lock::RawLock;
 use super::{S3Service, tags};
 use crate::call::{BadArgument, Call, Who};
+use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
 
@@ -140,7 +141,7 @@ impl S3Service {
         found: Result<Arc<Bucket>, RouteError>,
         expected_owner: Option<&str>,
     ) -> S3Result<Arc<Bucket>> {
-        let bucket = found?;
+        let bucket = found.map_err(of_route)?;
         match bucket.state {
             BucketState::Creating => return Err(s3_error!(NoSuchBucket)),
             BucketState::Active | BucketState::Deleting => {}

@@ -12,6 +12,7 @@ use super::answer::{etag, int, kind, listing, owner, set_checksum, timestamp, wr
 use super::list::{Encoding, common_prefix, page_size};
 use super::request::{key, upload_id};
 use crate::checksum;
+use crate::error::of_route;
 use crate::ownership::Ownership;
 
 /// Sorts behind every key that begins with the text before it, save keys with this very character there.
@@ -64,7 +65,7 @@ pub async fn list(
                 after,
                 limit,
             };
-            s3.router.list_uploads(&bucket, list).await?
+            s3.router.list_uploads(&bucket, list).await.map_err(of_route)?
         }
         _ => Default::default(),
     };
@@ -122,7 +123,7 @@ pub async fn parts(s3: &S3Service, req: S3Request<ListPartsInput>) -> S3Result<S
     let key = key(input.key)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let limit_u32 = u32::try_from(limit).unwrap_or(0);
-    let (upload, parts, more) = s3.router.list_parts(&bucket, &key, id, after, limit_u32).await?;
+    let (upload, parts, more) = s3.router.list_parts(&bucket, &key, id, after, limit_u32).await.map_err(of_route)?;
     let more = more && limit > 0;
     let next = parts.last().map_or(after, |part| part.number);
     let parts = parts.iter().map(|part| {

@@ -9,6 +9,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
 use super::request::not_implemented;
+use crate::error::of_route;
 
 /// GetBucketVersioning: says nothing where versioning was never enabled.
 pub async fn of_bucket(
@@ -40,6 +41,6 @@ pub async fn put_bucket(
         None | Some(_) => return Err(s3_error!(MalformedXML)),
     };
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.router.change_bucket(bucket.name.clone(), BucketChange::Versioning(versioning)).await?;
+    s3.router.change_bucket(bucket.name.clone(), BucketChange::Versioning(versioning)).await.map_err(of_route)?;
     Ok(S3Response::new(PutBucketVersioningOutput {}))
 }

@@ -13,6 +13,7 @@ use super::answer::{etag, int, kind, listing, owner, timestamp};
 use super::list::{Encoding, from_marker, page_size};
 use super::request::{Named, modes, named_version};
 use crate::checksum;
+use crate::error::of_route;
 
 /// Older than every version there can be: behind a marker that names none of ours, nothing of its key is left.
 const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
@@ -96,7 +97,7 @@ pub async fn list(
                 after,
                 limit,
             };
-            s3.router.list_versions(&bucket, modes, list).await?
+            s3.router.list_versions(&bucket, modes, list).await.map_err(of_route)?
         }
         _ => VersionPage::default(),
     };

@@ -27,6 +27,7 @@ use super::request::{key, modes, raw_attributes, requester};
 use crate::body::BodyError;
 use crate::checksum::claim::Mismatch;
 use crate::checksum::{self, DEFAULT};
+use crate::error::of_route;
 use crate::seal;
 
 /// How often a copy begins again because its source was replaced meanwhile.
@@ -119,7 +120,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
             };
             match s3.router.write(&bucket, &key, modes, Write::Copy(copy)).await {
                 Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
-                answer => answer?,
+                answer => answer.map_err(of_route)?,
             }
         } else {
             let algorithm = algorithm.or(kept).unwrap_or(DEFAULT);
@@ -161,7 +162,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         encryption_headers!(response.output, told.as_ref(), wanted.customer());
         return Ok(response);
     }
-    Err(RouteError::Refused(Refusal::SourceChanged).into())
+    Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
 }
 
 /// The target's seal for a copy that moves no bytes; `Err` where bytes must be encrypted or decrypted.

@@ -11,6 +11,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::ATTEMPTS;
 use super::source::Origin;
 use crate::checksum::DEFAULT;
+use crate::error::of_route;
 use crate::s3::S3Service;
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::condition;
@@ -89,7 +90,7 @@ pub async fn object(
             };
             match s3.router.write(&bucket, &key, modes, Write::CopyPart(copy)).await {
                 Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
-                answer => return part_copied(&answer?, version_id(&from.bucket, &source.summary)),
+                answer => return part_copied(&answer.map_err(of_route)?, version_id(&from.bucket, &source.summary)),
             }
         }
         let read = (spec, source_key.as_ref());
@@ -112,7 +113,7 @@ pub async fn object(
         encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
         return Ok(response);
     }
-    Err(RouteError::Refused(Refusal::SourceChanged).into())
+    Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
 }
 
 /// Whether the part is all of a source in the same shard whose entity tag and checksum can be the part's: then no bytes

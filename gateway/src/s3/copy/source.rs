@@ -14,6 +14,7 @@ use s3s::{S3Result, s3_error};
 
 use crate::body::Intake;
 use crate::checksum::claim::Claim;
+use crate::error::of_route;
 use crate::guard::copied;
 use crate::s3::S3Service;
 use crate::s3::request::{key, not_implemented, version};
@@ -72,7 +73,7 @@ impl S3Service {
                 InvalidRequest,
                 "The source of a copy request may not specifically refer to a delete marker by version id."
             )),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(of_route(error)),
         }
     }
 
@@ -103,7 +104,7 @@ impl S3Service {
                 Ok(Some(Intake::of_source(body, got.range.1, Claim::NONE.or(algorithm))))
             }
             Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => Ok(None),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(of_route(error)),
         }
     }
 }

@@ -15,6 +15,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use self::rules::{of_rules, shown, size_varies, smallest};
 use super::S3Service;
 use super::unconfigured::Absent;
+use crate::error::of_route;
 use crate::header::http_date;
 
 /// `x-amz-expiration`: when the current object goes, and by which rule.
@@ -57,7 +58,7 @@ pub async fn put(
     let size_varies = size_varies(input.transition_default_minimum_object_size.as_ref())?;
     let lifecycle = of_rules(rules, s3.config.lifecycle_day_ms, size_varies)?;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(Some(lifecycle))).await?;
+    s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(Some(lifecycle))).await.map_err(of_route)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size: Some(smallest(size_varies)),
     }))
@@ -83,7 +84,7 @@ pub async fn delete(
 ) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     if bucket.configuration.lifecycle.is_some() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(None)).await?;
+        s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(None)).await.map_err(of_route)?;
     }
     Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
 }
