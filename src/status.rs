@@ -11,6 +11,7 @@ pub mod removal;
 pub mod since;
 mod text;
 
+use holdfast_cluster::membership::REPORT_AFTER;
 use holdfast_wire::heartbeat::ClusterView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,12 +21,9 @@ pub use facts::leader;
 use since::Since;
 pub use text::table;
 
-/// A node that has been silent for longer counts as dead, milliseconds.
-const ALIVE_WITHIN_MS: u64 = 1500;
-
 /// Whether a node with a heartbeat of this age counts as alive.
 pub fn is_alive(age_ms: u64) -> bool {
-    age_ms <= ALIVE_WITHIN_MS
+    u128::from(age_ms) < REPORT_AFTER.as_millis()
 }
 
 /// How it stands with the whole.

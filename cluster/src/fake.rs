@@ -250,7 +250,7 @@ impl FakeNode {
             not_ready: None,
             load: *self.load.lock(),
             groups: groups.collect(),
-            layout: cluster.layout.clone(),
+            layout: Arc::new(cluster.layout.clone()),
             full: false,
         }
     }

@@ -106,7 +106,7 @@ fn of_shard(refusal: Refusal) -> S3Error {
         Refusal::InvalidPartOrder => s3_error!(InvalidPartOrder),
         Refusal::PartTooSmall { .. } => s3_error!(EntityTooSmall),
         Refusal::QuotaExceeded => quota_exceeded(),
-        Refusal::SourceChanged | Refusal::WrongShard | Refusal::ShareUsedUp { .. } => slow_down(),
+        Refusal::SourceChanged | Refusal::WrongShard | Refusal::Moved(_) | Refusal::ShareUsedUp { .. } => slow_down(),
     }
 }
 

@@ -4,7 +4,6 @@ use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted, Undelete};
 use holdfast_wire::id::{ObjectKey, Seq};
-use holdfast_wire::placement;
 use holdfast_wire::request::{Read, Refusal, Response, Write, WriteOutcome};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -157,9 +156,8 @@ impl Access {
         replace: bool,
     ) -> Result<Undeleted, AccessError> {
         let key: ObjectKey = name.clone().try_into().map_err(|_| bad("key", &name, "1 to 1024 bytes"))?;
-        let point = placement::hash(bucket.id, bucket.placement, &key);
-        let write = Write::Undelete(Undelete { bucket: bucket.id, key, seq, replace });
-        let (back, outcome) = match self.cluster().write(point, &write).await {
+        let write = Write::Undelete(Undelete { bucket: bucket.id, key: key.clone(), seq, replace });
+        let (back, outcome) = match self.cluster().write(bucket, &key, &write).await {
             Ok(WriteOutcome::Stored { seq, .. }) => (true, seq.to_string()),
             Ok(_) => return Err(OperationError::OtherAnswer.into()),
             Err(OperationError::Write(Refusal::InTheWay)) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use holdfast_wire::id::GroupId;
+use holdfast_wire::split::SplitOrder;
 use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
@@ -107,6 +108,9 @@ pub const ROUTES: &[Route] = &[
 pub struct SplitShard {
     /// The shard.
     pub group: u32,
+    /// Whether only to say what would come of it.
+    #[serde(default)]
+    pub dry_run: bool,
 }
 
 /// Body of `transfer-leader`.
@@ -149,7 +153,7 @@ pub struct Rebalance {
 }
 
 async fn status(context: Arc<Context>, ask: Ask) -> Response<Content> {
-    match context.cluster.status().await {
+    match context.cluster.status() {
         Some(mut status) => {
             if ask.query("clusters").as_deref() == Some("true") {
                 // Whoever asks why a cluster is not well is not to wait for it.
@@ -192,10 +196,12 @@ async fn rebalance(context: Arc<Context>, ask: Ask) -> Response<Content> {
 
 async fn split(context: Arc<Context>, ask: Ask) -> Response<Content> {
     match ask.body() {
-        Ok(SplitShard { group }) => match context.cluster.split(GroupId(group)).await {
-            Ok(split) => json(StatusCode::OK, &split),
-            Err(problem) => failed(&problem),
-        },
+        Ok(SplitShard { group, dry_run }) => {
+            match context.cluster.split(SplitOrder { shard: GroupId(group), dry_run }).await {
+                Ok(split) => json(StatusCode::OK, &split),
+                Err(problem) => failed(&problem),
+            }
+        }
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
     }
 }
@@ -226,6 +232,7 @@ pub fn failed(problem: &OperationError) -> Response<Content> {
         | OperationError::NoCopy { .. }
         | OperationError::FaultsOff(_) => StatusCode::CONFLICT,
         OperationError::NoView
+        | OperationError::Unanswered(_)
         | OperationError::NoLeader(_)
         | OperationError::Call { .. }
         | OperationError::NodeCall { .. } => StatusCode::SERVICE_UNAVAILABLE,

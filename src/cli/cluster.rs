@@ -24,6 +24,8 @@ pub enum ClusterAction {
         group: u32,
         /// Whether to wait until it is done.
         wait: bool,
+        /// Whether only to say what would come of it.
+        dry_run: bool,
     },
     /// Move a leader.
     TransferLeader {
@@ -115,7 +117,8 @@ pub fn command() -> Command {
         .subcommand(
             asking("split", "Make two shards of one while it serves, and wait for that")
                 .arg(Arg::new("GROUP").required(true).value_parser(clap::value_parser!(u32)).help("The shard's id"))
-                .arg(switch("no-wait", "Return at once; `cluster plan` shows how far it is")),
+                .arg(switch("no-wait", "Return at once; `cluster plan` shows how far it is"))
+                .arg(switch("dry-run", "Say how it would be divided, and change nothing")),
         )
         .subcommand(
             asking("drain", "Let a node give all its copies and leaderships away, and wait for that")
@@ -208,7 +211,8 @@ pub fn parse(matches: &ArgMatches) -> Cli {
         "plan" => ClusterAction::Plan,
         "split" => {
             let group = matches.get_one::<u32>("GROUP").copied().unwrap_or_default();
-            ClusterAction::Split { group, wait: !matches.get_flag("no-wait") }
+            let dry_run = matches.get_flag("dry-run");
+            ClusterAction::Split { group, wait: !matches.get_flag("no-wait") && !dry_run, dry_run }
         }
         "pause" | "resume" => ClusterAction::Rebalance { pause: name == "pause" },
         "remove" => ClusterAction::Remove { node: node(), yes: matches.get_flag("yes") },

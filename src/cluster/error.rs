@@ -65,7 +65,20 @@ pub enum OperationError {
     /// A shard refuses a write.
     #[error("{0}")]
     Write(Refusal),
+    /// A write got no answer.
+    #[error("{0}")]
+    Unanswered(String),
     /// The leader answered something that makes no sense.
     #[error("the leader gave an answer of another kind")]
     OtherAnswer,
+}
+
+impl OperationError {
+    /// For a request to a group that ended so.
+    pub(super) fn of(group: GroupId, error: CallError) -> Self {
+        match error {
+            CallError::NotLeader { leader: None } => Self::NoLeader(group),
+            error => Self::Call { group, error },
+        }
+    }
 }

@@ -8,10 +8,8 @@ use holdfast_wire::fault::{FAULT, FaultAnswer, FaultOrder, FaultState};
 use holdfast_wire::heartbeat::{ClusterView, NodeInfo};
 use holdfast_wire::id::{NodeId, ObjectKey};
 use holdfast_wire::placement;
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Target, decode, encode};
 
-use super::{Cluster, OperationError, address_of, node_of};
+use super::{Cluster, OperationError, node_of};
 use crate::admin::fault::{FaultKind, GroupReached, NodeFaults, NodeVersion};
 
 /// An order of the fault API may take so long: a node stops its groups, or opens its directory.
@@ -20,13 +18,13 @@ const FAULT_WITHIN: Duration = Duration::from_secs(12);
 impl Cluster {
     /// Has a node suffer, or all of them say how it stands; the faults of every node that was asked.
     pub async fn fault(&self, node: Option<&str>, fault: FaultKind) -> Result<Vec<NodeFaults>, OperationError> {
-        let view = self.view().await.ok_or(OperationError::NoView)?;
+        let view = self.view().ok_or(OperationError::NoView)?;
         let Some(node) = node else {
             let asks = view.layout.nodes.iter().map(|info| async {
-                let told = self.order(&view, info, FaultOrder::Status).await;
+                let told = self.order(info, FaultOrder::Status).await;
                 let mut faults = faults_of(info, told.map_err(|error| matches!(error, OperationError::FaultsOff(_))));
                 if faults.crashed
-                    && let Ok(FaultAnswer::Reached(reached)) = self.ask_faults(&view, info, FaultOrder::Reached).await
+                    && let Ok(FaultAnswer::Reached(reached)) = self.ask_faults(info, FaultOrder::Reached).await
                 {
                     faults.reached = reached.iter().map(GroupReached::from).collect();
                 }
@@ -47,7 +45,7 @@ impl Cluster {
             FaultKind::Restore {} => {
                 let heal = || FaultOrder::Heal { addresses: vec![address.clone()] };
                 // Those that are not there have nothing to undo.
-                join_all(others().map(|other| self.order(&view, other, heal()))).await;
+                join_all(others().map(|other| self.order(other, heal()))).await;
                 FaultOrder::Restore
             }
             FaultKind::Partition { from } => {
@@ -56,24 +54,24 @@ impl Cluster {
                     false => from.iter().map(|name| node_of(&view, name)).collect::<Result<_, _>>()?,
                 };
                 for other in from.iter().filter(|other| **other != id) {
-                    self.order(&view, info(*other), FaultOrder::Cut { addresses: vec![address.clone()] }).await?;
+                    self.order(info(*other), FaultOrder::Cut { addresses: vec![address.clone()] }).await?;
                 }
                 FaultOrder::Cut { addresses: from.iter().map(|other| address_of(&view, info(*other))).collect() }
             }
         };
-        let state = self.order(&view, suffering, order).await?;
+        let state = self.order(suffering, order).await?;
         Ok(vec![faults_of(suffering, Ok(state))])
     }
 
     /// What a crashed node has of an object.
     pub async fn version(&self, node: &str, bucket: &Bucket, key: ObjectKey) -> Result<NodeVersion, OperationError> {
-        let view = self.view().await.ok_or(OperationError::NoView)?;
+        let view = self.view().ok_or(OperationError::NoView)?;
         let id = node_of(&view, node)?;
         let info = view.layout.nodes.iter().find(|info| info.id == id).expect("looked up in this view");
         let point = placement::hash(bucket.id, bucket.placement, &key);
         let group = view.layout.map.shard_of(point).ok_or(OperationError::NoView)?.group;
         let order = FaultOrder::Object { group, bucket: bucket.id, key: key.clone() };
-        match self.ask_faults(&view, info, order).await? {
+        match self.ask_faults(info, order).await? {
             FaultAnswer::Object(Some(remembered)) => {
                 Ok(NodeVersion::new(&info.name, format!("s3://{}/{key}", bucket.name), remembered))
             }
@@ -82,27 +80,15 @@ impl Cluster {
         }
     }
 
-    async fn order(
-        &self,
-        view: &ClusterView,
-        node: &NodeInfo,
-        order: FaultOrder,
-    ) -> Result<FaultState, OperationError> {
-        match self.ask_faults(view, node, order).await? {
+    async fn order(&self, node: &NodeInfo, order: FaultOrder) -> Result<FaultState, OperationError> {
+        match self.ask_faults(node, order).await? {
             FaultAnswer::State(state) => Ok(state),
             _ => Err(OperationError::OtherAnswer),
         }
     }
 
-    async fn ask_faults(
-        &self,
-        view: &ClusterView,
-        node: &NodeInfo,
-        order: FaultOrder,
-    ) -> Result<FaultAnswer, OperationError> {
-        let target = Target { address: address_of(view, node), cluster: Some(view.cluster), node: Some(node.id) };
-        let asked = self.client.exchange(&target, FAULT, encode(&order), Body::empty(), FAULT_WITHIN).await;
-        match asked.and_then(|(head, _)| decode(&head)) {
+    async fn ask_faults(&self, node: &NodeInfo, order: FaultOrder) -> Result<FaultAnswer, OperationError> {
+        match self.ask_node(node.id, FAULT, &order, FAULT_WITHIN).await {
             Ok(FaultAnswer::Refused) => Err(OperationError::FaultsOff(node.name.clone())),
             Ok(answer) => Ok(answer),
             Err(error) => Err(OperationError::NodeCall { node: node.name.clone(), error }),
@@ -117,4 +103,10 @@ fn faults_of(node: &NodeInfo, told: Result<FaultState, bool>) -> NodeFaults {
     };
     let FaultState { crashed, cut, slow_disk_ms } = told.unwrap_or_default();
     NodeFaults { node: node.name.clone(), enabled, crashed, cut_off_from: cut, slow_disk_ms, reached: Vec::new() }
+}
+
+/// Where a node is dialled: as it says itself, or as root was told.
+fn address_of(view: &ClusterView, node: &NodeInfo) -> String {
+    let heard = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == node.id);
+    heard.map_or(&node.address, |(heartbeat, _)| &heartbeat.node.address).clone()
 }

@@ -48,14 +48,19 @@ async fn ask(client: &AdminClient, action: &ClusterAction, json: bool) -> Result
             let plan: ClusterPlan = client.ask("/v1/cluster/rebalance", &Rebalance { pause: *pause }).await?;
             print(json, &plan, |plan| plan.to_string());
         }
-        ClusterAction::Split { group, wait } => {
-            let begun: ShardSplit = client.ask("/v1/cluster/split", &SplitShard { group: *group }).await?;
+        ClusterAction::Split { group, wait, dry_run } => {
+            let begun: ShardSplit =
+                client.ask("/v1/cluster/split", &SplitShard { group: *group, dry_run: *dry_run }).await?;
             if *wait {
                 split::watch(client, &begun).await?;
             }
-            print(json, &begun, |split| match wait {
-                true => format!("shard {} has half of what shard {} had\n", split.new, split.shard),
-                false => format!("{split}\n"),
+            print(json, &begun, |split| match split.halves {
+                Some([kept, given]) if *dry_run => format!(
+                    "shard {} would keep about {kept} objects and versions, and give {given} to a new shard {}\n",
+                    split.shard, split.new
+                ),
+                _ if *wait => format!("shard {} has half of what shard {} had\n", split.new, split.shard),
+                _ => format!("{split}\n"),
             });
         }
         ClusterAction::TransferLeader { group, node } => {

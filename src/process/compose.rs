@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, join_all, select_all};
+use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditSink, Record};
@@ -22,12 +22,10 @@ use holdfast_replica::node::{Node, NodeConfig, NodeError};
 use holdfast_replica::plan::Rests;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::seam::{OutsideNet, Seams};
-use holdfast_wire::service::Service;
 use holdfast_wire::transport::Client;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -38,7 +36,7 @@ use crate::access::remote::Outside;
 use crate::access::{Access, AccessError, audit};
 use crate::admin::{Admin, Api};
 use crate::cache;
-use crate::cluster::{Cluster, LocalViews, Views};
+use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::console::{Console, Parted};
 use crate::http::HttpServer;
@@ -129,6 +127,7 @@ pub struct Plan {
 /// A running process.
 pub struct Process {
     nodes: Vec<Node>,
+    membership: Arc<Membership>,
     gateway: Option<S3>,
     /// Creates the default buckets.
     buckets: TaskTracker,
@@ -144,7 +143,6 @@ struct S3 {
     server: Gateway,
     /// Work that outlives a client who leaves.
     tasks: TaskTracker,
-    membership: Arc<Membership>,
     router: Router,
 }
 
@@ -185,15 +183,6 @@ pub fn secret(config: &Config) -> ClusterSecret {
     ClusterSecret::new(config.cluster_secret.reveal()).or(other).speaking(config.release.protocol)
 }
 
-/// The gateway's view of the cluster.
-struct RouterViews(Router);
-
-impl Views for RouterViews {
-    fn view(&self) -> BoxFuture<'_, Option<Arc<ClusterView>>> {
-        futures::future::ready(self.0.view()).boxed()
-    }
-}
-
 impl Process {
     /// Starts everything. Returns when every part runs; the cluster may take longer to be ready.
     pub async fn start(plan: Plan, seams: Seams, files: Arc<dyn Files>) -> Result<Process, StartError> {
@@ -211,10 +200,6 @@ impl Process {
         seeds.dedup();
         // The faults of the one node of a `server` are those of its gateway too.
         let faults = planned.first().filter(|_| planned.len() == 1).and_then(|node| node.faults.clone());
-        let outside = match &faults {
-            Some(faults) => Seams { net: faults.net(seams.net.clone()), ..seams.clone() },
-            None => seams.clone(),
-        };
         let mut nodes = Vec::new();
         for node in planned {
             nodes.push(start_node(node, &config, &seams, &files).await?);
@@ -228,7 +213,10 @@ impl Process {
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
         let provision = config.provision.as_ref().map(|path| Provision::load(path, &read)).transpose()?;
         let client = Client::new(seams.clone(), secret(&config));
-        let local: Option<Arc<dyn Service>> = nodes.first().map(Node::service);
+        let membership = match &nodes[..] {
+            [only] => only.membership().clone(),
+            nodes => Membership::start(client.clone(), nodes.first().map(Node::service), seeds, seams.clone()),
+        };
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();
         let mut sources: Vec<metrics::Source> = vec![Box::new(move || {
@@ -239,50 +227,42 @@ impl Process {
         sources.push(Box::new(move || shown.metrics()));
         let (mut gateway, mut watched, mut keys, mut remotes) = (None, None, None, None);
         let (buckets, stop) = (TaskTracker::new(), CancellationToken::new());
-        let views: Arc<dyn Views> = match (&config.root, local) {
-            (Some(root), local) => {
-                let peers = Client::new(outside.clone(), secret(&config));
-                let membership = Membership::start(peers, local, seeds, seams.clone());
-                let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-                let elsewhere = Remotes::new(Arc::new(router.clone()), &secret(&config), common.clone());
-                let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
-                let counters = Arc::new(GatewayMetrics::default());
-                let kept = secret(&config);
-                let kept = (!config.cluster_secret.reveal().is_empty()).then_some(&kept);
-                let cache = cache::open(&config.cache, kept, seams.random.clone(), &files).await;
-                let counted = cache.clone();
-                sources.push(Box::new(move || {
-                    metrics::cache(&counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
-                }));
-                let (server, tasks, keyring) = gateway::start(
-                    &config,
-                    root,
-                    (&router, elsewhere, cache),
-                    (&seams, providers),
-                    counters.clone(),
-                    faults.as_deref(),
-                    audit.clone(),
-                )
-                .await?;
-                (watched, keys) = (Some(counters.clone()), Some(keyring));
-                sources.push(Box::new(move || gateway_metrics::render(&counters)));
-                let counters = router.metrics().clone();
-                sources.push(Box::new(move || metrics::router(&counters)));
-                let making = create_buckets(
-                    router.clone(),
-                    config.default_buckets.clone(),
-                    root.access.clone(),
-                    config.default_ownership,
-                );
-                buckets.spawn(stop.clone().run_until_cancelled_owned(making));
-                let views = Arc::new(RouterViews(router.clone()));
-                gateway = Some(S3 { server, tasks, membership, router });
-                views
-            }
-            (None, Some(local)) => Arc::new(LocalViews(local)),
-            (None, None) => unreachable!("a process without a replica is a gateway and has a root key"),
-        };
-        let cluster = Cluster::new(views, client, seams.random.clone(), seams.clock.clone()).with_remotes(remotes);
+        if let Some(root) = &config.root {
+            let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
+            let elsewhere = Remotes::new(Arc::new(router.clone()), &secret(&config), common.clone());
+            let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
+            let counters = Arc::new(GatewayMetrics::default());
+            let kept = secret(&config);
+            let kept = (!config.cluster_secret.reveal().is_empty()).then_some(&kept);
+            let cache = cache::open(&config.cache, kept, seams.random.clone(), &files).await;
+            let counted = cache.clone();
+            sources.push(Box::new(move || {
+                metrics::cache(&counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
+            }));
+            let (server, tasks, keyring) = gateway::start(
+                &config,
+                root,
+                (&router, elsewhere, cache),
+                (&seams, providers),
+                counters.clone(),
+                faults.as_deref(),
+                audit.clone(),
+            )
+            .await?;
+            (watched, keys) = (Some(counters.clone()), Some(keyring));
+            sources.push(Box::new(move || gateway_metrics::render(&counters)));
+            let counters = router.metrics().clone();
+            sources.push(Box::new(move || metrics::router(&counters)));
+            let making = create_buckets(
+                router.clone(),
+                config.default_buckets.clone(),
+                root.access.clone(),
+                config.default_ownership,
+            );
+            buckets.spawn(stop.clone().run_until_cancelled_owned(making));
+            gateway = Some(S3 { server, tasks, router });
+        }
+        let cluster = Cluster::new(membership.clone(), client, &seams).with_remotes(remotes);
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as Waiting).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
@@ -325,14 +305,14 @@ impl Process {
             servers.push(HttpServer::start(listener, Arc::new(OpsHandler(ops.clone()))));
         }
         buckets.close();
-        Ok(Process { nodes, gateway, buckets, stop, cluster, ops, servers, tls: certificates })
+        Ok(Process { nodes, membership, gateway, buckets, stop, cluster, ops, servers, tls: certificates })
     }
 
     /// Waits until every group has a leader, every node of the process is ready, and the default buckets exist.
     pub async fn ready(&self) {
-        if let Some(S3 { membership, router, .. }) = &self.gateway {
+        if let Some(S3 { router, .. }) = &self.gateway {
             let router = router.clone();
-            membership
+            self.membership
                 .until(move |_| {
                     router.view().is_some_and(|view| {
                         let status = Status::of(&view);
@@ -375,15 +355,15 @@ impl Process {
         // Whoever writes through other gateways is not to wait for the slowest request of this one.
         join_all(self.nodes.iter().map(Node::hand_over)).await;
         self.buckets.wait().await;
-        if let Some(S3 { server, tasks, membership, .. }) = self.gateway {
+        if let Some(S3 { server, tasks, .. }) = self.gateway {
             server.stop().await;
             tasks.close();
             if timeout(TASKS_WITHIN, tasks.wait()).await.is_err() {
                 tracing::warn!(tasks = tasks.len(), "work of clients that have left is cut off");
             }
-            membership.stop().await;
         }
         join_all(self.nodes.into_iter().map(Node::stop)).await;
+        self.membership.stop().await;
         join_all(self.servers.into_iter().map(HttpServer::stop)).await;
     }
 }

@@ -121,7 +121,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
             None => error(StatusCode::NOT_FOUND, "profiles are not served here (HOLDFAST_PROFILES=true)"),
         },
         "/metrics" => {
-            let status = ops.cluster.status().await;
+            let status = ops.cluster.status();
             text(StatusCode::OK, PROMETHEUS, ops.metrics(status.as_ref()))
         }
         "/load" => match ops.cluster.used().await {
@@ -130,12 +130,12 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
         },
         "/health/live" => json(StatusCode::OK, &object!({ "live": true })),
         "/health/ready" => {
-            let view = ops.cluster.view().await;
+            let view = ops.cluster.view();
             let mut reasons = not_ready(view.as_deref(), &ops.own, ops.draining.load(Ordering::Relaxed));
             reasons.extend(ops.waiting.iter().filter_map(|waiting| waiting()));
             let ready = reasons.is_empty();
             // Whoever is ready may belong to a cluster that is not well: it serves what can be served.
-            let (health, problems) = match ops.cluster.status().await {
+            let (health, problems) = match ops.cluster.status() {
                 Some(status) => (status.health, status.problems),
                 None => (Health::Unavailable, Vec::new()),
             };
@@ -144,7 +144,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
                 &object!({ "ready": ready, "reasons": reasons, "health": health, "problems": problems }),
             )
         }
-        "/health/cluster" => match ops.cluster.status().await {
+        "/health/cluster" => match ops.cluster.status() {
             Some(status) => {
                 let code =
                     if status.health == Health::Unavailable { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };

@@ -5,7 +5,7 @@ use std::fmt;
 use holdfast_wire::balance::{Balance, Busy, Move, Resource, What, Why};
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::split::SplitProgress;
+use holdfast_wire::split::{SplitProgress, SplitReason};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,32 @@ pub struct ClusterPlan {
     /// The shard that is being split.
     #[serde(default)]
     pub split: Option<ShardSplit>,
+    /// The one that splits next by itself.
+    #[serde(default)]
+    pub next_split: Option<PlannedSplit>,
+}
+
+/// A shard that is due to split.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PlannedSplit {
+    /// The shard.
+    pub shard: u32,
+    /// Why, in words.
+    pub why: String,
+}
+
+impl PlannedSplit {
+    fn of((shard, reason): (GroupId, SplitReason)) -> Self {
+        let why = match reason {
+            SplitReason::Rows(rows) => format!("{rows} objects and versions are more than split-rows"),
+            SplitReason::Bytes(bytes) => format!("{} GiB are too much to move at once", bytes >> 30),
+            SplitReason::Cpu(percent) => {
+                format!("its leader's node uses {percent} % of its CPU, mostly for this shard")
+            }
+            SplitReason::FewShards => "there are fewer than two shards a node, and this is the largest".to_owned(),
+        };
+        Self { shard: shard.0, why }
+    }
 }
 
 /// A shard that becomes two.
@@ -38,19 +64,22 @@ pub struct ShardSplit {
     pub rows: u64,
     /// Nodes that are not ready.
     pub waits_for: Vec<String>,
+    /// In the answer to an order: about how many objects and versions stay, and how many go.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub halves: Option<[u64; 2]>,
 }
 
 impl ShardSplit {
     /// With names instead of ids.
     pub fn of(SplitProgress { split, rows, waits_for }: &SplitProgress, view: &ClusterView) -> Self {
         let waits_for = waits_for.iter().map(|node| name(view, *node)).collect();
-        Self { shard: split.parent.0, new: split.child.0, rows: *rows, waits_for }
+        Self { shard: split.parent.0, new: split.child.0, rows: *rows, waits_for, halves: None }
     }
 }
 
 impl fmt::Display for ShardSplit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { shard, new, rows, waits_for } = self;
+        let Self { shard, new, rows, waits_for, .. } = self;
         write!(f, "shard {shard} is being split, shard {new} gets half of it: {rows} rows are ready")?;
         match waits_for.is_empty() {
             true => Ok(()),
@@ -123,6 +152,7 @@ impl ClusterPlan {
             nodes: balance.nodes.iter().map(used).collect(),
             moves: balance.moves.iter().map(planned).collect(),
             split: balance.split.as_ref().map(|split| ShardSplit::of(split, view)),
+            next_split: balance.next_split.map(PlannedSplit::of),
         }
     }
 }
@@ -151,6 +181,9 @@ impl fmt::Display for ClusterPlan {
         }
         if let Some(split) = &self.split {
             writeln!(f, "{split}")?;
+        }
+        if let Some(PlannedSplit { shard, why }) = &self.next_split {
+            writeln!(f, "shard {shard} splits next  ({why})")?;
         }
         match (&self.waits_for, &self.moves[..]) {
             (Some(reason), _) => writeln!(f, "nothing is planned: {reason}")?,
@@ -189,6 +222,7 @@ mod tests {
         let balance = Balance {
             paused: true,
             waits: None,
+            next_split: Some((GroupId(1), SplitReason::Bytes(12 << 30))),
             nodes: vec![Busy { node: NodeId(3), zone: "b".to_owned(), weight: 100, used: [1, 2, 3, 0, 40] }],
             moves: vec![step(What::Replica, busier), step(What::Leader, Why::Draining)],
             split: Some(SplitProgress {
@@ -200,6 +234,7 @@ mod tests {
         let text = ClusterPlan::of(&balance, &healthy()).to_string();
         for line in [
             "paused: ",
+            "shard 1 splits next  (12 GiB are too much to move at once)",
             "shard 2 is being split, shard 5 gets half of it: 70 rows are ready (waiting for n3)",
             "replica of shard 1: n1 -> n3  (disk: n1 71 %, n3 3 %)",
             "leader of shard 1: n1 -> n3  (n1 is being drained)",

@@ -4,7 +4,7 @@ use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, Role};
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlace;
 
-use super::{ALIVE_WITHIN_MS, Group, Member, Node, NodeLoad, clocks};
+use super::{Group, Member, Node, NodeLoad, clocks, is_alive};
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
@@ -28,7 +28,7 @@ pub(super) fn nodes(view: &ClusterView) -> Vec<Node> {
                 id: info.id.0,
                 name: info.name.clone(),
                 address: said.map_or(&info.address, |said| &said.node.address).clone(),
-                alive: heard.is_some_and(|(_, age)| *age < ALIVE_WITHIN_MS),
+                alive: heard.is_some_and(|(_, age)| is_alive(*age)),
                 heartbeat_age_ms: heard.map(|(_, age)| *age),
                 unreachable: None,
                 not_ready: said.and_then(|said| said.not_ready.clone()),
@@ -57,7 +57,7 @@ fn reports(view: &ClusterView, group: GroupId) -> impl Iterator<Item = (&Heartbe
 
 /// Who leads a group: the live member that says so itself, in the highest term.
 pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
-    let alive = reports(view, group).filter(|(_, _, age)| *age < ALIVE_WITHIN_MS);
+    let alive = reports(view, group).filter(|(_, _, age)| is_alive(*age));
     alive
         .filter(|(_, status, _)| status.role == Role::Leader)
         .max_by_key(|(_, status, _)| status.term)
@@ -66,7 +66,7 @@ pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
 
 /// The group at a place of the map.
 pub(super) fn group(view: &ClusterView, place: &GroupPlace) -> Group {
-    let live = || reports(view, place.group).filter(|(_, _, age)| *age < ALIVE_WITHIN_MS);
+    let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
     let newest = live().max_by_key(|(_, status, _)| (status.role == Role::Leader, status.term, status.last_log));
     let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by.node.id, status)).collect();
     members.sort_by_key(|member| member.node);

@@ -51,7 +51,7 @@ pub fn healthy() -> ClusterView {
                 whole_to: 0,
             })
             .to_vec(),
-        layout: layout.clone(),
+        layout: layout.clone().into(),
         full: false,
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();

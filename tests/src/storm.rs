@@ -12,6 +12,7 @@ use crate::client::raw::{Call, Raw};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::history::gap::{Probes, Through, percentile};
+use crate::history::statuses::Statuses;
 use crate::history::workload::{Plan, Workload};
 use crate::wait;
 
@@ -100,6 +101,11 @@ impl Storm {
     /// Ends the load, scans, waits until all replicas agree, ends the nodes, checks their directories, and judges. The
     /// cluster must be whole.
     pub async fn judge(self, cluster: &mut Cluster) -> Result<(), Failure> {
+        self.judged_answers(cluster).await.map(drop)
+    }
+
+    /// As [`judge`](Self::judge); what clients were answered.
+    pub async fn judged_answers(self, cluster: &mut Cluster) -> Result<Statuses, Failure> {
         self.probes.stop().await;
         let mut finished = self.workload.stop().await;
         let unread = finished.scan().await;
@@ -116,7 +122,7 @@ impl Storm {
         }
         println!("{report}");
         match report.passed() {
-            true => Ok(()),
+            true => Ok(finished.statuses),
             false => Err(Failure::new(format!("it is not what was promised:\n{report}"))),
         }
     }

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
-use crate::split::SplitProgress;
+use crate::split::{SplitProgress, SplitReason};
 
 /// The path of a [`Pause`], with which root's leader asks a node for its [`Figures`].
 pub const FIGURES: &str = "/figures";
 /// The path of an `Option<bool>` for root's leader: whether to pause, if that is to change. Answered with a [`Balance`].
 pub const BALANCE: &str = "/balance";
 
-/// Whether nothing is to be moved. Nodes tell one another, and the newest word counts.
+/// Whether nothing is to be moved. Nodes tell one another and keep it on disk; the newest word counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pause {
     /// When it was ordered, Unix milliseconds.
@@ -132,4 +132,6 @@ pub struct Balance {
     pub moves: Vec<Move>,
     /// The shard that is being split.
     pub split: Option<SplitProgress>,
+    /// The one that splits next by itself.
+    pub next_split: Option<(GroupId, SplitReason)>,
 }

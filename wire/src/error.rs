@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
+use crate::split::Split;
 
 /// A call that got no answer of its kind. Every case says what to do next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -55,6 +56,9 @@ pub enum CallError {
     /// The body ended before its end frame (the client left): nothing was stored.
     #[error("the body was aborted")]
     Aborted,
+    /// Not read. The shard was split, and the caller's map does not show it yet.
+    #[error("shard {} has given keys to shard {}", .0.parent, .0.child)]
+    Moved(Split),
 }
 
 impl CallError {

@@ -1,5 +1,7 @@
 //! What replicas tell every gateway and one another, several times a second and at every change of role.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::id::{ClusterId, GroupId, NodeId};
@@ -87,8 +89,9 @@ pub struct Heartbeat {
     pub load: Load,
     /// Its groups.
     pub groups: Vec<GroupStatus>,
-    /// The cluster as of the newest root state that it has applied or heard of.
-    pub layout: Layout,
+    /// The cluster as of the newest root state that it has applied or heard of. A stream of heartbeats carries each
+    /// layout once.
+    pub layout: Arc<Layout>,
     /// Whether its disk is so full that it takes no new objects. On the wire it stands behind the heartbeat, where those who
     /// do not know it do not look.
     #[serde(skip)]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::id::{BucketId, Epoch, GroupId, NodeId, ObjectKey};
+use crate::split::Split;
 
 /// What of a key the placement hash sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +174,19 @@ impl ShardMap {
 
     /// One group's entry.
     pub fn group(&self, group: GroupId) -> Option<&GroupPlace> {
-        self.groups.iter().find(|g| g.group == group)
+        self.groups.binary_search_by_key(&group, |place| place.group).ok().map(|at| &self.groups[at])
+    }
+
+    /// Shows a split: the new shard gets the rest of the range in which it begins, on the same nodes. `false`, and no
+    /// change, if the map shows it already.
+    pub fn divide(&mut self, Split { child, at, .. }: Split) -> bool {
+        let Err(slot) = self.groups.binary_search_by_key(&child, |place| place.group) else { return false };
+        let halves = self.groups.iter_mut().find_map(|place| Some((place.range?.cut(at)?, place)));
+        let Some(((lower, upper), place)) = halves else { return false };
+        place.range = Some(lower);
+        let voters = place.voters.clone();
+        self.groups.insert(slot, GroupPlace { group: child, range: Some(upper), epoch: Epoch(1), voters });
+        true
     }
 }
 

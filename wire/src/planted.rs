@@ -32,6 +32,22 @@ pub enum Fault {
     RangeUnchecked,
     /// A repeated request is applied again.
     AppliedTwice,
+    /// A shard answers reads of keys that it has given away.
+    MovedRead,
+    /// A shard that was split answers a listing of its whole former range.
+    GapListed,
+    /// The halves of a shard lack what changed last before the split.
+    MirrorLags,
+    /// A new shard does not know the requests that its parent has carried out.
+    IdsForgotten,
+    /// A late split replaces a new shard that the node has already.
+    BornTwice,
+    /// A node begins a new shard empty while its parent there still has the rows.
+    BornEmpty,
+    /// A shard takes back a range that it has given away.
+    RangeWidened,
+    /// Both halves get the whole of a shard's share of a quota.
+    ShareDoubled,
     /// What follows a body in chunks counts although its signature is wrong.
     TrailerUnsigned,
     /// A sync that failed is taken for done.
@@ -42,7 +58,7 @@ pub enum Fault {
 
 impl Fault {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 17] = [
+    pub const ALL: [(&'static str, Self); 25] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -57,6 +73,14 @@ impl Fault {
         ("collects-uploads", Self::CollectsUploads),
         ("range-unchecked", Self::RangeUnchecked),
         ("applied-twice", Self::AppliedTwice),
+        ("moved-read", Self::MovedRead),
+        ("gap-listed", Self::GapListed),
+        ("mirror-lags", Self::MirrorLags),
+        ("ids-forgotten", Self::IdsForgotten),
+        ("born-twice", Self::BornTwice),
+        ("born-empty", Self::BornEmpty),
+        ("range-widened", Self::RangeWidened),
+        ("share-doubled", Self::ShareDoubled),
         ("trailer-unsigned", Self::TrailerUnsigned),
         ("sync-retried", Self::SyncRetried),
         ("stale-block", Self::StaleBlock),

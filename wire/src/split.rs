@@ -4,12 +4,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
 
-/// The path of a [`GroupId`] for root's leader, which has that shard split. Answered with a `Result<Split, SplitRefusal>`.
+/// The path of a [`SplitOrder`] for root's leader. Answered with a `Result<(Split, Middle), SplitRefusal>`.
 pub const SPLIT: &str = "/split";
 /// The path of a [`Split`] for a member of the shard. Answered with its [`Prepared`].
 pub const PREPARED: &str = "/split/prepared";
-/// The path of a [`GroupId`] for a member of the shard. Answered with an `Option<u64>`: the point that divides it best.
+/// The path of a [`GroupId`] for a member of the shard. Answered with an `Option<Middle>`.
 pub const MIDDLE: &str = "/split/middle";
+
+/// That a shard is to be split.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SplitOrder {
+    /// The shard.
+    pub shard: GroupId,
+    /// Whether only to say what would come of it.
+    pub dry_run: bool,
+}
+
+/// Where a shard divides best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Middle {
+    /// The first point of the upper half.
+    pub at: u64,
+    /// Objects and versions of the lower and the upper half, estimated from a sample.
+    pub rows: [u64; 2],
+}
+
+/// Why a shard is to split by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SplitReason {
+    /// It has so many objects and versions.
+    Rows(u64),
+    /// It holds so many bytes.
+    Bytes(u64),
+    /// Its leader's node uses so many percent of its CPU, mostly for this shard.
+    Cpu(u32),
+    /// The cluster has too few shards for its nodes, and this one is the largest.
+    FewShards,
+}
 
 /// Which shard is split, and where.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

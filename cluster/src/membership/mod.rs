@@ -1,10 +1,11 @@
 //! Listens to every node and keeps the newest view of the cluster.
 //!
-//! Seeds are listened to for ever: an address that does not resolve or answer yet is tried again, at least once a
+//! Seeds are listened to for ever: an address that does not resolve or answer yet is tried again, at least twice a
 //! second. Nodes that a layout names are listened to while it names them. The replica of this process, if there is
 //! one, is heard and called directly.
 
 mod link;
+mod shards;
 mod view;
 
 use std::collections::BTreeMap;
@@ -17,20 +18,21 @@ use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
+use holdfast_wire::split::Split;
 use holdfast_wire::transport::{Client, Target};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use link::{Dial, Link, OpenCall};
-pub use view::{Heard, Leader, Node, NotOurs, SUSPECT_AFTER, Source, View};
+pub use view::{Heard, Leader, Node, NotOurs, REPORT_AFTER, SUSPECT_AFTER, Source, View};
 
 /// First pause before an address is tried again; doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// Longest pause before an address is tried again.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How long an address is left alone that turned out to be this process.
 const OWN_ADDRESS: Duration = Duration::from_secs(30);
 
@@ -49,6 +51,8 @@ struct Shared {
     /// Held while one view is made of another. Addresses that are listened to: seeds with `None`, others with what
     /// ends the listening.
     listening: Mutex<BTreeMap<Arc<str>, Option<CancellationToken>>>,
+    /// Ends the pauses between tries.
+    wake: Notify,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -73,6 +77,7 @@ impl Membership {
             view: ArcSwap::default(),
             changed: watch::Sender::new(0),
             listening: Mutex::default(),
+            wake: Notify::new(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         });
@@ -113,6 +118,31 @@ impl Membership {
         }
     }
 
+    /// Takes in a heartbeat that came by no stream, such as the first of this process's replica. Whoever has not answered
+    /// so far is tried at once: the nodes of a new cluster begin to speak together.
+    ///
+    /// # Errors
+    /// The heartbeat is none of this cluster's.
+    pub fn hear(&self, heartbeat: Heartbeat, source: Source, at: Instant) -> Result<(), NotOurs> {
+        self.shared.absorb(heartbeat, source, at)?;
+        self.shared.wake.notify_waiters();
+        Ok(())
+    }
+
+    /// Takes in a split that a shard has named. The next layout replaces what was learned so.
+    pub(crate) fn learn(&self, split: Split) {
+        let listening = self.shared.listening.lock();
+        let Some(next) = self.shared.view.load().after_split(split) else { return };
+        self.shared.view.store(Arc::new(next));
+        drop(listening);
+        self.shared.changed.send_modify(|count| *count += 1);
+    }
+
+    /// Stops listening, whoever else holds this. The last view stays.
+    pub fn close(&self) {
+        self.shared.stop.cancel();
+    }
+
     /// Stops listening and waits until every task has ended. The last view stays.
     pub async fn stop(&self) {
         self.shared.stop.cancel();
@@ -145,7 +175,9 @@ impl Shared {
                 };
                 // Gateways that lost the same node do not all come back at the same moment.
                 again = again.mul_f64(0.5 + 0.5 * (self.seams.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64);
-                tokio::time::sleep(again).await;
+                if tokio::time::timeout(again, self.wake.notified()).await.is_ok() {
+                    pause = PAUSE_MIN;
+                }
             }
         })
         .await;
@@ -167,7 +199,7 @@ impl Shared {
         let mut heard = None;
         while let Some(heartbeat) = heartbeats.next().await {
             let node = heartbeat.node.id;
-            match self.absorb(heartbeat, source.clone()) {
+            match self.absorb(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(PAUSE_MIN),
                 // A replica that has just started learns who it is later on this stream.
                 Err(NotOurs::Nobody) => heard = Some(PAUSE_MIN),
@@ -180,16 +212,18 @@ impl Shared {
                 return Some(OWN_ADDRESS);
             }
         }
-        self.lose(source);
+        if heard.is_some() {
+            self.lose(source);
+        }
         heard
     }
 
-    fn absorb(self: &Arc<Self>, heartbeat: Heartbeat, source: Source) -> Result<(), NotOurs> {
+    fn absorb(self: &Arc<Self>, heartbeat: Heartbeat, source: Source, at: Instant) -> Result<(), NotOurs> {
         let mut listening = self.listening.lock();
         let view = self.view.load();
         let mut link = |cluster, node, source: &Source| self.link(cluster, node, source);
-        let (next, material) = view.after(heartbeat, source, Instant::now(), &mut link)?;
-        let layout_changed = next.layout().version != view.layout().version || view.cluster().is_none();
+        let (next, material) = view.after(heartbeat, source, at, &mut link)?;
+        let layout_changed = !Arc::ptr_eq(next.layout(), view.layout());
         let next = Arc::new(next);
         self.view.store(next.clone());
         if layout_changed {

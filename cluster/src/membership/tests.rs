@@ -78,7 +78,7 @@ async fn heartbeats_of_another_cluster_are_refused() {
     fleet.relayout(|layout| layout.nodes.truncate(1));
     let mut stranger = fleet.node(2).heartbeat();
     stranger.cluster = ClusterId(8);
-    stranger.layout.version = 99;
+    Arc::make_mut(&mut stranger.layout).version = 99;
     let membership = start(&fleet, None, &["n1", "n2"]);
     fleet.node(2).fall_silent();
     membership.until(|view| heard(view, 1)).await;
@@ -87,6 +87,18 @@ async fn heartbeats_of_another_cluster_are_refused() {
     assert_eq!(membership.view().cluster(), Some(CLUSTER));
     assert!(membership.view().node(NodeId(2)).is_none());
     assert_ne!(membership.view().layout().version, 99);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_belongs_to_the_cluster_of_its_replica_whoever_was_heard_first() {
+    let fleet = Fleet::new(2, 1);
+    fleet.node(1).fall_silent();
+    let membership = start(&fleet, Some(1), &["n2"]);
+    membership.until(|view| heard(view, 1)).await;
+    fleet.node(1).say(Heartbeat { cluster: ClusterId(8), ..fleet.node(1).heartbeat() });
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(membership.view().cluster(), Some(ClusterId(8)));
+    assert!(alive(&membership, 1) && !alive(&membership, 2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -271,7 +283,7 @@ async fn a_replica_that_lags_learns_or_is_not_ready_is_doubtful() {
 async fn who_still_votes_is_asked_too_while_the_map_has_others() {
     let fleet = Fleet::new(2, 1);
     let mut leads = claims(&fleet, 1, Role::Leader, Some(1), 5);
-    leads.layout.map.groups.iter_mut().for_each(|place| place.voters = vec![NodeId(2)]);
+    Arc::make_mut(&mut leads.layout).map.groups.iter_mut().for_each(|place| place.voters = vec![NodeId(2)]);
     leads.groups[1].voters = vec![NodeId(1)];
     let view = step(&View::default(), leads, "n1");
     let mut candidates = Vec::new();

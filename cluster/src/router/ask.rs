@@ -113,6 +113,10 @@ impl Core {
                 }
                 Some(Attempt { group, link, result: Err(error), .. }) => {
                     tracing::debug!(%group, node = %link.node, %error, "an attempt at a replica failed");
+                    // The view has learned from it, and the same nodes have the new shard.
+                    if matches!(error, CallError::Moved(_)) && last.as_ref() != Some(&error) {
+                        tried.clear();
+                    }
                     last = Some(error);
                 }
                 None => {

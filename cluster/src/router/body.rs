@@ -16,7 +16,6 @@ use tokio::time::timeout;
 use super::ask::Ask;
 use super::core::{Core, Pace};
 use super::metrics;
-use super::write::shard_of;
 use crate::membership::OpenCall;
 
 /// A replica that gives no byte for so long, while one is wanted, has failed.
@@ -113,7 +112,7 @@ impl Continuing {
         });
         let (point, seq) = (self.point, self.seq);
         let ask = Ask {
-            group: &|view| shard_of(view, point),
+            group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
                 // Whoever has applied the write has the version, unless it is gone for all.
                 let here = group == seq.group;

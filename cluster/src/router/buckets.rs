@@ -157,7 +157,7 @@ impl Core {
         let request = |_, _| Request::Root(root.clone());
         let deadline = self.deadline();
         let attempt = EVERY_SHARD_WITHIN.max(self.options.attempt);
-        Ok(self.lead(Lead { group: &|view| has_map(view), request: &request, attempt, deadline }).await?.response)
+        Ok(self.lead(Lead { group: &|view| has_map(view), attempt, deadline }, &request).await?.response)
     }
 
     async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
@@ -176,7 +176,7 @@ impl Core {
 }
 
 fn has_map(view: &crate::membership::View) -> Option<GroupId> {
-    view.layout().map.group(GroupId::ROOT).map(|place| place.group)
+    view.map().group(GroupId::ROOT).map(|place| place.group)
 }
 
 impl Router {

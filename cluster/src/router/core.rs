@@ -133,6 +133,9 @@ impl Core {
         let answer: Answer = tokio::time::timeout(within + SLACK, answer)
             .await
             .unwrap_or_else(|_| Err(CallError::Unknown { reason: format!("no answer within {within:?}") }));
+        if let Err(CallError::Moved(split)) = answer {
+            self.membership.learn(split);
+        }
         answer.map(|(response, body)| (response, body, open))
     }
 

@@ -1,6 +1,7 @@
 //! Asking a leader: finds it, follows it when it changes, repeats what is safe to repeat, and never forgets that an
 //! attempt may have been applied.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
@@ -13,7 +14,7 @@ use super::RouteError;
 use super::core::Core;
 use super::metrics::{self, Cause};
 use super::retry::{Backoff, Next, after_leader};
-use crate::membership::{Leader, View};
+use crate::membership::{Leader, Link, View};
 
 /// Less than this is not worth another attempt.
 pub(super) const ATTEMPT_MIN: Duration = Duration::from_millis(20);
@@ -22,8 +23,6 @@ pub(super) const ATTEMPT_MIN: Duration = Duration::from_millis(20);
 pub(super) struct Lead<'a> {
     /// The group, by the newest view; `None` while no map is known.
     pub group: &'a (dyn Fn(&View) -> Option<GroupId> + Send + Sync),
-    /// The request for that group, with the milliseconds it may take; the same request id every time.
-    pub request: &'a (dyn Fn(GroupId, u32) -> Request + Send + Sync),
     /// How long one attempt may take: a dead leader that nobody has replaced yet must not eat all the time.
     pub attempt: Duration,
     /// When to give up.
@@ -31,31 +30,57 @@ pub(super) struct Lead<'a> {
 }
 
 /// Why there is no answer.
-pub(super) enum NoAnswer {
-    /// Certainly not applied.
-    Not(RouteError),
-    /// Perhaps applied.
-    Perhaps(RouteError),
+pub(super) struct NoAnswer {
+    /// Whether an attempt may have been applied.
+    perhaps: bool,
+    /// What became of the last one; `None`: there was nobody to ask.
+    last: Option<CallError>,
 }
 
-impl From<NoAnswer> for RouteError {
-    fn from(none: NoAnswer) -> Self {
-        match none {
-            NoAnswer::Not(error) | NoAnswer::Perhaps(error) => error,
+impl From<NoAnswer> for CallError {
+    fn from(NoAnswer { perhaps, last }: NoAnswer) -> Self {
+        match last.unwrap_or(CallError::NotLeader { leader: None }) {
+            last if perhaps && last.certainly_not_applied() => CallError::Unknown { reason: last.to_string() },
+            last => last,
         }
     }
 }
 
 /// An answer, and whether an earlier attempt of the same request may have been applied too.
-pub(super) struct Led {
+pub(super) struct Led<T> {
     pub group: GroupId,
-    pub response: Response,
+    pub response: T,
     pub repeated: bool,
 }
 
 impl Core {
-    pub async fn lead(&self, lead: Lead<'_>) -> Result<Led, NoAnswer> {
+    /// A client's request. `request` makes it for a group and the milliseconds that it may take, with the same id every time.
+    pub async fn lead(
+        &self,
+        lead: Lead<'_>,
+        request: &(dyn Fn(GroupId, u32) -> Request + Send + Sync),
+    ) -> Result<Led<Response>, RouteError> {
         metrics::count(&self.metrics.writes);
+        let call = |link, group, within: Duration| async move {
+            let request = request(group, within.as_millis() as u32);
+            self.call(&link, request, Body::empty(), within).await.map(|(response, ..)| response)
+        };
+        self.follow_leader(lead, call).await.map_err(|NoAnswer { perhaps, last }| match last {
+            Some(error) if perhaps => self.unknown(error),
+            Some(error) => self.failed(&error),
+            None => self.slow_down(Cause::NoLeader, "no leader is known"),
+        })
+    }
+
+    /// Makes attempts with `call` until one is answered.
+    pub async fn follow_leader<T, F>(
+        &self,
+        lead: Lead<'_>,
+        call: impl Fn(Arc<Link>, GroupId, Duration) -> F,
+    ) -> Result<Led<T>, NoAnswer>
+    where
+        F: Future<Output = Result<T, CallError>>,
+    {
         let mut backoff = Backoff::new();
         let mut hint: Option<NodeId> = None;
         let mut last: Option<CallError> = None;
@@ -70,30 +95,29 @@ impl Core {
             let link = asked.and_then(|node| view.link(node));
             let left = lead.deadline.saturating_duration_since(Instant::now());
             if left < ATTEMPT_MIN {
-                return Err(self.give_up(perhaps_in, last));
+                return Err(NoAnswer { perhaps: perhaps_in.is_some(), last });
             }
             let (Some(group), Some(link)) = (group, link) else {
                 self.leader_appears(lead.group, &mut backoff, lead.deadline).await;
                 continue;
             };
             let within = lead.attempt.min(left);
-            let request = (lead.request)(group, within.as_millis() as u32);
             let asked = Leader { node: link.node, term: known.map_or(0, |leader| leader.term) };
             let answer = tokio::select! {
                 biased;
-                answer = self.call(link, request, Body::empty(), within) => answer,
+                answer = call(link.clone(), group, within) => answer,
                 () = self.superseded(group, asked) => {
                     Err(CallError::Unknown { reason: "the leader was replaced before it answered".to_owned() })
                 }
             };
             let error = match answer {
-                Ok((response, _, _)) => return Ok(Led { group, response, repeated: perhaps_in.is_some() }),
+                Ok(response) => return Ok(Led { group, response, repeated: perhaps_in.is_some() }),
                 Err(error) => error,
             };
             tracing::debug!(%group, node = %asked.node, %error, "an attempt at a leader failed");
             metrics::count(&self.metrics.retries);
             match after_leader(&error) {
-                Next::GiveUp => return Err(self.give_up(perhaps_in, Some(error))),
+                Next::GiveUp => return Err(NoAnswer { perhaps: perhaps_in.is_some(), last: Some(error) }),
                 Next::Perhaps => perhaps_in = Some(group),
                 Next::Again(Some(node)) if node != asked.node => {
                     // The first hint is followed at once; when two nodes point at each other, with pauses.
@@ -112,15 +136,6 @@ impl Core {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })
             .await;
-        }
-    }
-
-    fn give_up(&self, perhaps_in: Option<GroupId>, last: Option<CallError>) -> NoAnswer {
-        match (perhaps_in, last) {
-            (Some(_), Some(error)) => NoAnswer::Perhaps(self.unknown(error)),
-            (Some(_), None) => NoAnswer::Perhaps(self.unknown("no answer in time")),
-            (None, Some(error)) => NoAnswer::Not(self.failed(&error)),
-            (None, None) => NoAnswer::Not(self.slow_down(Cause::NoLeader, "no leader is known")),
         }
     }
 }

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::object::Upload;
-use holdfast_wire::placement::{self, GroupPlace};
+use holdfast_wire::placement::{self, HashRange};
 use holdfast_wire::request::{
     AtEnd, ListObjects, ListPage, ListUploads, ListVersions, NotRead, Read, ReadRequest, Request, Response, VersionPage,
 };
@@ -19,15 +19,14 @@ use super::lead::ATTEMPT_MIN;
 use super::merge::{self, Entry, Page};
 use super::metrics::Cause;
 use super::read::{freshness, strong};
-use super::retry::Backoff;
 use super::{Modes, RouteError, Router};
 use crate::membership::View;
 
-/// The shards that can hold keys with this prefix.
-fn shards_of(view: &View, bucket: &Bucket, prefix: &str) -> Vec<GroupId> {
+/// The shards that can hold keys with this prefix, with their ranges.
+fn shards_of(view: &View, bucket: &Bucket, prefix: &str) -> Vec<(GroupId, HashRange)> {
     let asked = placement::range_of_prefix(bucket.id, bucket.placement, prefix);
-    let holds = |place: &&GroupPlace| place.range.is_some_and(|range| range.meets(&asked));
-    view.layout().map.shards().filter(holds).map(|place| place.group).collect()
+    let ranges = view.map().groups.iter().filter_map(|place| Some((place.group, place.range?)));
+    ranges.filter(|(_, range)| range.meets(&asked)).collect()
 }
 
 impl Core {
@@ -41,25 +40,24 @@ impl Core {
         read: &Read,
         deadline: Instant,
     ) -> Result<Option<Vec<Response>>, RouteError> {
-        let mut backoff = Backoff::new();
         loop {
-            let view = self.view();
-            let shards = shards_of(&view, bucket, prefix);
-            let epoch = view.layout().map.epoch;
+            let shards = shards_of(&self.view(), bucket, prefix);
+            let outdated = |view: &View| shards_of(view, bucket, prefix) != shards;
             if shards.is_empty() {
-                let known = |view: &View| !shards_of(view, bucket, prefix).is_empty();
-                self.pause(deadline, known).await;
+                self.pause(deadline, outdated).await;
             } else {
-                let asked = shards.iter().map(|&shard| self.ask_shard(shard, modes, read, deadline));
-                // The first failure ends the others.
-                let answers: Vec<_> = try_join_all(asked).await?;
-                // Under another map a key may have been in none of the shards that were asked, or in two.
-                if self.view().layout().map.epoch == epoch {
-                    let answers: Vec<_> = answers.into_iter().map(|asked| asked.response).collect();
-                    let unknown = |answer: &Response| matches!(answer, Response::NotRead(NotRead::NoSuchBucket));
-                    return Ok(if answers.iter().any(unknown) { None } else { Some(answers) });
+                // Each shard answers only if it holds exactly its range, so the answers tile what was asked for. The first
+                // failure ends the others.
+                let asked = try_join_all(shards.iter().map(|&shard| self.ask_shard(shard, modes, read, deadline)));
+                tokio::select! {
+                    biased;
+                    () = self.membership.until(outdated) => {}
+                    answers = asked => {
+                        let answers: Vec<_> = answers?.into_iter().map(|asked| asked.response).collect();
+                        let unknown = |answer: &Response| matches!(answer, Response::NotRead(NotRead::NoSuchBucket));
+                        return Ok(if answers.iter().any(unknown) { None } else { Some(answers) });
+                    }
                 }
-                tokio::time::sleep(backoff.pause(self.chance())).await;
             }
             if deadline.saturating_duration_since(Instant::now()) < ATTEMPT_MIN {
                 return Err(self.slow_down(Cause::NoLeader, "the map is not known, or does not settle"));
@@ -69,16 +67,16 @@ impl Core {
 
     async fn ask_shard(
         self: &Arc<Self>,
-        shard: GroupId,
+        (shard, range): (GroupId, HashRange),
         modes: Modes,
         read: &Read,
         deadline: Instant,
     ) -> Result<Asked, RouteError> {
         let ask = Ask {
-            group: &|view| view.layout().map.group(shard).map(|place| place.group),
+            group: &|_| Some(shard),
             request: &|group, deadline_ms| {
                 let freshness = freshness(modes, group);
-                let range = AtEnd(self.view().layout().map.group(group).and_then(|place| place.range));
+                let range = AtEnd(Some(range));
                 Request::Read(ReadRequest { group, freshness, deadline_ms, read: read.clone(), range })
             },
             pace: Pace::Page,

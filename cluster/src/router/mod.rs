@@ -7,6 +7,7 @@ mod ask;
 mod body;
 mod buckets;
 mod core;
+mod group;
 mod lead;
 mod list;
 mod merge;
@@ -133,7 +134,7 @@ impl Router {
     /// Whether two keys live in one shard, so that a copy moves no bytes. False while no map is known.
     pub fn same_shard(&self, a: (&Bucket, &ObjectKey), b: (&Bucket, &ObjectKey)) -> bool {
         let view = self.core.view();
-        let shard = |(bucket, key)| write::shard_of(&view, write::point_of(bucket, key));
+        let shard = |(bucket, key)| view.shard_of(write::point_of(bucket, key));
         shard(a).is_some() && shard(a) == shard(b)
     }
 
@@ -145,6 +146,11 @@ impl Router {
     /// The cluster's id; `None` before the first heartbeat.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.core.view().cluster()
+    }
+
+    /// What it routes by.
+    pub fn membership(&self) -> &Arc<Membership> {
+        &self.core.membership
     }
 
     /// What was counted so far.

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::ask::{Ask, Asked};
 use super::body::Continuing;
 use super::core::{Core, Pace};
-use super::write::{point_of, shard_of};
+use super::write::point_of;
 use super::{Got, Modes, RouteError, Router};
 
 /// How fresh a read of `group` must be.
@@ -44,7 +44,7 @@ impl Core {
         deadline: Instant,
     ) -> Result<Asked, RouteError> {
         let ask = Ask {
-            group: &|view| shard_of(view, point),
+            group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
                 let freshness = freshness(modes, group);
                 Request::Read(ReadRequest {

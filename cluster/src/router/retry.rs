@@ -29,7 +29,7 @@ pub fn after_leader(error: &CallError) -> Next {
         | CallError::NotHeld
         | CallError::Aborted => Next::Again(None),
         CallError::Unknown { .. } => Next::Perhaps,
-        CallError::NoSpace | CallError::Overloaded | CallError::Malformed { .. } => Next::GiveUp,
+        CallError::NoSpace | CallError::Overloaded | CallError::Malformed { .. } | CallError::Moved(_) => Next::GiveUp,
     }
 }
 
@@ -38,7 +38,9 @@ pub fn cause(error: &CallError) -> Cause {
     match error {
         CallError::NotLeader { .. } => Cause::NoLeader,
         CallError::Unreachable { .. } | CallError::Unknown { .. } => Cause::Unreachable,
-        CallError::NotHosted | CallError::Unavailable { .. } | CallError::Aborted => Cause::Unavailable,
+        CallError::NotHosted | CallError::Unavailable { .. } | CallError::Aborted | CallError::Moved(_) => {
+            Cause::Unavailable
+        }
         CallError::NotHeld | CallError::NotFresh => Cause::NotFresh,
         CallError::NoSpace => Cause::NoSpace,
         CallError::Overloaded => Cause::Overloaded,

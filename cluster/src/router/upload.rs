@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use super::core::Core;
 use super::metrics::{self, Cause};
 use super::retry::{Backoff, Next, after_leader};
-use super::write::{point_of, shard_of};
+use super::write::point_of;
 use super::{RouteError, Router};
 
 /// Bytes kept for another attempt.
@@ -208,7 +208,7 @@ impl Core {
         let mut hint = None;
         loop {
             let view = self.view();
-            let group = shard_of(&view, point);
+            let group = view.shard_of(point);
             let known = group.and_then(|group| view.leader(group));
             let beside = group.filter(|_| known.is_some() && last.is_none()).and_then(|group| view.voter_beside(group));
             let link = hint.take().or(beside).or(known.map(|leader| leader.node)).and_then(|node| view.link(node));
@@ -219,7 +219,7 @@ impl Core {
                 });
             }
             let (Some(group), Some(link)) = (group, link) else {
-                self.leader_appears(&|view| shard_of(view, point), &mut backoff, deadline).await;
+                self.leader_appears(&|view| view.shard_of(point), &mut backoff, deadline).await;
                 continue;
             };
             // A new id for every attempt: what an earlier one left behind is nobody's.
@@ -263,7 +263,7 @@ impl Core {
 
     async fn drop_blob(&self, point: u64, blob: BlobId) {
         let view = self.view();
-        let Some(group) = shard_of(&view, point) else { return };
+        let Some(group) = view.shard_of(point) else { return };
         let mut node = view.leader(group).map(|leader| leader.node);
         for _ in 0..2 {
             let Some(link) = node.and_then(|node| view.link(node)) else { return };

@@ -15,17 +15,11 @@ use super::lead::{ATTEMPT_MIN, Lead};
 use super::metrics::Cause;
 use super::retry::Backoff;
 use super::{Modes, RouteError, Router, Written};
-use crate::membership::View;
 
 /// How often a bucket that a shard does not know is looked up again for one write.
 const RESOLVE_MAX: u32 = 3;
 /// Keys in one delete.
 const DELETE_MAX: usize = 1000;
-
-/// The shard of a point of the hash space.
-pub(super) fn shard_of(view: &View, point: u64) -> Option<GroupId> {
-    view.layout().map.shard_of(point).map(|place| place.group)
-}
 
 /// The point at which a key lives.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
@@ -50,17 +44,19 @@ impl Core {
         (request, write): (RequestId, &Write),
         deadline: Instant,
     ) -> Result<Outcome, RouteError> {
-        let lead = Lead {
-            group: &|view| shard_of(view, point),
-            request: &|group, deadline_ms| {
-                Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone() })
-            },
-            attempt: self.options.attempt,
-            deadline,
+        let lead = Lead { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
+        let request = |group, deadline_ms| {
+            Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone() })
         };
-        let led = self.lead(lead).await?;
+        let led = self.lead(lead, &request).await?;
         match led.response {
-            Response::Written { outcome, ack } => {
+            Response::Written { mut outcome, ack } => {
+                for refusal in outcome.refusals_mut() {
+                    if let Refusal::Moved(split) = *refusal {
+                        self.membership.learn(split);
+                        *refusal = Refusal::WrongShard;
+                    }
+                }
                 Ok(Outcome { outcome, ack, group: led.group, repeated: led.repeated })
             }
             other => Err(self.nonsense(&other)),
@@ -86,9 +82,21 @@ impl Core {
             let bucket = newer.as_deref().unwrap_or(bucket);
             let done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
             match done.outcome {
+                // Whoever has the key now knows which requests the other one has carried out: the id stays.
                 WriteOutcome::Refused(Refusal::WrongShard) => {
-                    // The map is newer than the view. Whoever has the key now knows which requests the other one has carried out.
-                    self.wait_for_map(&mut backoff, deadline).await?;
+                    let view = self.view();
+                    let owner = |key| view.shard_of(point_of(bucket, key));
+                    match &write {
+                        Write::Rename(rename)
+                            if owner(key) == Some(done.group) && owner(&rename.from_key) != owner(key) =>
+                        {
+                            return Err(RouteError::Refused(Refusal::WrongShard));
+                        }
+                        // The split may have parted source and target: the caller decides anew whether bytes move.
+                        Write::Copy(_) | Write::CopyPart(_) => return Err(RouteError::Refused(Refusal::SourceChanged)),
+                        _ if owner(key) == Some(done.group) => self.wait_for_map(&mut backoff, deadline).await?,
+                        _ => {}
+                    }
                 }
                 WriteOutcome::Refused(Refusal::NoSuchBucket) if done.repeated => {
                     return Err(self.unknown("the bucket went after an attempt without an answer"));
@@ -106,7 +114,7 @@ impl Core {
                         // Root knows it: the shard is about to.
                         self.wait_for_map(&mut backoff, deadline).await?;
                     } else if !moved_to(&mut write, found.id, || {
-                        shard_of(&self.view(), point_of(&found, key)) == Some(done.group)
+                        self.view().shard_of(point_of(&found, key)) == Some(done.group)
                     }) {
                         return Err(self.slow_down(Cause::Unavailable, "the bucket was made anew in between"));
                     }
@@ -223,7 +231,7 @@ impl Core {
         let view = self.view();
         let mut by_shard = std::collections::BTreeMap::<Option<GroupId>, Vec<usize>>::new();
         for &at in open {
-            by_shard.entry(shard_of(&view, point_of(bucket, &keys[at].key))).or_default().push(at);
+            by_shard.entry(view.shard_of(point_of(bucket, &keys[at].key))).or_default().push(at);
         }
         // Without a map they go one by one, each to the shard that it turns out to have.
         by_shard

@@ -1,8 +1,9 @@
 //! RenameObject: one entry in the log, no bytes move. Old and new key must live in one shard.
 
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, RequestId};
-use holdfast_wire::request::{RenameObject, Write, WriteOutcome};
+use holdfast_wire::request::{Refusal, RenameObject, Write, WriteOutcome};
 use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 use sha2::{Digest, Sha256};
@@ -63,13 +64,9 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         input.source_if_modified_since.as_ref(),
         input.source_if_unmodified_since.as_ref(),
     );
-    if !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
-        return Err(custom(
-            "NotImplemented",
-            http::StatusCode::NOT_IMPLEMENTED,
-            "Old and new key live in different shards, between which a rename is not atomic: in this bucket it is \
-             possible below one top-level directory. Copy and delete instead.",
-        ));
+    // A repetition may be of a rename from before a split: then the shard has to say.
+    if input.client_token.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
+        return Err(across_shards());
     }
     let request = match input.client_token.as_deref() {
         Some(token) => {
@@ -80,9 +77,21 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     };
     let rename =
         RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition: target, from_condition: origin };
-    let answer = s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await.map_err(of_route)?;
+    let answer = match s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await {
+        Err(RouteError::Refused(Refusal::WrongShard)) => return Err(across_shards()),
+        answer => answer.map_err(of_route)?,
+    };
     let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
     Ok(written(RenameObjectOutput {}, seq, answer.ack))
+}
+
+fn across_shards() -> s3s::S3Error {
+    custom(
+        "NotImplemented",
+        http::StatusCode::NOT_IMPLEMENTED,
+        "Old and new key live in different shards, between which a rename is not atomic: in this bucket it is \
+         possible below one top-level directory. Copy and delete instead.",
+    )
 }
 
 #[cfg(test)]

@@ -89,7 +89,8 @@ fn uploads(rows: Rows<'_>, names: &impl Fn(&[Piece]) -> bool) -> Result<Vec<Name
 }
 
 impl Index {
-    /// Gives the group other `members`, and where it is root, another state; shares of quotas are handed out anew. On disk
+    /// Gives the group other `members`, and where it is root, another state without a split under way;
+    /// shares of quotas are handed out anew. On disk
     /// when this returns, all or nothing. Repeating it does no harm.
     pub fn take_over(&self, members: &[u8], change: impl FnOnce(&mut Root)) -> Result<(), IndexError> {
         let prefix = key::generation(self.0.group, self.0.state.read().generation);
@@ -100,6 +101,7 @@ impl Index {
             let mut root = (*root).clone();
             change(&mut root);
             batch.push(put(Table::Root, record::encode(&root)));
+            batch.push(Mutation::Remove(Space::Records, whole(&key::table(Table::Splits))));
         }
         for row in Rows::new(&*self.0.engine, prefix).under(&key::table(Table::Allowances)) {
             batch.push(Mutation::Remove(Space::Records, whole(&row?.0)));

@@ -17,7 +17,7 @@ use holdfast_wire::deleted::Why;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId, Seq, VersionId};
 use holdfast_wire::object::{Checksum, Detail, Object, Summary};
-use holdfast_wire::placement::{self, HashRange};
+use holdfast_wire::placement::{self, HashRange, ShardMap};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::Share;
 use serde::de::DeserializeOwned;
@@ -110,6 +110,13 @@ pub struct Splits {
     pub next: GroupId,
     /// The one that is under way.
     pub under_way: Option<SplitUnderWay>,
+}
+
+impl Splits {
+    /// The id of the next new shard: higher than any that there was or was to be.
+    pub fn next_child(&self, map: &ShardMap) -> GroupId {
+        self.next.max(GroupId(map.groups.last().map_or(0, |place| place.group.0) + 1))
+    }
 }
 
 /// A split of a shard.

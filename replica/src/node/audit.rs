@@ -1,14 +1,54 @@
 //! What a running node tells those who audit it: tests, simulations, operators with doubts.
 
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::placement::HashRange;
 
 use super::Node;
-use crate::index::IndexError;
+use crate::index::{IndexError, SplitUnderWay};
 
 /// Rows read in one go.
 const PAGE: usize = 1000;
 
+/// How far a split has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SplitStep {
+    /// It stands in root's log.
+    Ordered,
+    /// The shard's members copy its rows.
+    Preparing,
+    /// There is no way back.
+    Decided,
+    /// Both halves are in force.
+    Applied,
+    /// The new shard runs, and the map has yet to show it.
+    Started,
+}
+
 impl Node {
+    /// How far the split that is under way has come on this node, if it is in root.
+    pub fn split_step(&self) -> Option<SplitStep> {
+        let host = self.inner.host().ok()?;
+        let SplitUnderWay { split, round } = host.group(GroupId::ROOT).ok()?.index().split_under_way()?;
+        Some(match host.group(split.parent) {
+            _ if host.group(split.child).is_ok() => SplitStep::Started,
+            Ok(parent) if parent.index().last_split() == Some(split) => SplitStep::Applied,
+            _ if round > 0 => SplitStep::Decided,
+            Ok(parent) if parent.index().planned() == Some(split) => SplitStep::Preparing,
+            _ => SplitStep::Ordered,
+        })
+    }
+
+    /// The points that a shard holds here.
+    pub fn range_of(&self, shard: GroupId) -> Option<HashRange> {
+        self.inner.host().ok()?.group(shard).ok()?.index().range()
+    }
+
+    /// The objects of a shard here.
+    pub fn objects_of(&self, shard: GroupId) -> u64 {
+        let usages = self.inner.host().and_then(|host| host.group(shard)).map(|shard| shard.index().usages());
+        usages.iter().flatten().map(|one| one.usage.weight().objects).sum()
+    }
+
     /// Its id, once it has one and its groups run.
     pub fn id(&self) -> Option<NodeId> {
         self.inner.host().ok().map(|host| host.id())

@@ -4,21 +4,29 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::membership::Membership;
+use holdfast_wire::heartbeat::UNSAID;
 use holdfast_wire::seam::Clock;
-
-use super::neighbours::Neighbours;
 
 /// The clock by which a node stamps commands: its own, unless most of the others say otherwise.
 pub struct ClusterClock {
     pub own: Arc<dyn Clock>,
-    pub neighbours: Arc<Neighbours>,
+    pub membership: Arc<Membership>,
+}
+
+impl ClusterClock {
+    /// What each node's clock says by now, as far as it has told its time: it goes on since then as ours does.
+    pub fn all(&self) -> Vec<u64> {
+        let view = self.membership.view();
+        let told = view.peers().filter(|heard| heard.heartbeat.clock_ms != UNSAID);
+        let others = told.map(|heard| heard.heartbeat.clock_ms + heard.at.elapsed().as_millis() as u64);
+        others.chain([self.own.unix_millis()]).collect()
+    }
 }
 
 impl Clock for ClusterClock {
     fn unix_millis(&self) -> u64 {
-        let mut clocks = self.neighbours.clocks();
-        clocks.push(self.own.unix_millis());
-        reached(&mut clocks)
+        reached(&mut self.all())
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId, RequestId};
@@ -181,6 +182,7 @@ pub async fn settle(
     stamp: &Stamp,
     config: &NodeConfig,
     client: &Client,
+    router: &Router,
     random: &dyn Random,
     holds_nothing: bool,
 ) -> Result<Identity, IdentityError> {
@@ -202,7 +204,7 @@ pub async fn settle(
                     finish_founding(stamp, config, client, &identity, founding).await?;
                 }
             }
-            None => start_founding_or_join(stamp, config, client, random, request).await?,
+            None => start_founding_or_join(stamp, config, client, router, random, request).await?,
         }
         if let Some(identity) = stamp.identity()
             && identity.founding.as_ref().is_none_or(|founding| founding.begun)
@@ -231,6 +233,7 @@ async fn start_founding_or_join(
     stamp: &Stamp,
     config: &NodeConfig,
     client: &Client,
+    router: &Router,
     random: &dyn Random,
     request: RequestId,
 ) -> Result<(), IdentityError> {
@@ -242,7 +245,7 @@ async fn start_founding_or_join(
         return Ok(());
     }
     if let Some(at) = hellos.iter().position(|hello| hello.as_ref().is_ok_and(|hello| hello.begun)) {
-        return join(stamp, config, client, &others[at].1, request).await;
+        return join(stamp, config, router, &others[at].1, request).await;
     }
     let everybody_fresh = hellos.iter().all(|hello| hello.as_ref().is_ok_and(|hello| hello.cluster.is_none()));
     let first = config.peers.iter().map(|(name, _)| name).min();
@@ -345,11 +348,11 @@ async fn finish_founding(
     Ok(())
 }
 
-/// Asks root for an identity, through any member and by way of its hints.
+/// Asks root's leader for an identity. The node at `through` has said that there is a cluster; it need not be in root.
 async fn join(
     stamp: &Stamp,
     config: &NodeConfig,
-    client: &Client,
+    router: &Router,
     through: &str,
     request: RequestId,
 ) -> Result<(), IdentityError> {
@@ -359,26 +362,13 @@ async fn join(
         address: config.address.clone(),
         version: config.version.clone(),
     };
-    let ask = |address: String, target_node: Option<NodeId>| {
-        let remote = Remote::new(client.clone(), Target { address, cluster: None, node: target_node });
-        let join = RootRequest::Join { request, node: node.clone() };
-        async move { remote.call(Request::Root(join), Body::empty()).await }
-    };
-    let mut answer = ask(through.to_owned(), None).await;
-    if let Err(CallError::NotLeader { leader: Some(leader) }) = &answer {
-        let remote = Remote::new(client.clone(), Target { address: through.to_owned(), cluster: None, node: None });
-        if let Ok((Response::View(view), _)) = remote.call(Request::View, Body::empty()).await
-            && let Some(node) = view.layout.nodes.iter().find(|node| node.id == *leader)
-        {
-            answer = ask(node.address.clone(), Some(*leader)).await;
-        }
-    }
-    match answer {
-        Ok((Response::Joined { cluster, node }, _)) => {
+    let join = Request::Root(RootRequest::Join { request, node });
+    match router.ask_leader(GroupId::ROOT, &join, Instant::now() + ASK_WITHIN).await {
+        Ok(Response::Joined { cluster, node }) => {
             tracing::info!(%cluster, %node, name = config.name, "joined the cluster as a new node");
             stamp.set(Identity::joined(cluster, node, config.name.clone()))
         }
-        Ok((other, _)) => {
+        Ok(other) => {
             stamp.wait(format!("the cluster refuses this node: {other:?}"));
             tracing::warn!(?other, "the cluster refuses this node");
             Ok(())
@@ -395,6 +385,7 @@ async fn join(
 mod tests {
     use futures::FutureExt;
     use futures::future::BoxFuture;
+    use holdfast_cluster::membership::Membership;
     use holdfast_wire::handshake::{self, ClusterSecret};
     use holdfast_wire::seam::{MemoryNet, OsRandom, Seams};
     use holdfast_wire::transport::{Handler, Identities, serve};
@@ -403,6 +394,11 @@ mod tests {
 
     use super::*;
     use crate::file::SimulatedFiles;
+
+    fn deaf(client: &Client) -> Router {
+        let membership = Membership::start(client.clone(), None, Vec::new(), Seams::real());
+        Router::new(membership, Seams::real(), Default::default())
+    }
 
     /// Stamps another node and begins before it answers that node's question.
     struct Founder {
@@ -444,7 +440,8 @@ mod tests {
         let _serving = AbortOnDropHandle::new(tokio::spawn(serving));
 
         let client = Client::new(seams("n2"), secret);
-        let identity = settle(&stamp, &config, &client, &OsRandom, true).await.unwrap();
+        let router = deaf(&client);
+        let identity = settle(&stamp, &config, &client, &router, &OsRandom, true).await.unwrap();
         assert_eq!((identity.node, identity.cluster), (offer.node, offer.cluster));
         assert!(identity.founding.is_some_and(|founding| founding.begun), "it begins its groups");
     }
@@ -458,7 +455,8 @@ mod tests {
         let stamp = Stamp::load(Arc::new(files), &config).unwrap();
         let seams = Seams { net: MemoryNet::default().host("n1"), ..Seams::real() };
         let client = Client::new(seams, ClusterSecret::new("secret"));
-        let settling = settle(&stamp, &config, &client, &OsRandom, true);
+        let router = deaf(&client);
+        let settling = settle(&stamp, &config, &client, &router, &OsRandom, true);
         assert!(tokio::time::timeout(Duration::from_secs(1), settling).await.is_err());
         let why = stamp.waiting().unwrap();
         assert!(

@@ -21,11 +21,9 @@ impl Host {
         let transfers = self.groups().into_iter().filter(|group| group.leads()).map(|group| async move {
             let voters = group.status().voters;
             let deadline = Instant::now() + Duration::from_millis(1500);
-            let ready = |voter: &&NodeId| {
-                self.neighbours().alive(**voter).is_some_and(|heartbeat| heartbeat.not_ready.is_none())
-            };
+            let ready = |voter: &&NodeId| self.peer(**voter).is_some_and(|heartbeat| heartbeat.not_ready.is_none());
             let alive = voters.iter().find(ready);
-            let alive = alive.or_else(|| voters.iter().find(|voter| self.neighbours().alive(**voter).is_some()));
+            let alive = alive.or_else(|| voters.iter().find(|voter| self.peer(**voter).is_some()));
             if let Some(to) = alive
                 && let Err(error) = group.transfer(*to, deadline).await
             {

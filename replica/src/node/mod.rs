@@ -10,8 +10,8 @@ mod frozen;
 mod host;
 mod identity;
 mod leave;
+mod lives;
 mod load;
-mod neighbours;
 mod restore;
 mod salvage;
 mod stray;
@@ -25,26 +25,30 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_wire::error::CallError;
 use holdfast_wire::fault::{FAULT, FaultAnswer};
 use holdfast_wire::handshake;
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, UNSAID};
+use holdfast_wire::heartbeat::{GroupStatus, Heartbeat};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::Request;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::{Answer, Body, Service};
+use holdfast_wire::split::SplitOrder;
 use holdfast_wire::transport::{self, Client, HEARTBEATS, Handler, Identities, serve_heartbeats};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::blob::{BlobError, BlobOptions, BlobStore};
+use crate::blob::BlobError;
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
-use crate::log::{Log, LogError, LogOptions};
+use crate::log::{LogError, LogOptions};
 use crate::task::split;
 
+pub use audit::SplitStep;
 pub use config::NodeConfig;
 pub use founding::Hello;
 pub use host::{Host, NodeMetrics};
@@ -56,7 +60,7 @@ pub use stray::Stray;
 use faults::Faults;
 use format::{Format, FormatError};
 use founding::{BEGIN, FOUND, HELLO, Stamp};
-use frozen::Frozen;
+use lives::{Lives, open};
 
 /// How often a node that is crashed by order says so.
 const LAST_HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
@@ -100,6 +104,7 @@ pub enum NodeError {
 /// A running node. [`stop`](Self::stop) ends it in order; dropping it ends its tasks.
 pub struct Node {
     inner: Arc<Inner>,
+    membership: Arc<Membership>,
     tasks: TaskTracker,
     stop: CancellationToken,
     serving: CancellationToken,
@@ -177,15 +182,27 @@ impl Node {
             serving.clone(),
         ));
         let client = Client::new(seams.clone(), config.secret.clone());
-        let lives = Lives { inner: inner.clone(), config, seams, files, format, engine, client, tasks: tasks.clone() };
+        let others = config.peers.iter().filter(|(name, _)| *name != config.name);
+        let seeds = others.map(|(_, address)| address.clone()).collect();
+        // With connections of its own, so that Raft's messages queue behind no client's.
+        let dial = Client::new(seams.clone(), config.secret.clone());
+        let membership = Membership::start(dial, Some(inner.clone()), seeds, seams.clone());
+        let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
+        let lives =
+            Lives { inner: inner.clone(), router, config, seams, files, format, engine, client, tasks: tasks.clone() };
         let (living, stopped) = (lives.run(log, blobs, stop.clone()), stop.clone());
         tasks.spawn(async move { stopped.run_until_cancelled_owned(living).await });
-        Ok(Self { inner, tasks, stop, serving, local_address })
+        Ok(Self { inner, membership, tasks, stop, serving, local_address })
     }
 
     /// The replica as a service, without a socket between.
     pub fn service(&self) -> Arc<dyn Service> {
         self.inner.clone()
+    }
+
+    /// The cluster as this node hears it; the other parts of its process need not listen themselves.
+    pub fn membership(&self) -> &Arc<Membership> {
+        &self.membership
     }
 
     /// The peer port's address.
@@ -245,7 +262,8 @@ impl Node {
         let host = self.inner.host();
         async move {
             let host = host.map_err(|error| error.to_string())?;
-            let begun = split::order(&host, shard).await.map_err(|error| error.to_string())?;
+            let begun =
+                split::order(&host, SplitOrder { shard, dry_run: false }).await.map_err(|error| error.to_string())?;
             begun.map(drop).map_err(|refusal| refusal.to_string())
         }
     }
@@ -266,10 +284,10 @@ impl Node {
         if let Some(host) = &host {
             host.stop().await;
         }
+        self.membership.stop().await;
         self.serving.cancel();
         self.tasks.close();
         self.tasks.wait().await;
-        *self.inner.host.write() = None;
     }
 }
 
@@ -277,6 +295,9 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.stop.cancel();
         self.serving.cancel();
+        self.membership.close();
+        // The host reaches itself through its router.
+        *self.inner.host.write() = None;
     }
 }
 
@@ -296,91 +317,6 @@ fn log_salt(files: &dyn Files, config: &NodeConfig, seams: &Seams) -> std::io::R
             Ok(salt)
         }
     }
-}
-
-/// Opens what a life of the node needs of its data directory.
-async fn open(config: &NodeConfig, seams: &Seams, files: &Arc<dyn Files>) -> Result<(Log, BlobStore), NodeError> {
-    let log = Log::open(files.clone(), config.data.join("log"), config.log).await?;
-    let options = BlobOptions::default();
-    let blobs = BlobStore::open_with(files.clone(), config.data.join("blobs"), seams.clock.clone(), options).await?;
-    Ok((log, blobs))
-}
-
-/// What every life of the node is made of. There is one, unless the fault API ends it.
-struct Lives {
-    inner: Arc<Inner>,
-    config: NodeConfig,
-    seams: Seams,
-    files: Arc<dyn Files>,
-    format: Arc<Format>,
-    engine: Arc<dyn Engine>,
-    client: Client,
-    tasks: TaskTracker,
-}
-
-impl Lives {
-    async fn run(self, mut log: Log, mut blobs: BlobStore, stop: CancellationToken) {
-        loop {
-            let life = stop.child_token();
-            let Some(faults) = self.config.faults.clone() else { return self.live(log, blobs, life).await };
-            tokio::select! {
-                () = self.live(log.clone(), blobs, life.clone()) => return,
-                () = faults.crash_ordered() => {}
-            }
-            life.cancel();
-            let host = self.inner.host.write().take();
-            let mut frozen = Frozen::default();
-            if let Some(host) = host {
-                *self.inner.last_heartbeat.write() = Some(last_heartbeat(host.heartbeat()));
-                let groups = host.groups();
-                host.stop().await;
-                frozen = Frozen::of(&groups);
-            } else {
-                log.close().await;
-            }
-            faults.stay_down(frozen).await;
-            (log, blobs) = match open(&self.config, &self.seams, &self.files).await {
-                Ok(opened) => opened,
-                Err(error) => {
-                    self.inner.failed.send_replace(Some(error.to_string()));
-                    return;
-                }
-            };
-            faults.up();
-        }
-    }
-
-    async fn live(&self, log: Log, blobs: BlobStore, life: CancellationToken) {
-        let Self { inner, config, seams, files, format, engine, client, tasks } = self;
-        let identity =
-            match founding::settle(&inner.stamp, config, client, &*seams.random, log.groups().is_empty()).await {
-                Ok(identity) => identity,
-                Err(error) => {
-                    inner.failed.send_replace(Some(error.to_string()));
-                    return;
-                }
-            };
-        let host = Host::new(
-            identity,
-            inner.stamp.clone(),
-            config.clone(),
-            seams.clone(),
-            files.clone(),
-            format.clone(),
-            engine.clone(),
-            log,
-            blobs,
-            client.clone(),
-            inner.failed.clone(),
-        );
-        *inner.host.write() = Some(host.clone());
-        host.run(tasks.clone(), life).await;
-    }
-}
-
-/// The last words of a node that is crashed by order: who it is, and nothing that others could rely on.
-fn last_heartbeat(last: Heartbeat) -> Heartbeat {
-    Heartbeat { not_ready: Some(faults::CRASHED.to_owned()), groups: Vec::new(), clock_ms: UNSAID, ..last }
 }
 
 impl Inner {
@@ -477,7 +413,9 @@ impl Handler for Inner {
         match faults.life() {
             Ok(life) => until(life, self.answer_peer(path, head, payload)).boxed(),
             // Who it is remains visible.
-            Err(_) if path == HEARTBEATS => futures::future::ready(Ok(serve_heartbeats(self.heartbeats()))).boxed(),
+            Err(_) if path == HEARTBEATS => {
+                futures::future::ready(Ok(serve_heartbeats(&head, self.heartbeats()))).boxed()
+            }
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }
     }

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::placement::HashRange;
+use holdfast_wire::placement::{HashRange, ShardMap};
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, Write, WriteOutcome};
 use holdfast_wire::seam::Seams;
+use holdfast_wire::split::Split;
 
 use super::restore::settle;
 use super::{Identity, IdentityError, NodeConfig, log_salt, stray};
@@ -189,9 +190,10 @@ impl Salvage {
 
         let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
+        let map = self.settle_splits(root.layout.map.clone())?;
         let mut lost = Vec::new();
         // Root comes last: the map in it says what else there is to do, should this be interrupted.
-        for place in root.layout.map.groups.iter().rev() {
+        for place in map.groups.iter().rev() {
             let group = place.group;
             let failed = |source| SalvageError::Index { group, source };
             let only = BTreeSet::from([node]);
@@ -201,6 +203,7 @@ impl Salvage {
                     lost.extend(self.let_go_of_lost(&index).await?);
                     let position = index.applied().position.unwrap_or_default();
                     let change = |root: &mut Root| {
+                        root.layout.map = map.clone();
                         settle(root, &self.config, cluster);
                     };
                     index.take_over(&members(position), change).map_err(failed)?;
@@ -225,6 +228,38 @@ impl Salvage {
         self.files.remove_file(&mark(data)).map_err(data_error)?;
         self.files.sync_dir(data).map_err(data_error)?;
         Ok(lost)
+    }
+
+    /// Makes map and shards agree on every split that either of them knows, and gives up those that were only planned. The
+    /// logs of root and of a shard may have stopped on different sides of one.
+    fn settle_splits(&self, mut map: ShardMap) -> Result<ShardMap, SalvageError> {
+        let mut next: BTreeSet<GroupId> = map.shards().map(|place| place.group).chain(self.log.groups()).collect();
+        next.remove(&GroupId::ROOT);
+        // Ids rise with time: parents come before their children, and children in the order of their birth.
+        while let Some(group) = next.pop_first() {
+            let failed = |source| SalvageError::Index { group, source };
+            let Some(index) = self.applied(group, true)? else { continue };
+            if let Some(((parent, _), range)) = index.lineage().parent.zip(index.range()) {
+                self.blobs.descends(group, parent);
+                map.divide(Split { parent, child: group, at: range.first });
+            }
+            if let Some(split) = index.last_split() {
+                map.divide(split);
+                // Elder children are named by nothing here.
+                next.extend((group.0 + 1..=split.child.0).map(GroupId));
+            }
+            let apply = |command| apply_one(&index, command, self.seams.clock.unix_millis()).map_err(failed);
+            if let Some(Split { child, .. }) = index.planned() {
+                apply(Command::DropSplit { child })?;
+            }
+            for (child, at) in map.groups.iter().filter_map(|place| Some((place.group, place.range?.first))) {
+                if index.range().is_some_and(|held| held.cut(at).is_some()) {
+                    apply(Command::PlanSplit(Split { parent: group, child, at }))?;
+                    apply(Command::Split { child, round: 0 })?;
+                }
+            }
+        }
+        Ok(map)
     }
 
     /// The index of a group with what the log has applied to it: all of it, or only what is known to be committed. `None`
@@ -338,10 +373,15 @@ fn end_of(lock: &ObjectLock) -> u64 {
     lock.retention.map_or(0, |retention| retention.until_ms + 1)
 }
 
-fn write_one(index: &Index, write: Write, now_ms: u64) -> Result<(), IndexError> {
+/// Applies a command that no log has.
+fn apply_one(index: &Index, command: Command, now_ms: u64) -> Result<Outcome, IndexError> {
     let last = index.applied().position.unwrap_or_default();
-    let envelope = Envelope { request: None, now_ms, command: Command::Write(write) }.encode();
-    let (outcome, _) = index.apply(Position { index: last.index + 1, ..last }, Entry::Command(&envelope))?;
+    let envelope = Envelope { request: None, now_ms, command }.encode();
+    Ok(index.apply(Position { index: last.index + 1, ..last }, Entry::Command(&envelope))?.0)
+}
+
+fn write_one(index: &Index, write: Write, now_ms: u64) -> Result<(), IndexError> {
+    let outcome = apply_one(index, Command::Write(write), now_ms)?;
     let refusal = match &outcome {
         Outcome::Written(WriteOutcome::Refused(refusal)) => Some(refusal),
         Outcome::Written(WriteOutcome::Deleted { keys, .. }) => keys.iter().find_map(|key| key.as_ref().err()),

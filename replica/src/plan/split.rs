@@ -1,7 +1,12 @@
 //! Which shard should become two: one that has grown too large for a node to bring over at once, or for one leader.
 
+use std::collections::BTreeMap;
+
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::GroupId;
+use holdfast_wire::split::SplitReason;
+
+use super::{GroupReport, NodeReport};
 
 /// A shard that holds more does not move any more without being noticed.
 const BYTES: u64 = 10 << 30;
@@ -11,6 +16,8 @@ const PART_OF_DISK: u64 = 100;
 const NODES: usize = 4;
 /// Shards that every node should have.
 const PER_NODE: usize = 2;
+/// A node that uses more of its CPU is busy.
+const HOT: f64 = 0.7;
 /// There is no way back yet: a shard that holds less waits until it has grown.
 const WORTH: u64 = 50_000;
 
@@ -29,19 +36,43 @@ pub struct Size {
     pub free: u64,
 }
 
-/// The shard that should split next. `rows`: so many are too many; 0: none splits by itself.
-pub fn due(layout: &Layout, sizes: &[Size], rows: u64) -> Option<GroupId> {
+/// Shards that alone keep their leader's node busy, with the percent of its CPU in use. Moving such a shard helps nobody.
+pub fn hot(nodes: &[NodeReport], groups: &[GroupReport]) -> BTreeMap<GroupId, u32> {
+    let mut cpu: BTreeMap<_, _> = nodes.iter().map(|node| (node.node, (node.other.cpu, node.has.cpu))).collect();
+    for group in groups {
+        for voter in &group.voters {
+            let leading = if group.leader == Some(*voter) { group.leading } else { 0.0 };
+            cpu.entry(*voter).and_modify(|(used, _)| *used += group.takes.cpu + leading);
+        }
+    }
+    let hot = groups.iter().filter_map(|group| {
+        let (used, has) = *cpu.get(&group.leader?)?;
+        let is_hot = has > 0.0 && used > HOT * has && group.takes.cpu + group.leading > used / 2.0;
+        is_hot.then(|| (group.group, (100.0 * used / has) as u32))
+    });
+    hot.collect()
+}
+
+/// The shard that should split next, and why. `rows`: so many are too many; 0: none splits by itself.
+pub fn due(layout: &Layout, sizes: &[Size], hot: &BTreeMap<GroupId, u32>, rows: u64) -> Option<(GroupId, SplitReason)> {
     if rows == 0 {
         return None;
     }
     let has_room = |size: &&Size| size.bytes < size.free;
     let is_shard = |size: &&Size| layout.map.group(size.group).is_some_and(|place| place.range.is_some());
     let shards = || sizes.iter().filter(is_shard).filter(has_room);
-    let largest = shards().max_by_key(|size| (size.rows, size.bytes, size.group))?;
-    let too_long = |size: &&Size| size.rows > rows || size.bytes > BYTES && size.bytes > size.disk / PART_OF_DISK;
+    let too_large = |size: &&Size| size.rows > rows || size.bytes > BYTES && size.bytes > size.disk / PART_OF_DISK;
+    if let Some(size) = shards().filter(too_large).max_by_key(|size| (size.bytes, size.group)) {
+        let why = if size.rows > rows { SplitReason::Rows(size.rows) } else { SplitReason::Bytes(size.bytes) };
+        return Some((size.group, why));
+    }
+    let worth = || shards().filter(|size| size.rows >= WORTH);
+    if let Some((percent, group)) = worth().filter_map(|size| Some((*hot.get(&size.group)?, size.group))).max() {
+        return Some((group, SplitReason::Cpu(percent)));
+    }
     let few = layout.nodes.len() >= NODES && layout.map.shards().count() < PER_NODE * layout.nodes.len();
-    let crowded = shards().filter(too_long).max_by_key(|size| (size.bytes, size.group));
-    crowded.or(Some(largest).filter(|largest| few && largest.rows >= WORTH)).map(|size| size.group)
+    let largest = worth().max_by_key(|size| (size.rows, size.bytes, size.group))?;
+    few.then_some((largest.group, SplitReason::FewShards))
 }
 
 #[cfg(test)]
@@ -51,6 +82,7 @@ mod tests {
     use holdfast_wire::placement::{GroupPlace, HashRange, ShardMap};
 
     use super::*;
+    use crate::plan::Amounts;
 
     fn layout(nodes: u64, shards: u32) -> Layout {
         let node =
@@ -76,18 +108,51 @@ mod tests {
     #[test]
     fn what_has_grown_too_large_splits_and_nothing_else() {
         let three = layout(3, 4);
-        let due = |layout: &Layout, sizes: &[Size]| due(layout, sizes, 1000).map(|group| group.0);
+        let due =
+            |layout: &Layout, sizes: &[Size]| due(layout, sizes, &BTreeMap::new(), 1000).map(|(group, _)| group.0);
         assert_eq!(due(&three, &[size(1, 900, 1), size(2, 1000, 10)]), None);
         assert_eq!(due(&three, &[size(1, 1001, 1), size(2, 10, 1)]), Some(1));
         assert_eq!(due(&three, &[size(1, 10, 11), size(2, 10, 30)]), Some(2), "the largest first");
         assert_eq!(due(&three, &[Size { free: 1 << 30, ..size(1, 1001, 1) }]), None, "no room for the halves");
         assert_eq!(due(&three, &[Size { disk: 4000 << 30, ..size(1, 10, 11) }]), None, "a large disk");
-        assert_eq!(super::due(&three, &[size(1, 1001, 99)], 0), None, "it is turned off");
+        assert_eq!(super::due(&three, &[size(1, 1001, 99)], &BTreeMap::new(), 0), None, "it is turned off");
+    }
+
+    #[test]
+    fn a_shard_splits_that_alone_keeps_its_leader_busy() {
+        let cpu = |cpu| Amounts { cpu, ..Amounts::default() };
+        let nodes = [NodeReport {
+            node: NodeId(1),
+            zone: String::new(),
+            weight: 100,
+            has: cpu(1000.0),
+            other: cpu(100.0),
+            may_lead: true,
+        }];
+        let group = |id, leading| GroupReport {
+            group: GroupId(id),
+            voters: vec![NodeId(1)],
+            whole: vec![NodeId(1)],
+            leader: Some(NodeId(1)),
+            takes: cpu(50.0),
+            leading,
+            moved_ms: 0,
+            led_ms: 0,
+        };
+        let due = |first, second, rows| {
+            let hot = hot(&nodes, &[group(1, first), group(2, second)]);
+            due(&layout(3, 4), &[size(1, rows, 1), size(2, rows, 1)], &hot, 1 << 40)
+        };
+        assert_eq!(due(600.0, 0.0, WORTH), Some((GroupId(1), SplitReason::Cpu(80))));
+        assert_eq!(due(400.0, 0.0, WORTH), None, "the node has time left");
+        assert_eq!(due(300.0, 300.0, WORTH), None, "one of the two can move");
+        assert_eq!(due(600.0, 0.0, WORTH - 1), None);
     }
 
     #[test]
     fn more_than_three_nodes_get_shards_enough() {
-        let due = |nodes, sizes: &[Size]| due(&layout(nodes, 4), sizes, 1 << 40).map(|group| group.0);
+        let due =
+            |nodes, sizes: &[Size]| due(&layout(nodes, 4), sizes, &BTreeMap::new(), 1 << 40).map(|(group, _)| group.0);
         let sizes = [size(1, 60_000, 1), size(3, 70_000, 1), size(4, 10, 1)];
         assert_eq!(due(3, &sizes), None);
         assert_eq!(due(4, &sizes), Some(3));

@@ -23,7 +23,7 @@ pub async fn backup(host: &Arc<Host>, request: BackupRequest, deadline: Instant)
         BackupRequest::Cut { group } => cut(host, group, deadline).await,
         BackupRequest::Blob { group, blob } => whole_blob(host, group, blob).await,
         BackupRequest::Hold { for_ms } => {
-            host.hold_blobs(Instant::now() + Duration::from_millis(for_ms.into()).min(HOLD_MAX));
+            host.tasks().hold.extend(Instant::now() + Duration::from_millis(for_ms.into()).min(HOLD_MAX));
             Ok((Response::Done, Body::empty()))
         }
     }

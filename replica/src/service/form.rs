@@ -26,7 +26,7 @@ pub fn read_by_all(host: &Host) -> Result<(), Older> {
     if host.config().secret.versions().older() > 0 {
         return Err(Older::Connected);
     }
-    let silent = |node: &&NodeInfo| node.id != host.id() && host.neighbours().alive(node.id).is_none();
+    let silent = |node: &&NodeInfo| node.id != host.id() && host.peer(node.id).is_none();
     match host.layout().borrow().nodes.iter().find(silent) {
         Some(node) => Err(Older::Silent(node.name.clone())),
         None => Ok(()),

@@ -54,7 +54,7 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
             Ok((encode(&response), body))
         }
         .boxed(),
-        HEARTBEATS => futures::future::ready(Ok(serve_heartbeats(host.heartbeats()))).boxed(),
+        HEARTBEATS => futures::future::ready(Ok(serve_heartbeats(&head, host.heartbeats()))).boxed(),
         APPEND => append(host, head, payload).boxed(),
         VOTE => vote(host, head).boxed(),
         TRANSFER => transfer(host, head).boxed(),
@@ -67,23 +67,23 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
         SHARD => shard(host, head).boxed(),
         SCRUB => async move {
             let order = decode(&head)?;
-            let state = host.scrub().obey(order, host.seams().clock.unix_millis());
+            let state = host.tasks().scrub.obey(order, host.seams().clock.unix_millis());
             Ok((encode(&state), Body::empty()))
         }
         .boxed(),
         FIGURES => async move {
-            let pause = host.balancing().hear(decode(&head)?);
+            let pause = host.tasks().balancing.hear(&host, decode(&head)?).map_err(super::unavailable)?;
             Ok((encode(&host.figures(pause)), Body::empty()))
         }
         .boxed(),
         BALANCE => async move {
-            let balance = host.balancing().answer(&host, decode(&head)?)?;
+            let balance = host.tasks().balancing.answer(&host, decode(&head)?).await?;
             Ok((encode(&balance), Body::empty()))
         }
         .boxed(),
         SPLIT => async move { Ok((encode(&split::order(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
         PREPARED => {
-            async move { Ok((encode(&host.splitting().prepared(&host, decode(&head)?)), Body::empty())) }.boxed()
+            async move { Ok((encode(&host.tasks().splitting.prepared(&host, decode(&head)?)), Body::empty())) }.boxed()
         }
         MIDDLE => async move { Ok((encode(&split::middle(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
         HOLDS => async move {

@@ -13,8 +13,6 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::{CopyObject, Request, Response, RootRefusal, RootRequest, Write};
-use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::Remote;
 use holdfast_wire::usage::{Share, Usage};
 use tokio::time::{Instant, timeout_at};
 
@@ -48,7 +46,7 @@ pub async fn share_out(
     deadline: Instant,
 ) -> Result<bool, CallError> {
     let late = |_| CallError::Overloaded;
-    let mut last = timeout_at(deadline, host.quotas().0.lock()).await.map_err(late)?;
+    let mut last = timeout_at(deadline, host.root_locks().quotas.0.lock()).await.map_err(late)?;
     last.retain(|_, (at, _)| at.elapsed() < BELIEVED_FOR);
     if let (Some((_, left)), Some((_, need))) = (last.get(&bucket), asks)
         && !left.holds(need)
@@ -58,7 +56,7 @@ pub async fn share_out(
     let buckets = host.group(GroupId::ROOT)?.index().buckets();
     let Some(found) = buckets.iter().find(|found| found.id == bucket) else { return Ok(true) };
     let Some(quota) = found.configuration.quota.filter(|_| found.state == BucketState::Active) else { return Ok(true) };
-    let _all = host.splitting().all_shown(host, deadline).await?;
+    let _all = host.tasks().splitting.all_shown(host, deadline).await?;
     let Outcome::Round(round) = propose(host, None, RootCommand::BeginRound, deadline).await? else {
         return Err(CallError::Unavailable { reason: "no round could be begun".to_owned() });
     };
@@ -158,17 +156,9 @@ pub async fn ask(
     need: Share,
     deadline: Instant,
 ) -> Result<bool, CallError> {
-    let unknown = || CallError::Unavailable { reason: "root's leader is not known".to_owned() };
-    let leader = host.leader_of(GroupId::ROOT).ok_or_else(unknown)?;
-    if leader == host.id() {
-        return share_out(host, bucket.id, Some((group, need)), deadline).await;
-    }
-    let target = host.peers().target(leader).ok_or_else(unknown)?;
-    let request = RootRequest::ShareQuota { bucket: bucket.id, group, need };
-    let remote = Remote::new(host.client().clone(), target);
-    let asked = timeout_at(deadline, remote.call(Request::Root(request), Body::empty())).await;
-    let (answer, _) = asked.map_err(|_| CallError::Overloaded)??;
-    match answer {
+    let request = Request::Root(RootRequest::ShareQuota { bucket: bucket.id, group, need });
+    // Whatever became of the question, the write that asks was not applied.
+    match host.router().ask_leader(GroupId::ROOT, &request, deadline).await.map_err(super::unavailable)? {
         Response::Done => Ok(true),
         Response::RootRefused(RootRefusal::QuotaExceeded) => Ok(false),
         _ => Err(CallError::Malformed { reason: "an answer of another kind".to_owned() }),

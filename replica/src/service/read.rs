@@ -25,7 +25,7 @@ use holdfast_wire::planted::Fault;
 /// Answers a read.
 pub async fn read(host: &Arc<Host>, request: ReadRequest, deadline: Instant) -> Answer {
     let started = Instant::now();
-    let group = host.group(request.group)?;
+    let group = host.group_soon(request.group).await?;
     let bucket = bucket_of(&request.read);
     let stale = Fault::StaleList.is_planted() && matches!(request.read, Read::List(_))
         || Fault::LeaseUnchecked.is_planted() && group.leads();
@@ -79,9 +79,11 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
     let index = group.index();
     let reader = index.reader();
     // Joined with others' by an old map, it would be short, or show something twice.
-    let fits = |held: Option<HashRange>| match asked.is_none_or(|asked| held.is_none_or(|held| held == asked)) {
+    let fits = |held: Option<HashRange>| match asked.is_none_or(|asked| held.is_none_or(|held| held == asked))
+        || Fault::GapListed.is_planted()
+    {
         true => Ok(()),
-        false => Err(CallError::NotHosted),
+        false => Err(moved(group)),
     };
     fits(reader.range())?;
     let home = bucket_of(&read).map(|bucket| index.bucket(bucket));
@@ -101,7 +103,7 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
         }
         Read::ListParts { bucket, key, upload, after, limit } => {
             if !home.is_some_and(|home| reader.holds(&home, &key)) {
-                return Err(CallError::NotHosted);
+                return Err(moved(group));
             }
             match reader.list_parts(bucket, &key, upload, after, limit).map_err(super::unavailable)? {
                 Some((upload, parts, more)) => done(Response::Parts { upload: Box::new(upload), parts, more }),
@@ -125,10 +127,15 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
             let Some(home) = index.bucket(bucket) else { return done(Response::NotRead(NotRead::NoSuchBucket)) };
             let (due, more) = reader.due(&home, limit).map_err(super::unavailable)?;
             let indexing = reader.indexing(bucket).map_err(super::unavailable)?;
-            let done_here = (host.id(), host.lifecycle().report());
+            let done_here = (host.id(), host.tasks().lifecycle.report());
             done(Response::Due(Box::new(DuePage { due, more, indexing, done: done_here })))
         }
     }
+}
+
+/// The refusal of a read that came by an old map.
+fn moved(group: &Group) -> CallError {
+    group.index().last_split().map_or(CallError::NotHosted, CallError::Moved)
 }
 
 /// How often a body that vanished between record and bytes (the object was replaced meanwhile) is looked up anew.
@@ -140,8 +147,8 @@ async fn get_object(host: &Arc<Host>, group: &Arc<Group>, home: Option<&Bucket>,
         let applied = group.applied();
         let reader = group.index().reader();
         // Asked by an old map: whoever has the key now is to answer.
-        if !home.is_some_and(|home| reader.holds(home, &get.key)) {
-            return Err(CallError::NotHosted);
+        if !home.is_some_and(|home| reader.holds(home, &get.key)) && !Fault::MovedRead.is_planted() {
+            return Err(moved(group));
         }
         let object = match reader.find(&get).map_err(super::unavailable)? {
             Ok(object) => object,

@@ -1,9 +1,10 @@
 //! Requests to root: buckets, nodes, identities and other stores. What concerns every shard is pushed to the shards' leaders and answered when all
 //! of them have it; what is interrupted is taken up again by [`task::root`](crate::task::root).
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use holdfast_cluster::membership::Link;
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteRefusal;
@@ -11,9 +12,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{decode, encode};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::{SHARD, ShardAsk, form, quota};
 use crate::index::command::{Command, Outcome, RootCommand};
@@ -21,8 +20,16 @@ use crate::node::Host;
 
 /// One try to reach a shard's leader.
 const TRY_WITHIN: Duration = Duration::from_secs(2);
-/// Between tries.
-const TRY_AGAIN: Duration = Duration::from_millis(30);
+
+/// What root's leader does one at a time.
+#[derive(Default)]
+pub(crate) struct RootLocks {
+    /// Two deletions of a bucket could undo one another half.
+    deleting: tokio::sync::Mutex<()>,
+    /// Changes of buckets go beside each other, but one that depends on what a bucket is goes alone.
+    bucket_changes: tokio::sync::RwLock<()>,
+    pub(super) quotas: quota::Rounds,
+}
 
 /// Answers one request to root.
 pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Result<Response, CallError> {
@@ -64,8 +71,9 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
             let quota = matches!(change, BucketChange::Quota(_));
             let command = RootCommand::ChangeBucket { name, change };
             let outcome = {
-                let _beside_others =
-                    timeout_at(deadline, host.bucket_changes().read()).await.map_err(|_| bucket_changes_wait())?;
+                let _beside_others = timeout_at(deadline, host.root_locks().bucket_changes.read())
+                    .await
+                    .map_err(|_| bucket_changes_wait())?;
                 propose(host, Some(request), command, deadline).await?
             };
             if let Outcome::Bucket(bucket) = &outcome {
@@ -194,7 +202,8 @@ async fn replace_document(
     (kind, from, to): (Document, Option<String>, Option<String>),
     deadline: Instant,
 ) -> Result<Outcome, CallError> {
-    let _alone = timeout_at(deadline, host.bucket_changes().write()).await.map_err(|_| bucket_changes_wait())?;
+    let _alone =
+        timeout_at(deadline, host.root_locks().bucket_changes.write()).await.map_err(|_| bucket_changes_wait())?;
     let group = host.group(GroupId::ROOT)?;
     let leadership = group.leadership()?;
     // Changes whose callers have given up may still be under way: they are applied before this, which changes nothing.
@@ -254,7 +263,7 @@ async fn delete_bucket(
 /// removed or given back.
 pub async fn finish_delete(host: &Host, bucket: Bucket, deadline: Instant) -> Result<Response, CallError> {
     let busy = || Ok(Response::RootRefused(RootRefusal::BucketBusy));
-    let Ok(_one_at_a_time) = timeout_at(deadline, host.deleting().lock()).await else { return busy() };
+    let Ok(_one_at_a_time) = timeout_at(deadline, host.root_locks().deleting.lock()).await else { return busy() };
     match host.group(GroupId::ROOT)?.index().bucket_named(&bucket.name) {
         Some(now) if now.id == bucket.id && now.revision == bucket.revision => {}
         Some(now) if now.id == bucket.id => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
@@ -284,7 +293,7 @@ pub async fn install_everywhere(host: &Host, bucket: &Bucket, deadline: Instant)
 }
 
 async fn everywhere(host: &Host, command: &Command, deadline: Instant) -> Result<bool, CallError> {
-    let _all = host.splitting().all_shown(host, deadline).await?;
+    let _all = host.tasks().splitting.all_shown(host, deadline).await?;
     let shards: Vec<GroupId> = host.layout().borrow().map.shards().map(|place| place.group).collect();
     let pushes = shards.into_iter().map(|shard| push(host, shard, command, deadline));
     let outcomes = futures::future::try_join_all(pushes).await?;
@@ -293,38 +302,16 @@ async fn everywhere(host: &Host, command: &Command, deadline: Instant) -> Result
 
 /// Has a shard's leader propose `command`, trying again as leaders change. The command must bear repetition.
 pub async fn push(host: &Host, group: GroupId, command: &Command, deadline: Instant) -> Result<Outcome, CallError> {
-    let mut last = CallError::Unavailable { reason: format!("no leader known for group {group}") };
-    while Instant::now() < deadline {
-        match host.leader_of(group) {
-            Some(leader) if leader == host.id() => {
-                let proposed = match host.group(group) {
-                    Ok(group) => {
-                        let within = deadline.min(Instant::now() + TRY_WITHIN);
-                        group.propose(None, command.clone(), AckMode::Majority, within).await
-                    }
-                    Err(error) => Err(error),
-                };
-                match proposed {
-                    Ok(proposed) => return Ok(proposed.outcome),
-                    Err(error) => last = error,
-                }
-            }
-            Some(leader) => match host.peers().target(leader) {
-                Some(target) => {
-                    let head = encode(&ShardAsk { group, command: command.clone() });
-                    let asked: Result<(Bytes, Body), CallError> =
-                        host.client().ask(&target, SHARD, head, Bytes::new(), TRY_WITHIN).await;
-                    match asked.and_then(|(head, _)| decode(&head)) {
-                        Ok(outcome) => return Ok(outcome),
-                        Err(error) => last = error,
-                    }
-                }
-                None => last = CallError::Unavailable { reason: format!("the address of node {leader} is not known") },
-            },
-            None => {}
+    let propose = |leader: Arc<Link>, within| async move {
+        let command = command.clone();
+        if !leader.local {
+            return host.ask_peer(leader.node, SHARD, &ShardAsk { group, command }, within).await;
         }
-        sleep(TRY_AGAIN).await;
-    }
-    tracing::info!(%group, error = %last, "a shard could not be told in time");
-    Err(CallError::Unknown { reason: format!("group {group}: {last}") })
+        Ok(host.group(group)?.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
+    };
+    host.router().at_leader(group, TRY_WITHIN, deadline, propose).await.map_err(|error| {
+        tracing::info!(%group, %error, "a shard could not be told in time");
+        // Root or other shards may have done their part.
+        CallError::Unknown { reason: format!("group {group}: {error}") }
+    })
 }

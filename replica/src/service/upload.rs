@@ -41,7 +41,7 @@ pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Resul
     let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != host.id());
-        let heard = leader.is_some_and(|leader| host.neighbours().alive(leader).is_some());
+        let heard = leader.is_some_and(|leader| host.peer(leader).is_some());
         if !(heard && voters.contains(&host.id()) && has_sound_disk(host)) {
             return Err(CallError::NotLeader { leader });
         }
@@ -49,7 +49,7 @@ pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Resul
     // A follower that is known to be dead would hold the upload up; it fetches the blob when it is back.
     let followers: Vec<_> = voters
         .iter()
-        .filter(|voter| **voter != host.id() && host.neighbours().alive(**voter).is_some())
+        .filter(|voter| **voter != host.id() && host.peer(**voter).is_some())
         .filter_map(|voter| host.peers().target(*voter).map(|target| (*voter, target)))
         .collect();
     let bytes = Unframer::new(body.stream).boxed();
@@ -63,7 +63,7 @@ pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Resul
 /// Whether this node's disk has room and keeps up: a leader whose has not gives its leaderships away, and a follower
 /// whose has not leaves uploads to its leader.
 fn has_sound_disk(host: &Host) -> bool {
-    host.log().has_room(0) && host.blobs().check_space().is_ok() && host.slow_disk().p99_us() == 0
+    host.log().has_room(0) && host.blobs().check_space().is_ok() && host.tasks().slow_disk.p99_us() == 0
 }
 
 /// Reclaims a blob here and at the other voters, unless an entry names it.

@@ -78,7 +78,12 @@ async fn propose(
 ) -> Result<Response, CallError> {
     let proposed = group.propose(request, Command::Write(write), ack, deadline).await?;
     match proposed.outcome {
-        Outcome::Written(outcome) => Ok(Response::Written { outcome, ack: proposed.ack }),
+        Outcome::Written(mut outcome) => {
+            for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
+                *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
+            }
+            Ok(Response::Written { outcome, ack: proposed.ack })
+        }
         other => Err(CallError::Malformed { reason: format!("the request id belongs to another request: {other}") }),
     }
 }

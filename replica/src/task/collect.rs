@@ -38,6 +38,23 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// How long one look may propose commands that let go of objects.
 const FORGET_FOR: Duration = Duration::from_secs(10);
 
+/// Until when no blob is removed, for a backup.
+#[derive(Debug, Default)]
+pub struct Hold(parking_lot::Mutex<Option<Instant>>);
+
+impl Hold {
+    /// What was granted before stays granted.
+    pub fn extend(&self, until: Instant) {
+        let mut held = self.0.lock();
+        *held = (*held).max(Some(until));
+    }
+
+    /// Whether a backup still needs blobs that nothing names any more.
+    pub fn lasts(&self) -> bool {
+        self.0.lock().is_some_and(|until| Instant::now() < until)
+    }
+}
+
 /// What was reclaimed since the start.
 #[derive(Debug, Default)]
 pub struct Collected {
@@ -78,7 +95,7 @@ pub async fn run(host: Arc<Host>) {
         if round.is_multiple_of(AFRESH_EVERY) {
             emptied.clear();
         }
-        if host.holds_blobs() && host.blobs().check_space().is_ok() || !host.knows_the_time() {
+        if host.tasks().hold.lasts() && host.blobs().check_space().is_ok() || !host.knows_the_time() {
             continue;
         }
         for group in host.groups() {
@@ -130,7 +147,7 @@ async fn forget(host: &Host, group: &Group) -> Result<(), String> {
         let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
         forgotten.map_err(|error| error.to_string())?;
         let gone = kept.objects.saturating_sub(group.index().kept().objects);
-        host.collected().forgotten.fetch_add(gone, Ordering::Relaxed);
+        host.tasks().collected.forgotten.fetch_add(gone, Ordering::Relaxed);
         sleep(PAUSE).await;
     }
     Ok(())
@@ -139,10 +156,7 @@ async fn forget(host: &Host, group: &Group) -> Result<(), String> {
 /// Whether another member has told that its disk is as full as the blob store lets it become.
 fn a_member_is_full(host: &Host, group: &Group) -> bool {
     let voters = group.status().voters;
-    host.neighbours()
-        .all()
-        .iter()
-        .any(|(heartbeat, _)| voters.contains(&heartbeat.node.id) && is_full(host, &heartbeat.load))
+    host.heard().peers().any(|heard| voters.contains(&heard.heartbeat.node.id) && is_full(host, &heard.heartbeat.load))
 }
 
 async fn empty_trash(host: &Host, group: &Group, emptied: &mut Emptied) -> Result<(), String> {
@@ -160,7 +174,7 @@ async fn empty_trash(host: &Host, group: &Group, emptied: &mut Emptied) -> Resul
             if group.index().references(blob).map_err(|error| error.to_string())? == 0 {
                 keep_for_descendants(host, group.id(), blob).await?;
                 host.blobs().remove(group.id(), blob).await.map_err(|error| error.to_string())?;
-                host.collected().trash.fetch_add(1, Ordering::Relaxed);
+                host.tasks().collected.trash.fetch_add(1, Ordering::Relaxed);
             }
         }
         emptied.insert(group.id(), last);
@@ -199,7 +213,7 @@ async fn remove_orphans(host: &Host, group: &Group) -> Result<(), String> {
                 keep_for_descendants(host, group.id(), blob.id).await?;
                 tracing::info!(group = %group.id(), blob = %blob.id, "removing an orphan");
                 host.blobs().remove(group.id(), blob.id).await.map_err(|error| error.to_string())?;
-                host.collected().orphans.fetch_add(1, Ordering::Relaxed);
+                host.tasks().collected.orphans.fetch_add(1, Ordering::Relaxed);
             }
         }
     }

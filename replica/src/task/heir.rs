@@ -30,7 +30,7 @@ pub fn heirs(host: &Host, group: &Group) -> Vec<Heir> {
     let Some(facts) = group.member_facts() else { return Vec::new() };
     let others = facts.voters.iter().filter(|voter| **voter != host.id());
     let fit = others.filter_map(|voter| {
-        let heartbeat = host.neighbours().alive(*voter)?;
+        let heartbeat = host.peer(*voter)?;
         let behind = facts.last.saturating_sub(facts.matched.get(voter).copied().unwrap_or(0));
         let fit = heartbeat.not_ready.is_none() && behind < BEHIND && !is_full(host, &heartbeat.load);
         fit.then_some(Heir { node: *voter, load: heartbeat.load })

@@ -88,7 +88,7 @@ async fn look(host: &Host, group: &Group) -> Result<(), CallError> {
             return Ok(());
         }
         if let Outcome::Expired(expired) = propose(group, Command::Expire { limit: EXPIRE_AT_ONCE }).await? {
-            host.lifecycle().note(&expired, now_ms);
+            host.tasks().lifecycle.note(&expired, now_ms);
         }
         sleep(PAUSE).await;
     }

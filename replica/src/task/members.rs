@@ -41,10 +41,10 @@ pub async fn run(host: Arc<Host>) {
 fn next_step(host: &Host, group: &Group) -> Option<Step> {
     let wanted = host.layout().borrow().map.group(group.id())?.voters.clone();
     let facts = group.member_facts()?;
-    let alive = |node: NodeId| node == host.id() || host.neighbours().alive(node).is_some();
+    let alive = |node: NodeId| node == host.id() || host.peer(node).is_some();
     // By one and the same heartbeat: up to where it has applied, and what it lacks for that.
     let whole = |node: NodeId| {
-        let status = match host.neighbours().alive(node) {
+        let status = match host.peer(node) {
             _ if node == host.id() => Some(host.group_status(group)),
             Some(heartbeat) => heartbeat.groups.iter().find(|status| status.group == group.id()).cloned(),
             None => None,

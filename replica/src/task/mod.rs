@@ -31,3 +31,65 @@ pub mod slow;
 pub mod split;
 pub mod sweep;
 pub mod trim;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::sync::Notify;
+
+use crate::file::{Files, Lane};
+use crate::node::Host;
+
+/// What tasks show to the rest of the node, and are told by it.
+pub(crate) struct Tasks {
+    pub balancing: plan::Balancing,
+    pub collected: collect::Collected,
+    pub hold: collect::Hold,
+    pub lifecycle: lifecycle::Done,
+    pub repair: repair::Repair,
+    pub root_changed: Notify,
+    pub scrub: scrub::Scrub,
+    pub slow_disk: slow::SlowDisk,
+    pub splitting: split::Splitting,
+    /// For long work on log and index.
+    pub lane: Lane,
+}
+
+impl Tasks {
+    pub fn new(files: &dyn Files, data: &Path) -> Self {
+        Self {
+            balancing: plan::Balancing::load(files, data),
+            collected: Default::default(),
+            hold: Default::default(),
+            lifecycle: Default::default(),
+            repair: Default::default(),
+            root_changed: Default::default(),
+            scrub: Default::default(),
+            slow_disk: Default::default(),
+            splitting: Default::default(),
+            lane: files.lane("scrub"),
+        }
+    }
+}
+
+/// Every task of a node.
+pub(crate) fn all(host: &Arc<Host>) -> Vec<BoxFuture<'static, ()>> {
+    vec![
+        engine::run(host.clone()).boxed(),
+        members::run(host.clone()).boxed(),
+        plan::run(host.clone()).boxed(),
+        trim::run(host.clone()).boxed(),
+        split::prepare(host.clone()).boxed(),
+        split::run(host.clone()).boxed(),
+        sweep::run(host.clone()).boxed(),
+        repair::run(host.clone()).boxed(),
+        lifecycle::run(host.clone()).boxed(),
+        collect::run(host.clone()).boxed(),
+        scrub::run(host.clone()).boxed(),
+        slow::run(host.clone()).boxed(),
+        full::run(host.clone()).boxed(),
+        root::run(host.clone()).boxed(),
+    ]
+}

@@ -2,6 +2,8 @@
 //! [`plan`](crate::plan) say what to move. [`members`](super::members) and the groups' leaders carry it out.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +13,16 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, Role};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::Request;
-use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{Remote, decode, encode};
+use holdfast_wire::service::Body;
+use holdfast_wire::split::{SplitOrder, SplitReason};
+use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::heir::is_full;
 use super::members::is_whole;
 use super::slow::SLOW_MEAN_US;
+use crate::file::{self, Files};
 use crate::index::command::RootCommand;
 use crate::node::Host;
 use crate::plan::demand::{Demand, Measured, Work};
@@ -26,16 +30,19 @@ use crate::plan::split::{self, Size};
 use crate::plan::{Amounts, GroupReport, NodeReport, Plan, is_stranded, plan};
 use crate::service::root as service;
 
+/// The file in the data directory with the newest [`Pause`].
+const PAUSE: &str = "rebalance";
 /// Between looks.
 const EVERY: Duration = Duration::from_secs(10);
 const WITHIN: Duration = Duration::from_secs(5);
 /// Between two shards that split by themselves.
 const SPLIT_REST: Duration = Duration::from_secs(600);
+/// Before a shard that could not be split is tried again.
+const SPLIT_AGAIN: Duration = Duration::from_secs(6 * 3600);
 /// A node that was to get a replica and is silent for so long gets none.
 const SILENT: Duration = Duration::from_secs(60);
 
 /// What a node knows of the cluster's balance.
-#[derive(Default)]
 pub struct Balancing {
     pause: Mutex<Pause>,
     /// Of the last look; `None` until this node leads root and has looked.
@@ -43,31 +50,49 @@ pub struct Balancing {
 }
 
 impl Balancing {
-    /// Takes in whether to pause; gives the newest word.
-    pub fn hear(&self, heard: Pause) -> Pause {
-        let mut pause = self.pause.lock();
-        *pause = heard.max(*pause);
-        *pause
+    /// With the word about a pause that the data directory has. Where that cannot be read, the other nodes tell it.
+    pub fn load(files: &dyn Files, data: &Path) -> Self {
+        let stored = file::read(files, &data.join(PAUSE)).ok().flatten();
+        let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
+        Self { pause: Mutex::new(pause), last: Mutex::default() }
     }
 
-    /// Pauses or goes on if that is ordered, and says what there is to do.
+    /// Takes in whether to pause; gives the newest word.
+    ///
+    /// # Errors
+    /// If it is new and cannot be stored. It counts all the same: a full disk must not keep the cluster from draining it.
+    pub fn hear(&self, host: &Host, heard: Pause) -> io::Result<Pause> {
+        let mut pause = self.pause.lock();
+        if heard > *pause {
+            *pause = heard;
+            file::replace(host.files(), &host.config().data.join(PAUSE), &encode(&heard))?;
+        }
+        Ok(*pause)
+    }
+
+    /// Pauses or goes on if that is ordered, and says what there is to do. Living nodes are told before the answer.
     ///
     /// # Errors
     /// If this node does not lead root.
-    pub fn answer(&self, host: &Host, paused: Option<bool>) -> Result<Balance, CallError> {
+    pub async fn answer(&self, host: &Host, paused: Option<bool>) -> Result<Balance, CallError> {
         if !host.group(GroupId::ROOT)?.leads() {
             return Err(CallError::NotLeader { leader: host.leader_of(GroupId::ROOT) });
         }
         if let Some(paused) = paused {
             let at_ms = host.now_ms().max(self.pause.lock().at_ms + 1);
-            self.hear(Pause { at_ms, paused });
+            let stored = self.hear(host, Pause { at_ms, paused });
+            stored.map_err(|error| CallError::Unavailable { reason: error.to_string() })?;
+            let layout = host.layout().borrow().clone();
+            if let Err(reason) = ask_all(host, &layout).await {
+                tracing::info!(reason, "a node hears of the pause at the next look");
+            }
         }
         let unseen = || Balance {
             waits: Some("root's leader is new, and looks in a few seconds".to_owned()),
             ..Balance::default()
         };
         let last = self.last.lock().clone().unwrap_or_else(unseen);
-        Ok(Balance { paused: self.pause.lock().paused, split: host.splitting().progress(host), ..last })
+        Ok(Balance { paused: self.pause.lock().paused, split: host.tasks().splitting.progress(host), ..last })
     }
 }
 
@@ -78,17 +103,15 @@ pub async fn run(host: Arc<Host>) {
         sleep(EVERY).await;
         if !host.group(GroupId::ROOT).is_ok_and(|root| root.leads()) {
             looks = None;
-            *host.balancing().last.lock() = None;
+            *host.tasks().balancing.last.lock() = None;
             continue;
         }
         let found = looks.get_or_insert_with(Looks::new).look(&host).await;
         if let Err(reason) = &found {
             tracing::debug!(reason, "nothing is planned");
         }
-        *host.balancing().last.lock() = Some(match found {
-            Ok(Plan { nodes, moves }) => Balance { nodes, moves, ..Balance::default() },
-            Err(reason) => Balance { waits: Some(reason), ..Balance::default() },
-        });
+        *host.tasks().balancing.last.lock() =
+            Some(found.unwrap_or_else(|reason| Balance { waits: Some(reason), ..Balance::default() }));
     }
 }
 
@@ -103,6 +126,8 @@ struct Looks {
     sizes: Vec<Size>,
     /// When a shard was last told to split.
     split: Option<Instant>,
+    /// Shards that could not be split, and when: they are not to keep all others waiting.
+    refused: BTreeMap<GroupId, Instant>,
 }
 
 /// A group as of the last look.
@@ -135,10 +160,11 @@ impl Looks {
             stranded: BTreeMap::new(),
             sizes: Vec::new(),
             split: None,
+            refused: BTreeMap::new(),
         }
     }
 
-    async fn look(&mut self, host: &Host) -> Result<Plan, String> {
+    async fn look(&mut self, host: &Host) -> Result<Balance, String> {
         let deadline = Instant::now() + WITHIN;
         let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
         let index = root.read_index(deadline).await.map_err(|error| error.to_string())?;
@@ -148,25 +174,31 @@ impl Looks {
         self.take_back(host, &layout, &nodes).await;
         let (reports, groups) = self.reports(host, &layout, &nodes);
         let now_ms = self.began.elapsed().as_millis() as u64;
-        let plan = plan(&layout, &reports, &groups, now_ms, host.config().rests);
-        if !host.balancing().pause.lock().paused {
-            join_all(plan.moves.iter().map(|step| carry_out(host, &layout, step))).await;
-            self.split(host, &layout).await;
+        let Plan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, host.config().rests);
+        let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
+        moves.retain(|step| Some(step.group) != splitting);
+        self.refused.retain(|_, at| at.elapsed() < SPLIT_AGAIN);
+        self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
+        let hot = split::hot(&reports, &groups);
+        let next_split = split::due(&layout, &self.sizes, &hot, host.config().split_rows);
+        if !host.tasks().balancing.pause.lock().paused {
+            join_all(moves.iter().map(|step| carry_out(host, &layout, step))).await;
+            let rests = self.split.is_some_and(|at| at.elapsed() < SPLIT_REST);
+            if let Some(due) = next_split.filter(|_| !rests && splitting.is_none()) {
+                self.split(host, due).await;
+            }
         }
-        Ok(plan)
+        Ok(Balance { nodes, moves, next_split, ..Balance::default() })
     }
 
-    /// Has a shard split that has grown too large, one after the other.
-    async fn split(&mut self, host: &Host, layout: &Layout) {
-        let rests = self.split.is_some_and(|at| at.elapsed() < SPLIT_REST);
-        let busy = host.splitting().progress(host).is_some();
-        let Some(group) = split::due(layout, &self.sizes, host.config().split_rows).filter(|_| !rests && !busy) else {
-            return;
-        };
+    async fn split(&mut self, host: &Host, (group, why): (GroupId, SplitReason)) {
         self.split = Some(Instant::now());
-        match super::split::order(host, group).await {
-            Ok(Ok(split)) => tracing::info!(%group, child = %split.child, "a shard has grown too large and is split"),
-            Ok(Err(refusal)) => tracing::info!(%group, %refusal, "a shard that has grown too large is not split"),
+        match super::split::order(host, SplitOrder { shard: group, dry_run: false }).await {
+            Ok(Ok((split, _))) => tracing::info!(%group, child = %split.child, ?why, "a shard splits by itself"),
+            Ok(Err(refusal)) => {
+                tracing::info!(%group, %refusal, "a shard that has grown too large is not split");
+                self.refused.insert(group, Instant::now());
+            }
             Err(error) => tracing::info!(%group, %error, "a shard that has grown too large is not split yet"),
         }
     }
@@ -268,27 +300,27 @@ impl Looks {
 
 /// The figures of every node that lives, with its heartbeat.
 async fn ask_all(host: &Host, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, Figures)>, String> {
-    let pause = *host.balancing().pause.lock();
+    let pause = *host.tasks().balancing.pause.lock();
     let alive = layout.nodes.iter().filter_map(|node| match node.id == host.id() {
         true => Some(Arc::new(host.heartbeat())),
-        false => host.neighbours().alive(node.id),
+        false => host.peer(node.id),
     });
     let asked = alive.map(|heartbeat| async move {
         let node = heartbeat.node.id;
         if node == host.id() {
             return Ok((heartbeat, host.figures(pause)));
         }
-        let target =
-            host.peers().target(node).ok_or_else(|| format!("the address of {} is not known", heartbeat.node.name))?;
-        let answer = host.client().ask(&target, FIGURES, encode(&pause), Default::default(), WITHIN).await;
-        let figures = answer.and_then(|(head, _)| decode::<Figures>(&head));
+        let figures: Result<Figures, _> = host.ask_peer(node, FIGURES, &pause, WITHIN).await;
         figures.map(|figures| (heartbeat.clone(), figures)).map_err(|error| {
             format!("{} (version {}) does not say how busy it is: {error}", heartbeat.node.name, heartbeat.node.version)
         })
     });
     let all: Vec<_> = join_all(asked).await.into_iter().collect::<Result<_, _>>()?;
     for (_, figures) in &all {
-        host.balancing().hear(figures.pause);
+        host.tasks()
+            .balancing
+            .hear(host, figures.pause)
+            .map_err(|error| format!("a pause cannot be stored: {error}"))?;
     }
     Ok(all)
 }
@@ -329,12 +361,7 @@ async fn carry_out(host: &Host, layout: &Layout, step: &Move) {
 }
 
 async fn transfer(host: &Host, group: GroupId, from: NodeId, to: NodeId) -> Result<(), CallError> {
-    if from == host.id() {
-        return host.group(group)?.transfer(to, Instant::now() + WITHIN).await.map(drop);
-    }
-    let target = host.peers().target(from).ok_or(CallError::NotHosted)?;
-    Remote::new(host.client().clone(), target)
-        .call(Request::TransferLeader { group, to }, Body::empty())
-        .await
-        .map(drop)
+    let leader = host.heard().link(from).cloned().ok_or(CallError::NotHosted)?;
+    let (answer, _open) = leader.call(Request::TransferLeader { group, to }, Body::empty());
+    answer.await.map(drop)
 }

@@ -269,7 +269,7 @@ async fn fetch_all(host: &Host, mut batch: VecDeque<Want>) -> Looked {
 fn is_spare(host: &Host, group: GroupId) -> bool {
     let Ok(group) = host.group(group) else { return false };
     let voters = group.status().voters;
-    let alive = voters.iter().filter(|voter| host.neighbours().alive(**voter).is_some()).count();
+    let alive = voters.iter().filter(|voter| host.peer(**voter).is_some()).count();
     !voters.contains(&host.id()) && alive >= usize::from(host.layout().borrow().copies)
 }
 
@@ -285,7 +285,7 @@ async fn fetch_gently(host: &Host, want: &Want) -> Looked {
 /// Who may have a blob of the group: whoever lives and is in it, voter or not, as it may be leaving with the only copy; then
 /// voters that are not heard because the cluster has no place for them any more.
 fn holders(host: &Host, group: &Group) -> Vec<(NodeId, Target)> {
-    let heard = host.neighbours().in_group(group.id());
+    let heard = host.peers_in(group.id());
     let layout = host.layout();
     let listed = |node: NodeId| layout.borrow().nodes.iter().any(|info| info.id == node);
     let unheard = group.status().voters.into_iter().filter(|node| !heard.contains(node) && !listed(*node));

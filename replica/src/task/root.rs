@@ -29,7 +29,7 @@ pub async fn run(host: Arc<Host>) {
             tracing::debug!(error, "root's housekeeping has to wait");
         }
         let pause = if state.founded { EVERY } else { Duration::from_millis(20) };
-        let _ = timeout(pause, host.root_changed().notified()).await;
+        let _ = timeout(pause, host.tasks().root_changed.notified()).await;
         sleep(Duration::from_millis(5)).await;
     }
 }
@@ -42,6 +42,8 @@ struct Seen {
     between: std::collections::BTreeMap<u64, Instant>,
     /// All shards have been told all buckets once since this node leads.
     told: bool,
+    /// Those told so far: thousands of buckets take more than one look.
+    telling: std::collections::BTreeSet<u64>,
 }
 
 async fn look(host: &Host, seen: &mut Seen) -> Result<(), String> {
@@ -83,7 +85,7 @@ async fn follow_nodes(host: &Host, deadline: Instant) -> Result<(), String> {
         let told = if node.id == host.id() {
             host.info()
         } else {
-            match host.neighbours().alive(node.id) {
+            match host.peer(node.id) {
                 Some(heartbeat) => heartbeat.node.clone(),
                 None => continue,
             }
@@ -103,11 +105,12 @@ async fn finish_buckets(host: &Host, seen: &mut Seen, deadline: Instant) -> Resu
     seen.between.retain(|id, _| buckets.iter().any(|bucket| bucket.id.0 == *id && bucket.state != BucketState::Active));
     for bucket in buckets {
         if bucket.state == BucketState::Active {
-            if !seen.told {
+            if !seen.told && !seen.telling.contains(&bucket.id.0) {
                 service::install_everywhere(host, &bucket, deadline).await.map_err(|error| error.to_string())?;
                 if bucket.configuration.quota.is_some() {
                     quota::share_out(host, bucket.id, None, deadline).await.map_err(|error| error.to_string())?;
                 }
+                seen.telling.insert(bucket.id.0);
             }
             continue;
         }

@@ -133,7 +133,7 @@ fn path(host: &Host) -> PathBuf {
 }
 
 fn save(host: &Host) {
-    let kept = *host.scrub().kept.lock();
+    let kept = *host.tasks().scrub.kept.lock();
     if let Err(error) = file::replace(host.files(), &path(host), &kept.encode()) {
         tracing::warn!(%error, "the place of the scrub was not kept: after a restart it goes on further back");
     }
@@ -147,7 +147,7 @@ fn load(host: &Host) {
         last: Some(ScrubReport { started_ms: now, finished_ms: now, ..ScrubReport::default() }),
         ..Kept::default()
     });
-    *host.scrub().kept.lock() = kept;
+    *host.tasks().scrub.kept.lock() = kept;
 }
 
 /// Scrubs for ever, when it is due or ordered.
@@ -156,25 +156,25 @@ pub async fn run(host: Arc<Host>) {
     save(&host);
     loop {
         let now = host.seams().clock.unix_millis();
-        if host.scrub().due(now, host.config().scrub_every) {
-            host.scrub().obey(ScrubOrder::Start, now);
+        if host.tasks().scrub.due(now, host.config().scrub_every) {
+            host.tasks().scrub.obey(ScrubOrder::Start, now);
         }
-        if host.scrub().kept.lock().running.is_some() {
+        if host.tasks().scrub.kept.lock().running.is_some() {
             scrub(&host).await;
         }
-        let _ = timeout(LOOK_EVERY, host.scrub().ordered.notified()).await;
+        let _ = timeout(LOOK_EVERY, host.tasks().scrub.ordered.notified()).await;
     }
 }
 
 async fn scrub(host: &Host) {
-    let begin = host.scrub().kept.lock().at;
+    let begin = host.tasks().scrub.kept.lock().at;
     tracing::info!(resumed = begin.is_some(), "a scrub has begun");
     let mut groups = host.groups();
     groups.sort_by_key(|group| group.id());
     if begin.is_none() {
         let total = groups.iter().map(|group| named_bytes(group)).sum();
-        host.scrub().kept.lock().repaired_before = repaired(host);
-        host.scrub().note(|report| report.total_bytes = total);
+        host.tasks().scrub.kept.lock().repaired_before = repaired(host);
+        host.tasks().scrub.note(|report| report.total_bytes = total);
     }
     for group in &groups {
         let after = match begin {
@@ -189,7 +189,7 @@ async fn scrub(host: &Host) {
     stored::log(host, &groups).await;
     stored::index(host).await;
     let report = {
-        let mut kept = host.scrub().kept.lock();
+        let mut kept = host.tasks().scrub.kept.lock();
         let (finished_ms, repaired) = (host.seams().clock.unix_millis(), repaired(host) - kept.repaired_before);
         let report = kept.running.take().map(|report| ScrubReport { finished_ms, repaired, ..report });
         (kept.last, kept.at) = (report, None);
@@ -224,17 +224,17 @@ async fn scrub_group(host: &Host, group: &Group, mut after: Option<BlobId>) -> R
             let began = Instant::now();
             let at = (group.id(), blob);
             let done = match host.blobs().verify(group.id(), blob).await {
-                Ok(Some(held)) if held == len => host.scrub().count(at, |report| {
+                Ok(Some(held)) if held == len => host.tasks().scrub.count(at, |report| {
                     report.blobs += 1;
                     report.bytes += len;
                 }),
                 // It may have been removed since the index was read: repair finds out.
                 Ok(None) => {
                     host.repair().want(group.id(), blob);
-                    host.scrub().count(at, |report| report.missing += 1)
+                    host.tasks().scrub.count(at, |report| report.missing += 1)
                 }
                 // The store has told repair.
-                Ok(Some(_)) | Err(_) => host.scrub().count(at, |report| report.corrupt += 1),
+                Ok(Some(_)) | Err(_) => host.tasks().scrub.count(at, |report| report.corrupt += 1),
             };
             if done.is_multiple_of(SAVE_EVERY) {
                 save(host);

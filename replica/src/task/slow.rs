@@ -88,7 +88,7 @@ pub async fn run(host: Arc<Host>) {
         if looks.len() > LOOKS {
             looks.pop_front();
         }
-        let (clock, own) = (Instant::now(), &host.slow_disk().p99_us);
+        let (clock, own) = (Instant::now(), &host.tasks().slow_disk.p99_us);
         if let Some(found) = found.filter(|found| is_slow(*found)) {
             if until.is_none() {
                 tracing::warn!(
@@ -111,7 +111,7 @@ pub async fn run(host: Arc<Host>) {
                 fastest(fit, own_p99)
             };
             let moved = leaderships.try_all(&host, pick).await;
-            host.slow_disk().handed_over.fetch_add(moved, Ordering::Relaxed);
+            host.tasks().slow_disk.handed_over.fetch_add(moved, Ordering::Relaxed);
         }
     }
 }

@@ -1,26 +1,22 @@
 //! Splits shards. Every member brings its rows to where they will belong ([`prepare`]); root's leader says when, and shows the new
 //! shard to everybody ([`run`]). What is under way stands in root's log, so that the next leader goes on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
+use holdfast_cluster::membership::Link;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{MIDDLE, PREPARED, Prepared, Split, SplitProgress, SplitRefusal};
-use holdfast_wire::transport::{decode, encode};
+use holdfast_wire::split::{MIDDLE, Middle, PREPARED, Prepared, Split, SplitOrder, SplitProgress, SplitRefusal};
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::each::each_group;
 use crate::group::Group;
-use crate::group::quorum::is_quorum;
 use crate::index::command::{Command, Outcome, RootCommand};
 use crate::index::{SplitUnderWay, middle as middle_of};
 use crate::node::Host;
@@ -37,7 +33,7 @@ const REST: u32 = 3;
 /// Blobs that get their second name together.
 const TOGETHER: usize = 4096;
 /// A split that does not come nearer for so long is given up.
-const GIVE_UP: Duration = Duration::from_secs(600);
+const GIVE_UP: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
 const WITHIN: Duration = Duration::from_secs(5);
 /// Looking for the middle of a shard reads all its keys.
 const MIDDLE_WITHIN: Duration = Duration::from_secs(60);
@@ -57,7 +53,7 @@ impl Splitting {
     pub fn prepared(&self, host: &Host, split: Split) -> Prepared {
         let found = self.prepared.lock().get(&split.parent).filter(|(known, _)| *known == split).copied();
         let (_, prepared) = found.unwrap_or((split, Prepared::default()));
-        Prepared { held: host.holds_blobs(), ..prepared }
+        Prepared { held: host.tasks().hold.lasts(), ..prepared }
     }
 
     /// How far the split is that is under way, if this node leads root.
@@ -93,14 +89,14 @@ pub async fn prepare(host: Arc<Host>) {
             tracing::warn!(group = %group.id(), error, "a shard does not get ready to be split");
             sleep(AGAIN).await;
         }
-        host.splitting().prepared.lock().remove(&group.id());
+        host.tasks().splitting.prepared.lock().remove(&group.id());
     })
     .await;
 }
 
 async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), String> {
     host.blobs().descends(split.child, split.parent);
-    let mut blobs = Vec::new();
+    let (mut blobs, mut flushed) = (Vec::new(), false);
     while group.index().planned() == Some(split) {
         host.blobs().check_space().map_err(|error| error.to_string())?;
         let began = Instant::now();
@@ -110,7 +106,12 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
             let together = std::mem::take(&mut blobs);
             host.blobs().share(split.child, together).await.map_err(|error| error.to_string())?;
         }
-        host.splitting().prepared.lock().insert(split.parent, (split, prepared));
+        if prepared.ready && !std::mem::replace(&mut flushed, true) {
+            // The split waits for the disk, and clients with it: the copies go there beforehand.
+            let index = group.index().clone();
+            host.tasks().lane.run(move || index.persist()).await.map_err(|error| error.to_string())?;
+        }
+        host.tasks().splitting.prepared.lock().insert(split.parent, (split, prepared));
         sleep(if prepared.ready { SOON } else { REST * began.elapsed() }).await;
     }
     if group.index().lineage().child == Some(split.child) {
@@ -124,58 +125,47 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
 }
 
 /// The point that divides a shard of this node best.
-pub async fn middle(host: &Host, group: GroupId) -> Result<Option<u64>, CallError> {
+pub async fn middle(host: &Host, group: GroupId) -> Result<Option<Middle>, CallError> {
     let reader = host.group(group)?.index().reader();
-    let found = host.scrub_lane().run(move || middle_of(&reader)).await;
+    let found = host.tasks().lane.run(move || middle_of(&reader)).await;
     found.map_err(|error| CallError::Unavailable { reason: error.to_string() })
 }
 
-/// Has a shard split, if this node leads root.
-pub async fn order(host: &Host, group: GroupId) -> Result<Result<Split, SplitRefusal>, CallError> {
-    let root = host.group(GroupId::ROOT)?;
+/// Has a shard split, or says what would come of that, if this node leads root.
+pub async fn order(host: &Host, order: SplitOrder) -> Result<Result<(Split, Middle), SplitRefusal>, CallError> {
+    let (root, group) = (host.group(GroupId::ROOT)?, order.shard);
     if !root.leads() {
         return Err(CallError::NotLeader { leader: host.leader_of(GroupId::ROOT) });
     }
     if let Err(older) = form::read_by_all(host) {
         return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
     }
-    let place = host.layout().borrow().map.group(group).filter(|place| place.range.is_some()).cloned();
-    let Some(place) = place else { return Ok(Err(SplitRefusal::NoSuchShard(group))) };
-    let mut last = CallError::Unavailable { reason: format!("no member of shard {group} answers") };
-    for voter in place.voters {
-        let found = match voter == host.id() {
-            true => middle(host, group).await,
-            false => ask(host, voter, MIDDLE, &group, MIDDLE_WITHIN).await,
-        };
-        match found {
-            Ok(None) => return Ok(Err(SplitRefusal::Indivisible(group))),
-            Ok(Some(at)) => {
-                let command = RootCommand::PlanSplit { group, at };
-                return match service::propose(host, None, command, Instant::now() + WITHIN).await? {
-                    Outcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
-                    _ => match root.index().split_under_way() {
-                        Some(SplitUnderWay { split, .. }) if split.parent == group => Ok(Ok(split)),
-                        _ => Err(CallError::Unknown { reason: "root has gone on meanwhile".to_owned() }),
-                    },
-                };
-            }
-            Err(error) => last = error,
-        }
+    if host.layout().borrow().map.group(group).is_none_or(|place| place.range.is_none()) {
+        return Ok(Err(SplitRefusal::NoSuchShard(group)));
     }
-    Err(last)
-}
-
-/// Asks a node, perhaps this one.
-async fn ask<Q: Serialize, A: DeserializeOwned>(
-    host: &Host,
-    node: NodeId,
-    path: &'static str,
-    question: &Q,
-    within: Duration,
-) -> Result<A, CallError> {
-    let target = host.peers().target(node).ok_or(CallError::NotHosted)?;
-    let (head, _) = host.client().ask(&target, path, encode(question), Bytes::new(), within).await?;
-    decode(&head)
+    if let Some(SplitUnderWay { split, .. }) = root.index().split_under_way() {
+        return Ok(Err(SplitRefusal::UnderWay(split.parent)));
+    }
+    // The leader: another member may be empty still, or not have applied the last split.
+    let look = |leader: Arc<Link>, within| async move {
+        match leader.local {
+            true => middle(host, group).await,
+            false => host.ask_peer(leader.node, MIDDLE, &group, within).await,
+        }
+    };
+    let found = host.router().at_leader(group, MIDDLE_WITHIN, Instant::now() + MIDDLE_WITHIN, look).await;
+    let found = found.map_err(|error| CallError::Unavailable { reason: format!("shard {group}: {error}") })?;
+    let Some(middle @ Middle { at, .. }) = found else { return Ok(Err(SplitRefusal::Indivisible(group))) };
+    if order.dry_run {
+        return Ok(Ok((Split { parent: group, child: root.index().next_shard(), at }, middle)));
+    }
+    match service::propose(host, None, RootCommand::PlanSplit { group, at }, Instant::now() + WITHIN).await? {
+        Outcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
+        _ => match root.index().split_under_way() {
+            Some(SplitUnderWay { split, .. }) if split.parent == group => Ok(Ok((split, middle))),
+            _ => Err(CallError::Unknown { reason: "root has gone on meanwhile".to_owned() }),
+        },
+    }
 }
 
 /// Carries out what root has decided, while this node leads it.
@@ -184,7 +174,7 @@ pub async fn run(host: Arc<Host>) {
     loop {
         let root = host.group(GroupId::ROOT).ok().filter(|root| root.leads());
         let under_way = root.and_then(|root| root.index().split_under_way());
-        let Some((under_way, progress)) = under_way.zip(host.splitting().progress(&host)) else {
+        let Some((under_way, progress)) = under_way.zip(host.tasks().splitting.progress(&host)) else {
             came = None;
             sleep(EVERY).await;
             continue;
@@ -207,7 +197,7 @@ async fn go_on(host: &Host, SplitUnderWay { split, round }: SplitUnderWay, give_
     let Split { parent, child, .. } = split;
     let deadline = Instant::now() + WITHIN;
     if round > 0 {
-        let _alone = host.splitting().shards.write().await;
+        let _alone = host.tasks().splitting.shards.write().await;
         return cut(host, split, deadline).await;
     }
     let planned = service::push(host, parent, &Command::PlanSplit(split), deadline).await?;
@@ -216,30 +206,37 @@ async fn go_on(host: &Host, SplitUnderWay { split, round }: SplitUnderWay, give_
         service::push(host, parent, &Command::DropSplit { child }, deadline).await?;
         return service::propose(host, None, RootCommand::DropSplit { child }, deadline).await.map(drop);
     }
-    let voters = host.layout().borrow().map.group(parent).map(|place| place.voters.clone()).unwrap_or_default();
-    let alive = voters.iter().filter(|voter| **voter == host.id() || host.neighbours().alive(**voter).is_some());
+    let voters = voters_of(host, parent);
+    let alive = voters.iter().filter(|voter| **voter == host.id() || host.peer(**voter).is_some());
     let asked = alive.map(|voter| async move {
         match *voter == host.id() {
-            true => Ok((*voter, host.splitting().prepared(host, split))),
-            false => ask(host, *voter, PREPARED, &split, WITHIN).await.map(|prepared: Prepared| (*voter, prepared)),
+            true => Ok((*voter, host.tasks().splitting.prepared(host, split))),
+            false => host.ask_peer(*voter, PREPARED, &split, WITHIN).await.map(|prepared: Prepared| (*voter, prepared)),
         }
     });
     let answers = join_all(asked).await.into_iter().collect::<Result<Vec<_>, _>>()?;
     let ready: Vec<NodeId> = answers.iter().filter(|(_, how)| how.ready && !how.held).map(|(node, _)| *node).collect();
     let rows = answers.iter().map(|(_, how)| how.rows).min().unwrap_or_default();
     let waits_for = answers.iter().filter(|(node, _)| !ready.contains(node)).map(|(node, _)| *node).collect();
-    *host.splitting().progress.lock() = Some(SplitProgress { split, rows, waits_for });
+    *host.tasks().splitting.progress.lock() = Some(SplitProgress { split, rows, waits_for });
     if ready.len() < answers.len() || !is_majority(&voters, &ready) {
         return Ok(());
     }
     // From here on nobody speaks to all shards before the map shows the new one.
-    let _alone = host.splitting().shards.write().await;
+    let _alone = host.tasks().splitting.shards.write().await;
     service::propose(host, None, RootCommand::CutSplit { child }, deadline).await?;
     cut(host, split, deadline).await
 }
 
+/// Who votes in a group by its leader's word; nobody while none is known. The map tells only where the group is to move.
+fn voters_of(host: &Host, group: GroupId) -> Vec<NodeId> {
+    let view = host.heard();
+    let status = view.leader(group).and_then(|leader| view.node(leader.node)?.status(group));
+    status.map(|status| status.voters.clone()).unwrap_or_default()
+}
+
 fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
-    is_quorum(&[voters.iter().map(|node| node.0).collect::<BTreeSet<u64>>()], some)
+    2 * voters.iter().filter(|voter| some.contains(voter)).count() > voters.len()
 }
 
 /// Splits the shard, and shows that to everybody once a majority has both halves.
@@ -251,11 +248,10 @@ async fn cut(host: &Host, split: Split, deadline: Instant) -> Result<(), CallErr
     if service::push(host, parent, &Command::Split { child, round }, deadline).await? != Outcome::Done {
         return Err(CallError::Unavailable { reason: format!("shard {parent} does not know that it is to be split") });
     }
-    let voters = host.layout().borrow().map.group(parent).map(|place| place.voters.clone()).unwrap_or_default();
     loop {
-        let mut born = host.neighbours().in_group(child);
+        let mut born = host.peers_in(child);
         born.extend(host.group(child).is_ok().then_some(host.id()));
-        if is_majority(&voters, &born) && host.leader_of(child).is_some() {
+        if is_majority(&voters_of(host, child), &born) {
             break;
         }
         if Instant::now() >= deadline {

@@ -28,6 +28,11 @@ pub struct Asked {
 }
 
 impl Asked {
+    /// How long the PUTs took: each is followed by a GET.
+    pub fn puts(&self) -> Vec<Duration> {
+        self.took.iter().step_by(2).copied().collect()
+    }
+
     /// Adds what somebody else asked.
     pub fn extend(&mut self, other: Self) {
         self.began.extend(other.began);
@@ -36,7 +41,7 @@ impl Asked {
     }
 }
 
-/// Puts and gets objects of a bucket, by one client at each of these gateways, until `event` is over and everything is
+/// Puts and gets objects of 4 KiB in a bucket, by one client at each of these gateways, until `event` is over and everything is
 /// answered.
 pub async fn meanwhile<T>(
     gateways: &[String],
@@ -61,7 +66,9 @@ async fn ask(mut raw: Raw, bucket: &str, over: &Cell<bool>) -> Asked {
     let mut asked = Asked::default();
     for number in (0..KEYS).cycle() {
         let key = format!("d{number}/k");
-        for call in [Call::object(Method::PUT, bucket, &key).body("x"), Call::object(Method::GET, bucket, &key)] {
+        for call in
+            [Call::object(Method::PUT, bucket, &key).body(vec![b'x'; 4096]), Call::object(Method::GET, bucket, &key)]
+        {
             let what = format!("{} {}", call.method, call.path);
             let began = Instant::now();
             let reply = raw.call(call).await;

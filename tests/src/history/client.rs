@@ -27,7 +27,6 @@ mod versions;
 
 const HOT_KEYS: u64 = 6;
 const KEYS: u64 = 64;
-const DIRECTORIES: u64 = 8;
 const PART: usize = 5 << 20;
 
 /// The client.
@@ -128,7 +127,7 @@ impl Client {
 
     fn key(&mut self, generation: u64) -> String {
         let number = if self.rng.percent(70) { self.rng.below(HOT_KEYS) } else { self.rng.below(KEYS) };
-        format!("w{generation}-{}/k{number:02}", number % DIRECTORIES)
+        format!("w{generation}-{}/k{number:02}", number % self.shared.plan.directories)
     }
 
     fn size(&mut self) -> usize {

@@ -32,6 +32,8 @@ pub struct Plan {
     pub versions: Option<String>,
     /// Clients at once.
     pub clients: u32,
+    /// Top-level directories over which the keys are spread.
+    pub directories: u64,
     /// Operations until the keys change.
     pub generation: u64,
     /// Whether to use bodies of 1 MiB and multipart uploads of 8 MiB.
@@ -58,6 +60,7 @@ impl Plan {
             bucket: bucket.into(),
             versions: Some(format!("{bucket}-versions")),
             clients: 8,
+            directories: 8,
             generation: 1500,
             large: true,
             early: false,

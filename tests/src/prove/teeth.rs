@@ -51,6 +51,19 @@ pub fn finder(fault: Fault) -> Finder {
         Fault::CollectsUploads => {
             Finder::Test("node::tests::collecting::an_upload_is_nobodys_orphan_before_its_entry_comes")
         }
+        Fault::MovedRead | Fault::GapListed => {
+            Finder::Test("node::tests::splitting::refusals_name_the_new_shard_before_any_map_does")
+        }
+        Fault::BornEmpty => Finder::Test("node::tests::splitting::a_late_voter_does_not_begin_the_new_shard_empty"),
+        Fault::MirrorLags => Finder::Test("index::tests::split::halves_are_the_same_however_they_came_to_be"),
+        Fault::IdsForgotten => {
+            Finder::Test("index::tests::split::each_half_takes_its_own_and_knows_what_was_asked_before")
+        }
+        Fault::BornTwice => {
+            Finder::Test("index::tests::split::a_late_split_leaves_a_new_shard_alone_that_is_here_already")
+        }
+        Fault::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
+        Fault::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
         Fault::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
         Fault::SyncRetried => Finder::Seeds(Scenario::Disk),
         Fault::CacheUnchecked => {

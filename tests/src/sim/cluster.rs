@@ -1,5 +1,6 @@
 //! Who runs where: replica nodes with their disks, gateways, and the clients' host.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -15,9 +16,11 @@ use holdfast_replica::file::{Cut, Files, SimulatedFiles};
 use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::Memory;
 use holdfast_replica::log::LogOptions;
-use holdfast_replica::node::{Node, NodeConfig};
+use holdfast_replica::node::{Node, NodeConfig, SplitStep};
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::id::NodeId;
+use holdfast_wire::heartbeat::GroupStatus;
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::placement::HashRange;
 use holdfast_wire::seam::{Clock, Net, Random, Seams, Turns};
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
@@ -120,13 +123,22 @@ pub fn keys() -> Keys {
 }
 
 impl Cluster {
-    /// How many shards there are, as far as anybody knows.
-    pub fn shards(&self) -> usize {
-        let groups = self.machines.iter().map(|machine| {
-            let node = machine.node.lock();
-            node.as_ref().map_or(0, |node| node.statuses().len())
-        });
-        groups.max().unwrap_or_default().saturating_sub(1).max(1)
+    /// The shards that running nodes have, each with its range and its objects at the member that is furthest.
+    pub fn shards(&self) -> BTreeMap<GroupId, (HashRange, u64)> {
+        let mut found = Vec::new();
+        for machine in &self.machines {
+            let Some(node) = &*machine.node.lock() else { continue };
+            for GroupStatus { group, applied, .. } in node.statuses() {
+                found.extend(node.range_of(group).map(|range| (applied, group, (range, node.objects_of(group)))));
+            }
+        }
+        found.sort_by_key(|(applied, ..)| *applied);
+        found.into_iter().map(|(_, group, held)| (group, held)).collect()
+    }
+
+    /// How far the split that is under way has come on any node.
+    pub fn split_step(&self) -> Option<SplitStep> {
+        self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
 
     /// `nodes` replicas and two gateways, all starting.
@@ -258,6 +270,7 @@ impl Cluster {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
+            zone: format!("zone-{}", at % 3),
             listen: format!("{}:9003", name(at)),
             address: format!("{}:9003", name(at)),
             ..self.config.clone()

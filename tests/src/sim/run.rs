@@ -73,15 +73,17 @@ pub struct Figures {
     pub checks: u64,
     /// Logs of groups that were purged on some machine.
     pub purged: u64,
+    /// Shards at the end.
+    pub shards: u64,
 }
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { simulated_ms, faults, operations, acknowledged, checks, purged } = self;
+        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards } = self;
         write!(
             f,
             "{:.1} s simulated, {faults} faults, {operations} operations, {acknowledged} acknowledged writes, {checks} \
-             looks at a group, {purged} logs purged",
+             looks at a group, {purged} logs purged, {shards} shards",
             *simulated_ms as f64 / 1000.0
         )
     }
@@ -182,6 +184,7 @@ impl Course {
         let made: Slot<()> = Slot::default();
         let plan = Plan {
             clients: 5,
+            directories: if options.scenario == Scenario::Directory { 1 } else { 8 },
             generation: 600,
             think: Duration::from_millis(30),
             early: options.scenario == Scenario::Early,
@@ -230,7 +233,8 @@ impl Course {
         }
         self.adversary.relent(&mut self.cluster);
         self.note("all faults end".to_owned());
-        self.until("every replica is ready", WHOLE_WITHIN, Cluster::is_ready)?;
+        let settled = |cluster: &Cluster| cluster.is_ready() && cluster.split_step().is_none();
+        self.until("every replica is ready, and no split is under way", WHOLE_WITHIN, settled)?;
         let operations = |workload: &Mutex<Option<Workload>>| workload.lock().as_ref().map_or(0, Workload::operations);
         let wanted = operations(&workload) + SERVED;
         self.until("operations go on", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
@@ -276,7 +280,19 @@ impl Course {
             return Err(format!("the history is not what was promised:\n{report}"));
         }
         self.agreement()?;
+        self.one_owner()?;
+        figures.shards = self.cluster.shards().len() as u64;
         self.sound()
+    }
+
+    /// The ranges of the shards tile the hash space.
+    fn one_owner(&self) -> Result<(), String> {
+        let mut ranges: Vec<_> = self.cluster.shards().into_values().map(|(range, _)| range).collect();
+        ranges.sort_by_key(|range| range.first);
+        let end = ranges
+            .iter()
+            .try_fold(0, |next, range| (next == u128::from(range.first)).then(|| u128::from(range.last) + 1));
+        (end == Some(1 << 64)).then_some(()).ok_or_else(|| format!("one owner: the shards hold {ranges:x?}"))
     }
 
     /// C7: when everybody is off, each data directory passes `holdfast verify`; where blobs rot, but for those that rotted
@@ -310,11 +326,12 @@ impl Course {
         let whole = |cluster: &Cluster| {
             let nodes: Vec<_> = cluster.machines.iter().map(|machine| machine.node.lock()).collect();
             let statuses: Vec<_> = nodes.iter().flat_map(|node| node.iter().flat_map(|node| node.statuses())).collect();
-            statuses.iter().all(|status| {
-                let grown = scenario != Scenario::Grow || nodes.len() < GROWN || status.voters.len() == GROWN;
-                let same = statuses.iter().filter(|other| other.group == status.group);
-                grown && status.missing_blobs == 0 && same.clone().all(|other| other.applied == status.applied)
-            })
+            nodes.iter().all(|node| node.iter().all(|node| node.split_step().is_none()))
+                && statuses.iter().all(|status| {
+                    let grown = scenario != Scenario::Grow || nodes.len() < GROWN || status.voters.len() == GROWN;
+                    let same = statuses.iter().filter(|other| other.group == status.group);
+                    grown && status.missing_blobs == 0 && same.clone().all(|other| other.applied == status.applied)
+                })
         };
         self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, whole)?;
         let held = self.cluster.machines.iter().enumerate().map(|(at, machine)| {

@@ -46,8 +46,14 @@ pub enum Scenario {
     Grow,
     /// Objects are deleted and overwritten and brought back, with a collector that never rests.
     Undelete,
-    /// Shards are split again and again, among kills, cuts and power cuts.
+    /// Shards are split, and at one of the steps of each split a leader dies or all lose their power.
     Split,
+    /// New shards are split again at once, also while a node is away and has yet to apply the split before.
+    Cascade,
+    /// All keys are in one directory, which comes to lie in many shards.
+    Directory,
+    /// Nodes of three zones join and are drained while shards are split.
+    Spread,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -65,7 +71,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All of them.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 24] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -87,6 +93,9 @@ impl Scenario {
         Self::Grow,
         Self::Undelete,
         Self::Split,
+        Self::Cascade,
+        Self::Directory,
+        Self::Spread,
     ];
 
     /// By its name.
@@ -109,16 +118,16 @@ impl Scenario {
             Self::Grow => vec![Self::Kill, Self::Partition, Self::Power, Self::Transfer],
             Self::Wipe => vec![Self::Kill, Self::Kill, Self::Partition, Self::Pause],
             Self::Undelete => vec![Self::Kill, Self::Power, Self::Partition, Self::Weather, Self::Transfer],
-            Self::Split => {
-                vec![Self::Split, Self::Split, Self::Split, Self::Kill, Self::Power, Self::Partition, Self::Transfer]
-            }
+            Self::Split => vec![Self::Partition, Self::Transfer, Self::Weather],
+            Self::Cascade | Self::Directory => vec![Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Spread => vec![Self::Members, Self::Members, Self::Grow, Self::Kill, Self::Power],
             one => vec![one],
         }
     }
 
     /// So many nodes, if that is enough for the scenario.
     pub fn nodes(self, asked: usize) -> usize {
-        if self == Self::Members { asked.max(4) } else { asked }
+        if matches!(self, Self::Members | Self::Spread) { asked.max(4) } else { asked }
     }
 
     /// Between two rounds of the collector.
@@ -141,6 +150,11 @@ impl Scenario {
     /// Whether copies of blobs go bad.
     pub fn rots(self) -> bool {
         self.strikes().iter().any(|strike| matches!(strike, Self::Rot | Self::Latent))
+    }
+
+    /// Whether shards are split all the time.
+    pub fn splits(self) -> bool {
+        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread)
     }
 
     /// Whether clocks drift.
@@ -170,7 +184,7 @@ impl Scenario {
 
     /// Whether every copy that a majority had stays readable: nothing rots, nobody loses a disk, and nothing moves.
     pub fn keeps_copies(self) -> bool {
-        !self.rots() && !matches!(self, Self::Members | Self::LogRot | Self::Wipe | Self::Grow)
+        !self.rots() && !matches!(self, Self::Members | Self::LogRot | Self::Wipe | Self::Grow | Self::Spread)
     }
 }
 

@@ -85,9 +85,9 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
             never = watch(&disks, began, &seen) => never,
         };
         fault::counted("30", "nodes added under load", moved?, "replicas on new nodes")?;
-        let p99 = [&before, &after].map(|asked| percentile(&asked.took, 99).as_millis());
+        let p99 = [&before, &after].map(|asked| percentile(&asked.puts(), 99));
         println!(
-            "FIGURE three nodes become six: {} of {} requests failed, p99 {} ms (before {} ms)",
+            "FIGURE three nodes become six: {} of {} requests failed, p99 of a PUT {:.1?} (before {:.1?})",
             after.failed.len(),
             after.took.len(),
             p99[1],

@@ -270,6 +270,32 @@ async fn every_released_directory_is_opened_and_read() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_released_directory_splits_and_its_backup_restores() -> Test {
+    let (mut cluster, dir) = (node().await?, golden().join("1"));
+    let expected: Value = serde_json::from_str(&std::fs::read_to_string(dir.join("expected.json"))?)?;
+    tar(&["-xzf", &dir.join("data.tar.gz").display().to_string()], cluster.dir())?;
+    start(&mut cluster).await?;
+    let place = cluster.dir().join("backups").display().to_string();
+    for command in [["cluster", "split", "1"], ["cluster", "split", "2"], ["backup", "create", &place]] {
+        let (code, said) = cluster.holdfast(0, &command).await?;
+        assert_eq!(code, Some(0), "{said}");
+    }
+    assert_eq!(differences(&expected, &read(&cluster).await?), Vec::<String>::new());
+    stop(&mut cluster).await?;
+    let node = cluster.node(0);
+    node.wipe()?;
+    let (data, address) = (node.data.display().to_string(), node.at(node.ports.peer));
+    let restore = ["backup", "restore", &place, "--name", "n1", "--data", &data, "--peer-address", &address];
+    let (code, said) = cluster.holdfast(0, &restore).await?;
+    assert_eq!(code, Some(0), "{said}");
+    cluster.node(0).start()?;
+    cluster.node_ready(0).await?;
+    assert_eq!(cluster.status(0).await?.groups.len(), 5);
+    assert_eq!(differences(&expected, &read(&cluster).await?), Vec::<String>::new());
+    stop(&mut cluster).await
+}
+
 /// `make golden`
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "it makes the directory of the present format anew"]

@@ -10,6 +10,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionI
 use crate::lock::{ObjectLock, Retention};
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::sealed::Salt;
+use crate::split::Split;
 use crate::usage::Share;
 
 /// A write to a shard.
@@ -382,4 +383,19 @@ pub enum Refusal {
     /// The key has an object, which bringing another back would replace.
     #[error("the key has an object now")]
     InTheWay,
+    /// [`WrongShard`](Self::WrongShard), from a leader that can name the shard's last split. Never stored.
+    #[error("the key has moved to shard {}", .0.child)]
+    Moved(Split),
+}
+
+impl WriteOutcome {
+    /// Why the write was refused, or single keys of it.
+    pub fn refusals_mut(&mut self) -> impl Iterator<Item = &mut Refusal> {
+        let (whole, keys) = match self {
+            Self::Refused(refusal) => (Some(refusal), &mut [][..]),
+            Self::Deleted { keys, .. } => (None, &mut keys[..]),
+            Self::Stored { .. } => (None, &mut [][..]),
+        };
+        whole.into_iter().chain(keys.iter_mut().filter_map(|key| key.as_mut().err()))
+    }
 }

@@ -17,12 +17,14 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::shared::{Answered, SHARED_MAX, SharedConnection};
-use super::{ALONE, Complaints, SHARED, decode, is_urgent, join, split};
+use super::{ALONE, Complaints, SHARED, decode, encode, is_urgent, join, split};
 use crate::error::CallError;
 use crate::handshake::{self, ClusterSecret, HandshakeError, Identity};
 use crate::id::{ClusterId, NodeId};
@@ -120,6 +122,18 @@ impl Client {
             }
         }
         self.exchange(target, path, head, payload.into(), deadline.saturating_duration_since(Instant::now())).await
+    }
+
+    /// [`ask`](Self::ask) for a question and an answer that are heads alone.
+    pub async fn question<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        target: &Target,
+        path: &'static str,
+        question: &Q,
+        within: Duration,
+    ) -> Result<A, CallError> {
+        let (head, _) = self.ask(target, path, encode(question), Bytes::new(), within).await?;
+        decode(&head)
     }
 
     /// Sends one request. `within` bounds the time to the answer's head; the payload behind it has no deadline.

@@ -6,6 +6,7 @@
 
 mod client;
 mod complaints;
+mod heartbeats;
 mod remote;
 mod server;
 mod shared;
@@ -20,7 +21,8 @@ use crate::service::Body;
 
 pub use client::{Client, Target};
 pub use complaints::Complaints;
-pub use remote::{CALL, HEARTBEATS, Remote, serve_call, serve_heartbeats};
+pub use heartbeats::{HEARTBEATS, serve_heartbeats};
+pub use remote::{CALL, Remote, serve_call};
 pub use server::{Handler, Identities, serve};
 
 /// What fuzz targets see of the bytes on connections.

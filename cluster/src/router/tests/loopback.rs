@@ -25,7 +25,10 @@ impl Handler for Peer {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let node = self.0.clone();
         let call = path == CALL;
-        async move { if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(node.heartbeats())) } }.boxed()
+        async move {
+            if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(&head, node.heartbeats())) }
+        }
+        .boxed()
     }
 }
 

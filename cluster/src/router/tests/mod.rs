@@ -18,7 +18,7 @@ use holdfast_wire::request::{PutObject, Request, Response, Write, WriteOutcome, 
 use holdfast_wire::seam::Seams;
 use tokio::time::Instant;
 
-use super::write::{point_of, shard_of};
+use super::write::point_of;
 use super::*;
 use crate::fake::{Fleet, Reply, bucket, ok};
 
@@ -87,7 +87,7 @@ impl Bench {
 
     /// The shard of a key.
     fn shard(&self, text: &str) -> GroupId {
-        shard_of(&self.membership.view(), point_of(&self.bucket, &key(text))).unwrap()
+        self.membership.view().shard_of(point_of(&self.bucket, &key(text))).unwrap()
     }
 }
 

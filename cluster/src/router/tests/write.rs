@@ -321,7 +321,7 @@ async fn a_bucket_that_was_made_anew_is_written_to_under_its_new_id() {
 fn made_anew_elsewhere(bench: &Bench) {
     let other = (8..).find(|&id| {
         let moved = bucket(id, "bucket");
-        shard_of(&bench.membership.view(), point_of(&moved, &key("k"))) != Some(bench.shard("k"))
+        bench.membership.view().shard_of(point_of(&moved, &key("k"))) != Some(bench.shard("k"))
     });
     let other = other.unwrap();
     bench.fleet.put_bucket(bucket(other, "bucket"));

@@ -453,7 +453,7 @@ fn heartbeat() -> Heartbeat {
         not_ready: None,
         load: Load::default(),
         groups: statuses.collect(),
-        layout: Layout { version: 1, draining: Vec::new(), nodes: vec![node], map, copies: 1 },
+        layout: Arc::new(Layout { version: 1, draining: Vec::new(), nodes: vec![node], map, copies: 1 }),
         full: false,
     }
 }

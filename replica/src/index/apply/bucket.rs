@@ -4,6 +4,7 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::planted::Fault;
 
 use super::draft::Draft;
 use super::{lifecycle, multipart, quota};
@@ -66,7 +67,7 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError
 /// A range only shrinks: what a shard has given up, another one has.
 pub fn set_range(draft: &mut Draft<'_>, range: HashRange, epoch: Epoch) -> Outcome {
     let within = |shard: Shard| shard.range.contains(range.first) && shard.range.contains(range.last);
-    if draft.shard().is_none_or(|shard| shard.epoch < epoch && within(shard)) {
+    if draft.shard().is_none_or(|shard| shard.epoch < epoch && (within(shard) || Fault::RangeWidened.is_planted())) {
         draft.put_shard(Shard { range, epoch });
     }
     Outcome::Done

@@ -1,7 +1,6 @@
 //! Splitting a shard: what root decides, and what the shard's own log says of it.
 
-use holdfast_wire::id::{Epoch, GroupId};
-use holdfast_wire::placement::GroupPlace;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{Split, SplitRefusal};
 
@@ -59,8 +58,7 @@ pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<Outcome, 
     if range.cut(at).is_none() {
         return refuse(SplitRefusal::Indivisible(group));
     }
-    let highest = map.groups.iter().map(|place| place.group).max().unwrap_or_default();
-    let child = splits.next.max(GroupId(highest.0 + 1));
+    let child = splits.next_child(&map);
     let under_way = Some(SplitUnderWay { split: Split { parent: group, child, at }, round: 0 });
     draft.put_splits(Splits { next: GroupId(child.0 + 1), under_way });
     Ok(Outcome::Done)
@@ -100,16 +98,9 @@ pub fn end(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
         return Outcome::None;
     };
     let mut root = draft.root();
-    let groups = &mut root.layout.map.groups;
-    let parent = groups.iter_mut().find(|place| place.group == split.parent);
-    let Some((place, (lower, upper))) = parent.and_then(|place| place.range?.cut(split.at).map(|cut| (place, cut)))
-    else {
+    if !root.layout.map.divide(split) {
         return Outcome::None;
-    };
-    place.range = Some(lower);
-    let voters = place.voters.clone();
-    groups.push(GroupPlace { group: child, range: Some(upper), epoch: Epoch(1), voters });
-    groups.sort_by_key(|place| place.group);
+    }
     change_layout(draft, root, |place| place.group == split.parent);
     draft.put_splits(Splits { under_way: None, ..splits });
     Outcome::Done

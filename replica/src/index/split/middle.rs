@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::split::Middle;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::home::{Home, Placements};
@@ -14,14 +15,15 @@ const SAMPLE: usize = 8192;
 /// Bits of a point that tell the keys of one directory apart: see [`Placement::Nested`](holdfast_wire::placement::Placement).
 const WITHIN_DIRECTORY: u64 = (1 << 20) - 1;
 
-/// The first point that the new shard gets; `None`: everything is at one point. Looks at every key.
-pub fn middle(reader: &Reader) -> Result<Option<u64>, IndexError> {
+/// Where the new shard begins; `None`: everything is at one point. Looks at every key.
+pub fn middle(reader: &Reader) -> Result<Option<Middle>, IndexError> {
     let Some(range) = reader.range() else { return Ok(None) };
     let mut placements = Placements::default();
-    let mut sample = BTreeMap::new();
+    let (mut sample, mut rows) = (BTreeMap::new(), 0);
     for table in [Table::Objects, Table::Versions] {
         for row in reader.rows().under(&key::table(table)) {
             let (suffix, value) = row?;
+            rows += 1;
             // Chosen by chance, but by the same on every member.
             let lot = xxh3_64(&suffix);
             if sample.len() == SAMPLE && sample.last_key_value().is_some_and(|(last, _)| lot > *last) {
@@ -37,7 +39,10 @@ pub fn middle(reader: &Reader) -> Result<Option<u64>, IndexError> {
     }
     let mut points: Vec<u64> = sample.into_values().collect();
     points.sort_unstable();
-    Ok(best(range, &points))
+    Ok(best(range, &points).map(|at| {
+        let lower = rows * points.partition_point(|point| *point < at) as u64 / points.len().max(1) as u64;
+        Middle { at, rows: [lower, rows - lower] }
+    }))
 }
 
 /// Where to divide a range that holds these points, ascending.

@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use holdfast_wire::id::{BlobId, Epoch, GroupId};
+use holdfast_wire::planted::Fault;
 use holdfast_wire::split::{Prepared, Split};
 use holdfast_wire::usage::Share;
 
@@ -81,7 +82,7 @@ impl Halving {
             .and_then(|range| range.cut(split.at))
             .ok_or(IndexError::Corrupt { table: Table::Split as u8 })?;
         let generation = inner.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        let known = is_in_force(&*inner.engine, split.child)?;
+        let known = is_in_force(&*inner.engine, split.child)? && !Fault::BornTwice.is_planted();
         let mut highest = 0;
         if !known {
             // An earlier life may have left half of it.
@@ -258,6 +259,19 @@ impl Index {
         Ok(Some(Prepared { rows: halving.rows, ready, held: false }))
     }
 
+    /// The last split of this shard that is in force here.
+    pub fn last_split(&self) -> Option<Split> {
+        let resident = &self.0.state.read().resident;
+        let at = resident.shard?.range.last.checked_add(1)?;
+        Some(Split { parent: self.0.group, child: resident.lineage.child?, at })
+    }
+
+    /// Of root: the id that the next new shard gets.
+    pub fn next_shard(&self) -> GroupId {
+        let splits = self.0.state.read().resident.splits;
+        splits.next_child(&self.layout().map)
+    }
+
     /// Blobs that the new shard will name since this was last asked: it needs their bytes under its own name.
     pub fn to_be_shared(&self) -> Vec<BlobId> {
         self.0.halving.lock().as_mut().map(|halving| std::mem::take(&mut halving.blobs)).unwrap_or_default()
@@ -308,7 +322,7 @@ impl Index {
                 halving.step(&*inner.engine)?;
             }
             let touched = writer.touched.take().unwrap_or_default();
-            if touched.is_empty() {
+            if touched.is_empty() || Fault::MirrorLags.is_planted() {
                 break;
             }
             halving.renew(self.reader(), touched);
@@ -337,8 +351,8 @@ impl Index {
             batch.push(child.mutation(Space::Records, &key::table(Table::Shard), Some(record::encode(&shard))));
             batch.push(child.mutation(Space::Records, &key::table(Table::Lineage), Some(record::encode(&lineage))));
             batch.push(pointer(split.child, state.generation));
-            let index =
-                Self::with(inner.engine.clone(), split.child, state, writer.requests.clone(), Leftovers::default());
+            let requests = if Fault::IdsForgotten.is_planted() { Default::default() } else { writer.requests.clone() };
+            let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
             newborn = Some(Newborn { index, blobs });
         }
         for (suffix, value) in changes.records {
@@ -381,6 +395,9 @@ fn pointer(group: GroupId, generation: u32) -> Mutation {
 
 /// Divides a share of a quota between halves that hold so much: together they get no more than there was.
 fn divide(share: Share, lower: Share, upper: Share) -> [Share; 2] {
+    if Fault::ShareDoubled.is_planted() {
+        return [share; 2];
+    }
     let spare = share.less(lower).less(upper);
     let upper = upper.plus(spare.part(2)).min(share);
     [share.less(upper), upper]

@@ -221,6 +221,28 @@ fn each_half_takes_its_own_and_knows_what_was_asked_before() {
 }
 
 #[test]
+fn an_old_map_gives_no_range_back() {
+    let mut member = Member::new();
+    member.apply(Command::PlanSplit(PLAN));
+    member.split();
+    member.apply(Command::SetRange { range: HashRange::ALL, epoch: Epoch(9) });
+    assert_eq!(member.index.range(), Some(HashRange { first: 0, last: AT - 1 }));
+}
+
+#[test]
+fn a_late_split_leaves_a_new_shard_alone_that_is_here_already() {
+    let mut member = Member::new();
+    let engine = member.index.0.engine.clone();
+    let child = Index::open(engine.clone(), CHILD).unwrap();
+    Log::default().apply(&child, 0, Command::InstallBucket(home(7)));
+    let before = rows(&child);
+    member.apply(Command::PlanSplit(PLAN));
+    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::Done);
+    assert!(member.index.newborn().is_none());
+    assert_eq!(rows(&Index::open(engine, CHILD).unwrap()), before);
+}
+
+#[test]
 fn a_split_needs_a_plan_that_fits() {
     let mut member = Member::new();
     assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::None);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::GroupPlace;
+use holdfast_wire::planted::Fault;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::Host;
@@ -52,7 +53,7 @@ impl Host {
     /// Whether a shard of this node still holds what the map gives to a younger one. It is late, and will bear that one itself: an
     /// empty one in its stead could outvote those that have it.
     pub(super) fn is_to_be_born(&self, place: &GroupPlace) -> bool {
-        let Some(range) = place.range else { return false };
+        let Some(range) = place.range.filter(|_| !Fault::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<Group>| group.index().range().is_some_and(|held| held.contains(range.first));
         self.groups().iter().any(|group| group.id() < place.group && holds(group))
     }
@@ -78,6 +79,9 @@ impl Host {
 
     /// A group of this node, or one that it will have in a moment.
     pub(crate) async fn group_soon(&self, group: GroupId) -> Result<Arc<Group>, CallError> {
+        if let Ok(found) = self.group(group) {
+            return Ok(found);
+        }
         let until = Instant::now() + SOON;
         let expected = |parent: &Arc<Group>| {
             let index = parent.index();

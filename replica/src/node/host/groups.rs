@@ -152,8 +152,8 @@ impl Host {
             self.hear_layout(&group.index().layout());
         }
         match newborn {
-            Some(newborn) => newborn.blobs.into_iter().for_each(|blob| self.repair.want(id, blob)),
-            None => self.repair.rescan(id),
+            Some(newborn) => newborn.blobs.into_iter().for_each(|blob| self.tasks.repair.want(id, blob)),
+            None => self.tasks.repair.rescan(id),
         }
 
         let token = stop.child_token();
@@ -209,7 +209,7 @@ impl Host {
             return Some(at);
         }
         let place = layout.map.group(group.id())?;
-        let leader = self.neighbours.leader_of(group.id()).and_then(|leader| self.neighbours.alive(leader))?;
+        let leader = self.leading_peer(group.id())?;
         let status = leader.groups.iter().find(|status| {
             status.group == group.id()
                 && status.role == Role::Leader
@@ -222,7 +222,7 @@ impl Host {
 
     /// Whether those that go on have every blob that was named before this node left: until then it may hold the only copy.
     fn is_kept(&self, group: &Group, leaving: &mut BTreeMap<GroupId, u64>) -> bool {
-        let leader = self.neighbours.leader_of(group.id()).and_then(|leader| self.neighbours.alive(leader));
+        let leader = self.leading_peer(group.id());
         let of = |heartbeat: &Heartbeat| heartbeat.groups.iter().find(|status| status.group == group.id()).cloned();
         let Some(led) = leader.as_deref().and_then(of) else { return false };
         // What was on its way when the members changed is in the log by the time that the leader has fallen silent here.
@@ -230,7 +230,7 @@ impl Host {
         let alive: Vec<u64> = led
             .voters
             .iter()
-            .filter_map(|voter| self.neighbours.alive(*voter))
+            .filter_map(|voter| self.peer(*voter))
             .map(|heartbeat| of(&heartbeat).map_or(0, |status| status.whole_to))
             .collect();
         alive.len() > led.voters.len() / 2 && alive.into_iter().all(|whole_to| whole_to >= last)

@@ -3,6 +3,7 @@
 mod birth;
 mod groups;
 mod metrics;
+mod peers;
 mod report;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -17,15 +19,15 @@ use holdfast_wire::seam::{Clock, Seams};
 use holdfast_wire::transport::Client;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::clock::ClusterClock;
 use super::format::Format;
 use super::founding::Stamp;
+use super::lives::Lives;
 use super::load::LoadMeter;
-use super::neighbours::{self, Neighbours};
 use super::{Identity, NodeConfig, stray};
 use crate::blob::BlobStore;
 use crate::file::{Files, Lane};
@@ -35,15 +37,9 @@ use crate::index::{Effects, Newborn};
 use crate::log::Log;
 use crate::peers::Peers;
 use crate::service::Staged;
-use crate::service::quota::Rounds as QuotaRounds;
-use crate::task;
-use crate::task::collect::Collected;
-use crate::task::lifecycle;
-use crate::task::plan::Balancing;
+use crate::service::root::RootLocks;
 use crate::task::repair::Repair;
-use crate::task::scrub::Scrub;
-use crate::task::slow::SlowDisk;
-use crate::task::split::{self, Splitting};
+use crate::task::{self, Tasks};
 
 use groups::Leaving;
 pub use metrics::NodeMetrics;
@@ -60,7 +56,6 @@ pub struct Host {
     log: Log,
     /// Reads of the log for followers far behind.
     log_reads: Lane,
-    scrubbing: Lane,
     blobs: BlobStore,
     client: Client,
     peers: Peers,
@@ -71,28 +66,15 @@ pub struct Host {
     born: Notify,
     /// Groups are started and left one after the other.
     changing: tokio::sync::Mutex<Leaving>,
-    layout: watch::Sender<Layout>,
-    neighbours: Arc<Neighbours>,
-    clock: Arc<dyn Clock>,
+    layout: watch::Sender<Arc<Layout>>,
+    router: Router,
+    clock: Arc<ClusterClock>,
     staged: Staged,
-    splitting: Splitting,
-    /// One deletion of a bucket at a time: two could undo one another half.
-    deleting: tokio::sync::Mutex<()>,
-    /// Changes of buckets go beside each other, but one that depends on what a bucket is goes alone.
-    bucket_changes: tokio::sync::RwLock<()>,
-    quotas: QuotaRounds,
-    repair: Repair,
-    collected: Collected,
-    /// Until when no blob is removed, for a backup.
-    held_until: Mutex<Option<Instant>>,
-    scrub: Scrub,
-    slow_disk: SlowDisk,
-    lifecycle: lifecycle::Done,
-    balancing: Balancing,
+    root_locks: RootLocks,
+    tasks: Tasks,
     load: LoadMeter,
     /// Something that heartbeats tell has changed.
     news: watch::Sender<u64>,
-    root_changed: Notify,
     started: watch::Sender<bool>,
     /// Its disk takes no new objects.
     full: AtomicBool,
@@ -105,34 +87,21 @@ pub struct Host {
 }
 
 impl Host {
-    #[expect(clippy::too_many_arguments, reason = "everything that a node has opened")]
-    pub(super) fn new(
-        identity: Identity,
-        stamp: Arc<Stamp>,
-        config: NodeConfig,
-        seams: Seams,
-        files: Arc<dyn Files>,
-        format: Arc<Format>,
-        engine: Arc<dyn Engine>,
-        log: Log,
-        blobs: BlobStore,
-        client: Client,
-        failed: watch::Sender<Option<String>>,
-    ) -> Arc<Self> {
+    pub(super) fn new(lives: &Lives, identity: Identity, log: Log, blobs: BlobStore) -> Arc<Self> {
+        let Lives { inner, config, seams, files, format, engine, client, router, .. } = lives.clone();
         let first = identity.founding.as_ref().map(|founding| founding.layout.clone()).unwrap_or_default();
         let peers = Peers::new(identity.cluster, first.nodes.iter().cloned());
         peers.configure(&config.peers);
-        let (layout, _) = watch::channel(first);
+        let (layout, _) = watch::channel(Arc::new(first));
         let rounds = Rounds::new(identity.node, client.clone(), peers.clone(), 2 * config.timings.silence());
-        let neighbours = Arc::new(Neighbours::default());
-        let clock = ClusterClock { own: seams.clock.clone(), neighbours: neighbours.clone() };
+        let clock = ClusterClock { own: seams.clock.clone(), membership: router.membership().clone() };
+        let tasks = Tasks::new(&*files, &config.data);
         Arc::new(Self {
             identity,
-            stamp,
+            stamp: inner.stamp.clone(),
             config,
             seams,
             log_reads: files.lane("log-read"),
-            scrubbing: files.lane("scrub"),
             files,
             format,
             engine,
@@ -146,27 +115,17 @@ impl Host {
             born: Notify::new(),
             changing: tokio::sync::Mutex::default(),
             layout,
-            neighbours,
+            router,
             clock: Arc::new(clock),
             staged: Staged::default(),
-            splitting: Splitting::default(),
-            deleting: tokio::sync::Mutex::default(),
-            bucket_changes: tokio::sync::RwLock::default(),
-            quotas: QuotaRounds::default(),
-            repair: Repair::default(),
-            collected: Collected::default(),
-            held_until: Mutex::default(),
-            scrub: Scrub::default(),
-            slow_disk: SlowDisk::default(),
-            lifecycle: lifecycle::Done::default(),
-            balancing: Balancing::default(),
+            root_locks: RootLocks::default(),
+            tasks,
             load: LoadMeter::default(),
             news: watch::channel(0).0,
-            root_changed: Notify::new(),
             started: watch::channel(false).0,
             full: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
-            failed,
+            failed: inner.failed.clone(),
             group_tasks: Mutex::default(),
             ended: CancellationToken::new(),
         })
@@ -217,76 +176,33 @@ impl Host {
 
     /// Whether more than half of the cluster's clocks are known. Until then nothing is done because it is time to.
     pub(crate) fn knows_the_time(&self) -> bool {
-        2 * (self.neighbours.clocks().len() + 1) > self.layout.borrow().nodes.len()
+        2 * self.clock.all().len() > self.layout.borrow().nodes.len()
     }
 
-    pub(crate) fn neighbours(&self) -> &Neighbours {
-        &self.neighbours
+    /// The way to leaders of groups, here or elsewhere.
+    pub(crate) fn router(&self) -> &Router {
+        &self.router
     }
 
     pub(crate) fn staged(&self) -> &Staged {
         &self.staged
     }
 
-    pub(crate) fn quotas(&self) -> &QuotaRounds {
-        &self.quotas
+    pub(crate) fn root_locks(&self) -> &RootLocks {
+        &self.root_locks
     }
 
-    pub(crate) fn deleting(&self) -> &tokio::sync::Mutex<()> {
-        &self.deleting
-    }
-
-    pub(crate) fn bucket_changes(&self) -> &tokio::sync::RwLock<()> {
-        &self.bucket_changes
-    }
-
-    pub(crate) fn splitting(&self) -> &Splitting {
-        &self.splitting
-    }
-
-    pub(crate) fn lifecycle(&self) -> &lifecycle::Done {
-        &self.lifecycle
-    }
-
-    pub(crate) fn balancing(&self) -> &Balancing {
-        &self.balancing
+    pub(crate) fn tasks(&self) -> &Tasks {
+        &self.tasks
     }
 
     /// What is wanted of blobs.
     pub(crate) fn repair(&self) -> &Repair {
-        &self.repair
-    }
-
-    pub(crate) fn collected(&self) -> &Collected {
-        &self.collected
-    }
-
-    /// Removes no blob until then; what was granted before stays granted.
-    pub(crate) fn hold_blobs(&self, until: Instant) {
-        let mut held = self.held_until.lock();
-        *held = (*held).max(Some(until));
-    }
-
-    /// Whether a backup still needs blobs that nothing names any more.
-    pub(crate) fn holds_blobs(&self) -> bool {
-        self.held_until.lock().is_some_and(|until| Instant::now() < until)
-    }
-
-    pub(crate) fn scrub(&self) -> &Scrub {
-        &self.scrub
-    }
-
-    /// Where a scrub reads log and index.
-    pub(crate) fn scrub_lane(&self) -> &Lane {
-        &self.scrubbing
+        &self.tasks.repair
     }
 
     pub(crate) fn engine(&self) -> &dyn Engine {
         &*self.engine
-    }
-
-    pub(crate) fn slow_disk(&self) -> &SlowDisk {
-        &self.slow_disk
     }
 
     pub(crate) fn files(&self) -> &dyn Files {
@@ -298,12 +214,8 @@ impl Host {
     }
 
     /// Follows the newest layout.
-    pub fn layout(&self) -> watch::Receiver<Layout> {
+    pub fn layout(&self) -> watch::Receiver<Arc<Layout>> {
         self.layout.subscribe()
-    }
-
-    pub(crate) fn root_changed(&self) -> &Notify {
-        &self.root_changed
     }
 
     /// A group of this node.
@@ -314,12 +226,6 @@ impl Host {
     /// All groups of this node.
     pub fn groups(&self) -> Vec<Arc<Group>> {
         self.groups.read().values().cloned().collect()
-    }
-
-    /// Who leads `group`, asked of the own member first.
-    pub fn leader_of(&self, group: GroupId) -> Option<NodeId> {
-        let own = self.group(group).ok().and_then(|group| group.leader());
-        own.or_else(|| self.neighbours.leader_of(group))
     }
 
     /// This node as it presents itself.
@@ -349,7 +255,7 @@ impl Host {
         let newer = self.layout.send_if_modified(|layout| {
             let newer = heard.version > layout.version;
             if newer {
-                *layout = heard.clone();
+                *layout = Arc::new(heard.clone());
             }
             newer
         });
@@ -385,29 +291,16 @@ impl Host {
         spawn(Box::pin(async move { host.fail(log_failed.await.to_string()) }));
         let host = self.clone();
         spawn(Box::pin(async move {
-            let met = || host.view().heartbeats.iter().any(|(heard, _)| heard.node.id != host.identity.node);
+            let met = || host.heard().peers().next().is_some();
             let stray = stray::watch(&host.identity, &host.config, &host.seams, met).await;
             host.fail(stray.to_string());
         }));
-        spawn(Box::pin(neighbours::listen(self.clone(), stop.clone())));
-        spawn(Box::pin(neighbours::introduce(self.clone())));
         self.follow_layout(&tasks, &stop).await;
         self.sweep_left(&tasks, &stop).await;
         self.started.send_replace(true);
-        spawn(Box::pin(task::engine::run(self.clone())));
-        spawn(Box::pin(task::members::run(self.clone())));
-        spawn(Box::pin(task::plan::run(self.clone())));
-        spawn(Box::pin(task::trim::run(self.clone())));
-        spawn(Box::pin(split::prepare(self.clone())));
-        spawn(Box::pin(split::run(self.clone())));
-        spawn(Box::pin(task::sweep::run(self.clone())));
-        spawn(Box::pin(task::repair::run(self.clone())));
-        spawn(Box::pin(lifecycle::run(self.clone())));
-        spawn(Box::pin(task::collect::run(self.clone())));
-        spawn(Box::pin(task::scrub::run(self.clone())));
-        spawn(Box::pin(task::slow::run(self.clone())));
-        spawn(Box::pin(task::full::run(self.clone())));
-        spawn(Box::pin(task::root::run(self.clone())));
+        // Not before the groups of the log run: a newer map may name shards that those have yet to bear.
+        spawn(Box::pin(self.clone().follow_peers()));
+        task::all(self).into_iter().for_each(spawn);
 
         let mut layout = self.layout.subscribe();
         loop {
@@ -428,7 +321,7 @@ impl Host {
             if let Ok(root) = self.group(GroupId::ROOT) {
                 self.hear_layout(&root.index().layout());
             }
-            self.root_changed.notify_one();
+            self.tasks.root_changed.notify_one();
         }
         if effects.born.is_some()
             && let Ok(parent) = self.group(group)
@@ -438,7 +331,7 @@ impl Host {
         for blob in effects.referenced.iter().chain(&effects.released) {
             self.staged.committed(*blob);
         }
-        self.repair.applied(group, index, effects);
+        self.tasks.repair.applied(group, index, effects);
     }
 
     pub(super) async fn stop(&self) {

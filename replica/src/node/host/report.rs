@@ -50,7 +50,7 @@ impl Host {
 
     /// What a sync of the log takes, as heartbeats tell it.
     fn sync_us(&self) -> u32 {
-        u32::try_from(self.log.stats().sync_micros.max(self.slow_disk.p99_us())).unwrap_or(u32::MAX)
+        u32::try_from(self.log.stats().sync_micros.max(self.tasks.slow_disk.p99_us())).unwrap_or(u32::MAX)
     }
 
     /// One heartbeat.
@@ -100,7 +100,7 @@ impl Host {
     pub(crate) fn group_status(&self, group: &Group) -> GroupStatus {
         let status = group.status();
         let (missing_blobs, whole_to) =
-            (self.repair.missing(group.id()), self.repair.whole_to(group.id(), status.applied));
+            (self.tasks.repair.missing(group.id()), self.tasks.repair.whole_to(group.id(), status.applied));
         GroupStatus { missing_blobs, whole_to, ..status }
     }
 
@@ -126,9 +126,10 @@ impl Host {
     /// The cluster as this node sees it.
     pub fn view(&self) -> ClusterView {
         let mut heartbeats = vec![(self.heartbeat(), 0)];
-        let heard = self.neighbours.all();
-        heartbeats.extend(heard.into_iter().map(|(heartbeat, age)| ((*heartbeat).clone(), age.as_millis() as u64)));
+        heartbeats.extend(
+            self.heard().peers().map(|heard| ((*heard.heartbeat).clone(), heard.at.elapsed().as_millis() as u64)),
+        );
         heartbeats.sort_by_key(|(heartbeat, _)| heartbeat.node.id);
-        ClusterView { cluster: self.identity.cluster, layout: self.layout.borrow().clone(), heartbeats }
+        ClusterView { cluster: self.identity.cluster, layout: (**self.layout.borrow()).clone(), heartbeats }
     }
 }

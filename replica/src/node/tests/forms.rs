@@ -26,6 +26,8 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
         listening.push(heartbeats);
     }
     assert_eq!(cluster.create_bucket("before").await.placement, Placement::RootDirectory);
+    let refused = cluster.order_split(GroupId(1)).await.unwrap_err();
+    assert!(refused.ends_with("upgrade all of them first"), "{refused}");
     assert_eq!([0, 1, 2].map(form), [None, None, None]);
 
     drop(listening);

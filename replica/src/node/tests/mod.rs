@@ -1,5 +1,6 @@
 //! Whole nodes in one thread, on a network, disks and time that are simulated.
 
+mod balancing;
 mod basics;
 mod catching_up;
 mod collecting;
@@ -15,6 +16,7 @@ mod restore;
 mod returning;
 mod salvaging;
 mod scrubbing;
+mod splitting;
 mod uploads;
 
 use std::sync::Arc;
@@ -125,6 +127,18 @@ impl Cluster {
     /// The first shard's member on a node, once it runs.
     fn group(&self, at: usize) -> Option<Arc<crate::group::Group>> {
         self.nodes[at].as_ref()?.inner.host().ok()?.group(GroupId(1)).ok()
+    }
+
+    fn host(&self, at: usize) -> Arc<super::Host> {
+        self.nodes[at].as_ref().expect("it runs").inner.host().expect("it has an identity")
+    }
+
+    /// Which node leads a group, once one does.
+    async fn leading(&self, group: GroupId) -> usize {
+        let leads = |node: &Node| node.inner.host().and_then(|host| host.group(group)).is_ok_and(|group| group.leads());
+        let find = || self.nodes.iter().position(|node| node.as_ref().is_some_and(leads));
+        self.until("somebody leads", || find().is_some()).await;
+        find().expect("it was just found")
     }
 
     fn running(&self) -> impl Iterator<Item = &Node> {

@@ -40,7 +40,7 @@ async fn who_comes_back_elects_nobody_who_has_slept_since() {
         }
     }
     let host = cluster.nodes[leaver].as_ref().unwrap().inner.host().unwrap();
-    let mut layout = host.layout().borrow().clone();
+    let mut layout = (**host.layout().borrow()).clone();
     layout.version += 1000;
     layout.map.groups.iter_mut().find(|place| place.group == SHARD).unwrap().voters = members;
     host.hear_layout(&layout);

@@ -17,14 +17,14 @@ impl Cluster {
         Salvage::open(config, &seams, Arc::new(self.disks[at].process()), self.engines[at].clone()).await
     }
 
-    async fn salvage(&self, at: usize) -> (Remains, Vec<Lost>) {
+    pub(super) async fn salvage(&self, at: usize) -> (Remains, Vec<Lost>) {
         let salvage = self.open(at).await.expect("it was a node's");
         let remains = salvage.look().await.expect("it has root");
         (remains, salvage.found().await.expect("the disk is well"))
     }
 
     /// All lose power at once; only the disk of one node comes back.
-    fn lose_all_but(&mut self, survivor: usize) {
+    pub(super) fn lose_all_but(&mut self, survivor: usize) {
         for at in 0..self.nodes.len() {
             self.cut_power(at);
             if at != survivor {
@@ -34,7 +34,7 @@ impl Cluster {
         }
     }
 
-    async fn whole_again(&self, voters: usize) {
+    pub(super) async fn whole_again(&self, voters: usize) {
         self.until("all hold everything", || {
             self.running().all(|node| {
                 node.inner.host().is_ok_and(|host| {

@@ -8,7 +8,7 @@ use holdfast_wire::scrub::{ScrubOrder, ScrubReport, ScrubState};
 
 fn order(cluster: &Cluster, order: ScrubOrder) -> ScrubState {
     let host = cluster.nodes[0].as_ref().expect("it runs").inner.host().expect("it is a member");
-    host.scrub().obey(order, host.seams().clock.unix_millis())
+    host.tasks().scrub.obey(order, host.seams().clock.unix_millis())
 }
 
 fn last(cluster: &Cluster) -> ScrubReport {

@@ -24,16 +24,16 @@ pub async fn log(host: &Host, groups: &[Arc<Group>]) {
         let mut next = 0;
         loop {
             let (began, reading) = (Instant::now(), log.clone());
-            match host.scrub_lane().run(move || reading.reread(next, CHUNK)).await {
+            match host.tasks().lane.run(move || reading.reread(next, CHUNK)).await {
                 Ok(Some(found)) => {
-                    host.scrub().note(|report| report.log_entries += found.count);
+                    host.tasks().scrub.note(|report| report.log_entries += found.count);
                     next = found.next;
                     pace(host, began, found.bytes).await;
                 }
                 Ok(None) => break,
                 Err(error) => {
                     tracing::error!(group = %group.id(), %error, "the log is damaged: this node should be replaced");
-                    host.scrub().note(|report| report.log_damaged += 1);
+                    host.tasks().scrub.note(|report| report.log_damaged += 1);
                     break;
                 }
             }
@@ -45,11 +45,11 @@ pub async fn log(host: &Host, groups: &[Arc<Group>]) {
 pub async fn index(host: &Host) {
     for file in host.engine().stored() {
         let (began, len) = (Instant::now(), file.len);
-        let found = host.scrub_lane().run(file.verify).await;
-        host.scrub().note(|report| report.index_files += 1);
+        let found = host.tasks().lane.run(file.verify).await;
+        host.tasks().scrub.note(|report| report.index_files += 1);
         if let Err(error) = found {
             tracing::error!(error, "the index is damaged: this node should be replaced");
-            host.scrub().note(|report| report.index_damaged += 1);
+            host.tasks().scrub.note(|report| report.index_damaged += 1);
         }
         pace(host, began, len).await;
     }

@@ -2,6 +2,7 @@
 //! lost: any set of machines may lose its power, but at most one replica at a time loses its disk, and only when the
 //! others are whole.
 
+mod split;
 mod strike;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,9 @@ pub struct Adversary {
     /// The highest term of each group, and when the power goes because one rose.
     terms: BTreeMap<GroupId, u64>,
     cut_ms: Option<u64>,
+    /// When the next split may be ordered.
+    split_ms: u64,
+    ambush: Option<split::Ambush>,
     /// Faults of each kind that were really there.
     pub installed: u64,
 }
@@ -59,6 +63,8 @@ impl Adversary {
             drained: None,
             terms: BTreeMap::new(),
             cut_ms: None,
+            split_ms: 0,
+            ambush: None,
             installed: 0,
         }
     }
@@ -67,7 +73,7 @@ impl Adversary {
     pub fn act(&mut self, cluster: &mut Cluster) -> Option<Event> {
         let now = cluster.now_ms();
         if self.next_ms == 0 {
-            self.next_ms = now + 300;
+            (self.next_ms, self.split_ms) = (now + 300, now + 200);
         }
         if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
             let (machine, _) = self.down.remove(at);
@@ -104,6 +110,11 @@ impl Adversary {
         }
         if self.scenario == Scenario::Election
             && let Some(event) = self.watch_elections(cluster, now)
+        {
+            return Some(event);
+        }
+        if self.scenario.splits()
+            && let Some(event) = self.spring(cluster, now).or_else(|| self.order_split(cluster, now))
         {
             return Some(event);
         }

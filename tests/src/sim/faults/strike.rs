@@ -119,7 +119,7 @@ impl Adversary {
                 Some(format!("the clock of {} is {skew_ms} ms off", name(one)))
             }
             Scenario::Grow => {
-                if count >= GROWN || now < 2500 {
+                if count >= GROWN || now < 2500 && self.scenario == Scenario::Grow {
                     return None;
                 }
                 let at = cluster.add();
@@ -143,17 +143,7 @@ impl Adversary {
                 });
                 Some(format!("{} hands group {group} over to node {to}", name(one)))
             }
-            Scenario::Split => {
-                let shard = GroupId(1 + self.rng.below(cluster.shards() as u64) as u32);
-                let root = leader_of_root(cluster)?;
-                let node = cluster.machines[root].node.lock();
-                let asked = node.as_ref()?.split(shard);
-                cluster.machines[root].host.spawn(async move {
-                    // Refused or begun, both are fine.
-                    let _ = asked.await;
-                });
-                Some(format!("shard {shard} is to be split"))
-            }
+            Scenario::Split | Scenario::Cascade | Scenario::Directory | Scenario::Spread => None,
             Scenario::Members => {
                 let node = match self.drained {
                     Some(node) => node,
@@ -245,7 +235,7 @@ impl Adversary {
         }
     }
 
-    fn is_down(&self, at: usize) -> bool {
+    pub(super) fn is_down(&self, at: usize) -> bool {
         self.down.iter().any(|(down, _)| *down == at)
     }
 
@@ -277,14 +267,6 @@ impl Adversary {
         self.rotten = Some(at);
         Some(format!("a bit of the log of {} flips while it is off", name(at)))
     }
-}
-
-fn leader_of_root(cluster: &Cluster) -> Option<usize> {
-    cluster.machines.iter().position(|machine| {
-        let node = machine.node.lock();
-        let statuses = node.as_ref().map(|node| node.statuses()).unwrap_or_default();
-        statuses.iter().any(|status| status.group == GroupId::ROOT && status.role == Role::Leader)
-    })
 }
 
 /// Asks root, wherever it is led, to let a node give everything away, or to let it hold things again.

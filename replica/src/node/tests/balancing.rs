@@ -1,0 +1,36 @@
+//! Clusters of more nodes than a group has voters, and orders to the planner.
+
+use holdfast_wire::id::NodeId;
+
+use super::*;
+use crate::index::command::RootCommand;
+use crate::service::root::propose;
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_outlives_a_power_cut_of_all_and_the_loss_of_who_was_told() {
+    let mut cluster = Cluster::start(3, NodeConfig::default()).await;
+    let told = cluster.leading(GroupId::ROOT).await;
+    let host = cluster.host(told);
+    assert!(host.tasks().balancing.answer(&host, Some(true)).await.unwrap().paused);
+    (0..3).for_each(|at| cluster.cut_power(at));
+    for at in (0..3).filter(|at| *at != told) {
+        cluster.start_node(at).await;
+    }
+    let host = cluster.host(cluster.leading(GroupId::ROOT).await);
+    assert!(host.tasks().balancing.answer(&host, None).await.unwrap().paused);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_joins_although_the_first_of_its_peers_has_given_root_away() {
+    let mut cluster = Cluster::start(5, NodeConfig::default()).await;
+    let host = cluster.host(cluster.leading(GroupId::ROOT).await);
+    host.tasks().balancing.answer(&host, Some(true)).await.unwrap();
+    let command = RootCommand::SetVoters { group: GroupId::ROOT, voters: [2, 3, 4].map(NodeId).into() };
+    propose(&host, None, command, Instant::now() + Duration::from_secs(5)).await.unwrap();
+    cluster.until("n1 has left root", || cluster.host(0).group(GroupId::ROOT).is_err()).await;
+    cluster.cut_power(4);
+    (cluster.disks[4], cluster.engines[4]) = (SimulatedFiles::new(9), Arc::new(Memory::with_power_cuts()));
+    cluster.start_node(4).await;
+    cluster.wait_ready().await;
+    assert_eq!(cluster.host(4).id(), NodeId(6));
+}

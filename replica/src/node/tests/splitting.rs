@@ -1,0 +1,196 @@
+//! A split and what can fail around it, one failure each.
+
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{Modes, RouteError, Router, RouterOptions};
+use holdfast_wire::request::{ListFrom, ListObjects, Refusal, RenameObject};
+use holdfast_wire::split::Split;
+use holdfast_wire::transport::Client;
+
+use super::*;
+use crate::index::command::{Command, RootCommand};
+use crate::service::root::{propose, push};
+
+const PARENT: GroupId = GroupId(1);
+const CHILD: GroupId = GroupId(3);
+/// In the middle of the first of two shards.
+const SPLIT: Split = Split { parent: PARENT, child: CHILD, at: 1 << 62 };
+const OBJECTS: usize = 24;
+
+fn key(number: usize) -> String {
+    format!("d{number}/k")
+}
+
+fn soon() -> Instant {
+    Instant::now() + Duration::from_secs(5)
+}
+
+/// Three nodes and a bucket; each object holds its key, every other one as a blob.
+async fn filled(config: NodeConfig) -> (Cluster, Bucket) {
+    let cluster = Cluster::start(3, config).await;
+    let bucket = cluster.create_bucket("photos").await;
+    for number in (0..OBJECTS).step_by(2) {
+        cluster.put(bucket.id, &key(number), key(number).as_bytes()).await;
+        cluster.put_blob(bucket.id, &key(number + 1), key(number + 1).into()).await;
+    }
+    cluster.whole_again(3).await;
+    (cluster, bucket)
+}
+
+/// A key that [`SPLIT`] leaves with the parent, and one that it gives away.
+fn kept_and_moved(bucket: &Bucket) -> [ObjectKey; 2] {
+    [0, 1].map(|quarter| {
+        let mut keys = (0..OBJECTS).map(|number| key(number).parse().unwrap());
+        keys.find(|key| hash(bucket.id, bucket.placement, key) >> 62 == quarter).unwrap()
+    })
+}
+
+impl Cluster {
+    pub(super) async fn order_split(&self, shard: GroupId) -> Result<(), String> {
+        self.nodes[self.leading(GroupId::ROOT).await].as_ref().unwrap().split(shard).await
+    }
+
+    /// Orders a split that a backup holds up for so long, and waits until all prepare it.
+    async fn begin_held(&self, seconds: u64) {
+        (0..3).for_each(|at| self.host(at).tasks().hold.extend(Instant::now() + Duration::from_secs(seconds)));
+        self.order_split(PARENT).await.unwrap();
+        self.until("all prepare", || self.preparing() == 3).await;
+    }
+
+    fn preparing(&self) -> usize {
+        (0..3).filter_map(|at| self.group(at)?.index().planned()).count()
+    }
+
+    /// The shard splits, and root does not come to show it.
+    async fn split_unshown(&self) {
+        for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
+            push(&self.host(0), PARENT, &command, soon()).await.unwrap();
+        }
+        self.until("all have the new shard", || (0..3).all(|at| self.host(at).group(CHILD).is_ok())).await;
+    }
+
+    /// Root shows a split of which the shard knows only the plan, as a late member sees it.
+    async fn show_unsplit(&self) {
+        let root = self.host(self.leading(GroupId::ROOT).await);
+        push(&root, PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+        let plan = RootCommand::PlanSplit { group: PARENT, at: SPLIT.at };
+        for command in [plan, RootCommand::CutSplit { child: CHILD }, RootCommand::EndSplit { child: CHILD }] {
+            propose(&root, None, command, soon()).await.unwrap();
+        }
+        self.shown().await;
+    }
+
+    async fn shown(&self) {
+        let shows = |node: &Node| node.inner.host().is_ok_and(|host| host.layout().borrow().map.group(CHILD).is_some());
+        self.until("the map shows the new shard", || self.running().all(shows)).await;
+    }
+
+    /// This node comes to have both halves, with everything in them.
+    async fn has_both(&self, at: usize, bucket: &Bucket, voters: usize) {
+        self.shown().await;
+        self.until("it has the new shard", || self.host(at).group(CHILD).is_ok()).await;
+        self.whole_again(voters).await;
+        let whole = |node: &Node| node.statuses().iter().all(|status| status.whole_to >= status.applied);
+        self.until("no blob is missing", || self.running().all(whole)).await;
+        for key in (0..OBJECTS).map(key) {
+            assert_eq!(self.get(at, bucket.id, &key, ReadMode::Strong).await, Ok(Some(key.into())));
+        }
+    }
+
+    /// That of a gateway which has just started.
+    fn router(&self) -> Router {
+        let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
+        let client = Client::new(seams.clone(), self.config.secret.clone());
+        Router::new(
+            Membership::start(client, None, vec!["n1:1".into()], seams.clone()),
+            seams,
+            RouterOptions::default(),
+        )
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusals_name_the_new_shard_before_any_map_does() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    let ([kept, moved], modes) = (kept_and_moved(&bucket), Modes::default());
+    cluster.split_unshown().await;
+    assert_eq!(cluster.get(0, bucket.id, moved.as_str(), ReadMode::Strong).await, Err(CallError::Moved(SPLIT)));
+
+    let list =
+        ListObjects { bucket: bucket.id, prefix: String::new(), delimiter: None, after: ListFrom::Start, limit: 99 };
+    assert_eq!(cluster.router().list(&bucket, modes, list).await.unwrap().objects.len(), OBJECTS);
+    let usages = Read::Usage { bucket: None };
+    assert_eq!(cluster.host(1).router().every_shard(&usages, Duration::from_secs(3)).await.unwrap().len(), 3);
+    let write = Write::Put(put(bucket.id, moved.clone(), NewBody::Inline("new".into())));
+    let written = cluster.router().write(&bucket, &moved, modes, write).await.unwrap();
+    assert!(matches!(written.outcome, WriteOutcome::Stored { seq, .. } if seq.group == CHILD), "{written:?}");
+    for (from_key, key) in [(kept.clone(), moved.clone()), (moved, kept)] {
+        let (condition, from_condition) = Default::default();
+        let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
+        let across = cluster.router().write(&bucket, &key, modes, Write::Rename(rename)).await;
+        assert_eq!(across.unwrap_err(), RouteError::Refused(Refusal::WrongShard), "not tried until time is up");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_of_shard_or_root_goes_on() {
+    for group in [PARENT, GroupId::ROOT] {
+        let (mut cluster, bucket) = filled(NodeConfig::default()).await;
+        cluster.begin_held(2).await;
+        let leader = cluster.leading(group).await;
+        cluster.cut_power(leader);
+        cluster.shown().await;
+        cluster.start_node(leader).await;
+        cluster.has_both(leader, &bucket, 3).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_was_down_gets_both_halves_by_snapshot() {
+    let (mut cluster, bucket) = filled(NodeConfig { log_retain_entries: 1, ..NodeConfig::default() }).await;
+    cluster.begin_held(2).await;
+    cluster.cut_power(2);
+    cluster.shown().await;
+    let split_at = cluster.group(0).unwrap().applied();
+    for key in (0..OBJECTS).map(key) {
+        cluster.put(bucket.id, &key, key.as_bytes()).await;
+    }
+    let purged = |at| cluster.group(at).unwrap().log().first_index() > split_at;
+    cluster.until("no log has the split", || purged(0) && purged(1)).await;
+    cluster.start_node(2).await;
+    cluster.has_both(2, &bucket, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_voter_does_not_begin_the_new_shard_empty() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    cluster.show_unsplit().await;
+    sleep(Duration::from_secs(3)).await;
+    assert!((0..3).all(|at| cluster.host(at).group(CHILD).is_err()));
+    cluster.split_unshown().await;
+    cluster.has_both(0, &bucket, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_split_waits_for_a_backup_and_is_given_up_when_it_stands_still() {
+    let (cluster, _) = filled(NodeConfig::default()).await;
+    cluster.begin_held(3600).await;
+    cluster.until("nobody prepares", || cluster.preparing() == 0).await;
+    assert!((0..3).all(|at| cluster.group(at).unwrap().index().last_split().is_none()));
+    cluster.until("root has given up", || cluster.running().all(|node| node.split_step().is_none())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_salvage_keeps_both_halves_whichever_log_is_further() {
+    for shard_is_further in [true, false] {
+        let (mut cluster, bucket) = filled(NodeConfig::default()).await;
+        if shard_is_further {
+            cluster.split_unshown().await
+        } else {
+            cluster.show_unsplit().await
+        }
+        cluster.lose_all_but(0);
+        assert_eq!(cluster.salvage(0).await.1, []);
+        cluster.start_node(0).await;
+        cluster.has_both(0, &bucket, 1).await;
+    }
+}

@@ -1,0 +1,81 @@
+//! Orders to split, one after the other, and faults that lie in wait for a step of them.
+
+use holdfast_replica::node::SplitStep;
+use holdfast_wire::heartbeat::Role;
+use holdfast_wire::id::GroupId;
+
+use super::{Adversary, Event};
+use crate::sim::cluster::{Cluster, name};
+use crate::sim::scenario::Scenario;
+
+const STEPS: [SplitStep; 5] =
+    [SplitStep::Ordered, SplitStep::Preparing, SplitStep::Decided, SplitStep::Applied, SplitStep::Started];
+
+/// A fault that waits for a split.
+#[derive(Clone, Copy)]
+pub(super) struct Ambush {
+    shard: GroupId,
+    step: SplitStep,
+    /// Ticks behind that step.
+    delay: u64,
+}
+
+impl Adversary {
+    /// Orders the next split if none is under way.
+    pub(super) fn order_split(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
+        if now < self.split_ms || cluster.split_step().is_some() {
+            return None;
+        }
+        self.split_ms = now + 50 + self.rng.below(200);
+        let (root, shards) = (leader_of(cluster, GroupId::ROOT)?, cluster.shards());
+        let shard = *match self.scenario {
+            Scenario::Cascade => shards.keys().last(),
+            Scenario::Directory => shards.keys().max_by_key(|shard| shards[shard].1),
+            _ => shards.keys().nth(self.rng.below(shards.len().max(1) as u64) as usize),
+        }?;
+        let asked = cluster.machines[root].node.lock().as_ref()?.split(shard);
+        // Refused or begun, both are fine.
+        cluster.machines[root].host.spawn(async move { drop(asked.await) });
+        let ambush = Ambush { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
+        self.ambush = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(ambush);
+        Some(format!("shard {shard} is to be split"))
+    }
+
+    /// Strikes if the split has come so far.
+    pub(super) fn spring(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
+        let ambush = self.ambush.as_mut().filter(|ambush| cluster.split_step() >= Some(ambush.step))?;
+        if ambush.delay > 0 {
+            ambush.delay -= 1;
+            return None;
+        }
+        let Ambush { shard, step, .. } = self.ambush.take()?;
+        let mut victims = match self.rng.below(3) {
+            0 => vec![leader_of(cluster, GroupId::ROOT)?],
+            1 => vec![leader_of(cluster, shard)?],
+            _ => (0..cluster.machines.len()).collect(),
+        };
+        victims.retain(|at| !self.is_down(*at));
+        let power = self.rng.percent(70);
+        for at in &victims {
+            match power {
+                true => cluster.cut_power(*at, self.rng.percent(50), &mut self.rng),
+                false => cluster.kill(*at),
+            }
+            self.down.push((*at, now + 10 + self.rng.below(1500)));
+        }
+        self.installed += 1;
+        let names: Vec<String> = victims.into_iter().map(name).collect();
+        Some(format!(
+            "the split is at {step:?}: {} {}",
+            names.join(" "),
+            if power { "without power" } else { "killed" }
+        ))
+    }
+}
+
+fn leader_of(cluster: &Cluster, group: GroupId) -> Option<usize> {
+    cluster.machines.iter().position(|machine| {
+        let statuses = machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
+        statuses.iter().any(|status| status.group == group && status.role == Role::Leader)
+    })
+}

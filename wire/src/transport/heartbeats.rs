@@ -1,0 +1,134 @@
+//! A stream of heartbeats as bytes.
+//!
+//! ```text
+//! length u32 LE | heartbeat | full | layout unchanged          postcard; protocol 1 ends behind the heartbeat
+//! ```
+//! A layout grows with the cluster and rarely changes. A listener that asks for it gets each one once, and an empty one in
+//! the heartbeats between.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
+use serde::{Deserialize, Serialize};
+
+use super::encode;
+use crate::heartbeat::{Heartbeat, Layout};
+use crate::service::Body;
+
+/// The path of heartbeats.
+pub const HEARTBEATS: &str = "/heartbeats";
+/// The head with which a listener says that it remembers the layout.
+pub(super) const LAYOUT_ONCE: &[u8] = &[1];
+/// A stream of heartbeats that is silent for so long has ended.
+const SILENCE: Duration = Duration::from_millis(1500);
+/// The longest heartbeat.
+const HEARTBEAT_MAX: usize = 16 << 20;
+
+/// Stands behind a heartbeat, where those who do not know it do not look.
+#[derive(Default, Serialize, Deserialize)]
+struct Trailer {
+    full: bool,
+    layout_unchanged: bool,
+}
+
+/// Answers a request to [`HEARTBEATS`] with this head.
+pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
+    let remembers = head == LAYOUT_ONCE;
+    let mut sent = None;
+    let records = heartbeats.map(move |mut heartbeat| {
+        let version = heartbeat.layout.version;
+        let layout_unchanged = remembers && sent.replace(version) == Some(version);
+        if layout_unchanged {
+            heartbeat.layout = Arc::default();
+        }
+        let record = encode(&(&heartbeat, Trailer { full: heartbeat.full, layout_unchanged }));
+        Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
+    });
+    (Bytes::new(), Body::streamed(records))
+}
+
+/// Heartbeats, each with its layout, until silence, a broken record or the end.
+pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + Send {
+    futures::stream::unfold((payload.stream, BytesMut::new(), None), |(mut stream, mut buffer, layout)| async move {
+        loop {
+            if let Some(len) = buffer.first_chunk().map(|len| u32::from_le_bytes(*len) as usize) {
+                if len > HEARTBEAT_MAX {
+                    return None;
+                }
+                if buffer.len() >= 4 + len {
+                    buffer.advance(4);
+                    let heartbeat = read_heartbeat(&buffer.split_to(len), layout)?;
+                    let layout = Some(heartbeat.layout.clone());
+                    return Some((heartbeat, (stream, buffer, layout)));
+                }
+            }
+            match tokio::time::timeout(SILENCE, stream.next()).await {
+                Ok(Some(Ok(chunk))) => buffer.extend_from_slice(&chunk),
+                _ => return None,
+            }
+        }
+    })
+}
+
+fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbeat> {
+    let (heartbeat, rest) = postcard::take_from_bytes::<Heartbeat>(record).ok()?;
+    let Trailer { full, layout_unchanged } = postcard::from_bytes(rest).unwrap_or_default();
+    let layout = if layout_unchanged { before? } else { heartbeat.layout };
+    Some(Heartbeat { full, layout, ..heartbeat })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::heartbeat::{Load, NodeInfo};
+    use crate::id::{ClusterId, Epoch, GroupId, NodeId};
+    use crate::placement::{GroupPlace, HashRange, ShardMap};
+
+    fn heartbeat(version: u64, shards: u32) -> Heartbeat {
+        let place = |(id, range)| GroupPlace {
+            group: GroupId(id),
+            range: Some(range),
+            epoch: Epoch(1),
+            voters: vec![NodeId(1); 3],
+        };
+        let map = ShardMap { epoch: Epoch(1), groups: (1..).zip(HashRange::tile(shards)).map(place).collect() };
+        Heartbeat {
+            cluster: ClusterId(1),
+            node: NodeInfo { id: NodeId(1), name: "n1".into(), address: "n1:1".into(), version: "0".into() },
+            clock_ms: 1,
+            not_ready: None,
+            load: Load::default(),
+            groups: Vec::new(),
+            layout: Arc::new(Layout { version, map, ..Layout::default() }),
+            full: false,
+        }
+    }
+
+    async fn records(head: &[u8], said: &[Heartbeat]) -> Vec<Bytes> {
+        let said = said.to_vec();
+        let (_, body) = serve_heartbeats(head, futures::stream::iter(said).boxed());
+        body.stream.map(Result::unwrap).collect().await
+    }
+
+    #[tokio::test]
+    async fn a_heartbeat_is_as_long_with_4000_shards_as_with_four() {
+        let said =
+            [heartbeat(1, 4), heartbeat(1, 4), heartbeat(2, 4000), Heartbeat { full: true, ..heartbeat(2, 4000) }];
+        let sent = records(LAYOUT_ONCE, &said).await;
+        assert!(sent[2].len() > 100_000 && sent[3].len() == sent[1].len() && sent[3].len() < 100);
+        let heard: Vec<_> = read_heartbeats(Bytes::from(sent.concat()).into()).collect().await;
+        assert!(heard == said && Arc::ptr_eq(&heard[2].layout, &heard[3].layout));
+    }
+
+    #[tokio::test]
+    async fn protocol_1_hears_and_tells_the_layout_every_time() {
+        let said = heartbeat(1, 4);
+        for record in records(&[], &[said.clone(), said.clone()]).await {
+            assert_eq!(postcard::from_bytes::<Heartbeat>(&record[4..]).unwrap(), said);
+        }
+        assert_eq!(read_heartbeat(&encode(&said), None), Some(said));
+    }
+}
