@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::create::Chunks;
 use super::manifest::{self, Manifest};
 use super::store::Store;
-use super::trailer::Sealed;
+use super::trailer::CheckedFile;
 use super::{BackupError, progress};
 
 /// There while something is removed.
@@ -38,7 +38,7 @@ pub struct Removed {
     pub backups: Vec<String>,
     /// Blobs that no backup names any more.
     pub blobs: u64,
-    /// Their bytes in the place, seals included.
+    /// Their bytes in the place, trailers included.
     pub bytes: u64,
 }
 
@@ -122,7 +122,7 @@ async fn named(store: &dyn Store, manifests: &[&Manifest]) -> Result<HashSet<Str
     for (name, group) in groups() {
         let path = manifest::group_path(name, group.id);
         let stream = store.read(&path).await?.ok_or_else(|| BackupError::Damaged { name: path.clone() })?;
-        let (mut file, mut chunks) = (Sealed::new(path, stream), Chunks::default());
+        let (mut file, mut chunks) = (CheckedFile::new(path, stream), Chunks::default());
         let wrong = |source| BackupError::Rows { group: group.id, source };
         while let Some(bytes) = file.next().await? {
             bar.inc(bytes.len() as u64);

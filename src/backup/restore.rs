@@ -1,4 +1,4 @@
-//! Restoring a backup into an empty data directory: the first node of a new cluster. Everything is verified: the seal of
+//! Restoring a backup into an empty data directory: the first node of a new cluster. Everything is verified: the trailer of
 //! every file, the length of every blob, and that none is missing.
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::create::Chunks;
 use super::manifest::{self, Manifest};
 use super::store::Store;
-use super::trailer::Sealed;
+use super::trailer::CheckedFile;
 use super::{BackupError, progress};
 use crate::process::lock::DataLock;
 
@@ -78,9 +78,9 @@ pub async fn restore(
     Ok(Restored { name, from_cluster: cluster, groups: groups.len() as u64, blobs, blob_bytes })
 }
 
-async fn open(store: &dyn Store, name: String) -> Result<Sealed, BackupError> {
+async fn open(store: &dyn Store, name: String) -> Result<CheckedFile, BackupError> {
     match store.read(&name).await? {
-        Some(stream) => Ok(Sealed::new(name, stream)),
+        Some(stream) => Ok(CheckedFile::new(name, stream)),
         None => Err(BackupError::Damaged { name }),
     }
 }

@@ -42,15 +42,15 @@ impl Trailer {
     }
 }
 
-/// A sealed file being read: its bytes as they come, without the trailer, which is checked at the end.
-pub struct Sealed {
+/// A file being read: its bytes as they come, without the trailer, which is checked at the end.
+pub struct CheckedFile {
     name: String,
     stream: BoxStream<'static, Result<Bytes, StoreError>>,
     held: BytesMut,
     trailer: Trailer,
 }
 
-impl Sealed {
+impl CheckedFile {
     /// The file `name`, as a store streams it.
     pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, StoreError>>) -> Self {
         Self { name, stream, held: BytesMut::new(), trailer: Trailer::default() }
@@ -81,9 +81,9 @@ mod tests {
 
     async fn read(bytes: &[u8], chunk: usize) -> Result<Vec<u8>, BackupError> {
         let chunks: Vec<_> = bytes.chunks(chunk).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
-        let mut sealed = Sealed::new("x".to_owned(), futures::stream::iter(chunks).boxed());
+        let mut checked = CheckedFile::new("x".to_owned(), futures::stream::iter(chunks).boxed());
         let mut all = Vec::new();
-        while let Some(bytes) = sealed.next().await? {
+        while let Some(bytes) = checked.next().await? {
             all.extend_from_slice(&bytes);
         }
         Ok(all)
@@ -107,6 +107,6 @@ mod tests {
         }
         file.push(0);
         assert!(read(&file, 64).await.is_err());
-        assert!(read(&Trailer::default().trailer(), 64).await.unwrap().is_empty(), "no bytes are sealed too");
+        assert!(read(&Trailer::default().trailer(), 64).await.unwrap().is_empty(), "an empty file has a trailer, too");
     }
 }

@@ -7,9 +7,9 @@ use crate::guard::error_xml::element;
 /// Key and version of an object.
 pub type Named = (String, Option<String>);
 
-/// A request for several deletions, judged.
+/// A request for several deletions, without those that are forbidden.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Judged {
+pub struct Filtered {
     /// The document that is left; `None`: nothing is.
     pub document: Option<String>,
     /// What it asks for.
@@ -29,9 +29,9 @@ fn named(node: &Node<'_, '_>) -> Named {
 }
 
 /// Takes out of a document, as s3s reads it, what `forbids` holds for. `None`: it is none, or names no key.
-pub fn judge(document: &str, forbids: impl Fn(&str, Option<&str>) -> bool) -> Option<Judged> {
+pub fn judge(document: &str, forbids: impl Fn(&str, Option<&str>) -> bool) -> Option<Filtered> {
     let parsed = Document::parse(document).ok()?;
-    let mut judged = Judged { document: None, asked: Vec::new(), refused: Vec::new() };
+    let mut judged = Filtered { document: None, asked: Vec::new(), refused: Vec::new() };
     let (mut left, mut taken) = (String::with_capacity(document.len()), 0);
     for object in parsed.root_element().children().filter(|child| child.has_tag_name("Object")) {
         let (key, version) = named(&object);
