@@ -1,22 +1,18 @@
 //! `provision.toml`: users, keys, groups, roles, policies and buckets as they are to be. Applying it makes what is missing
 //! and changes what differs; applying it again changes nothing. What it does not name stays as it is.
 
+mod apply;
+mod check;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use holdfast_gateway::policy::Policy;
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::{BucketChange, Document, Versioning};
-use holdfast_wire::elsewhere::Elsewhere;
-use holdfast_wire::id::BucketName;
-use holdfast_wire::identity::{AccessKey, Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::limits::{QuotaWish, RuleEntry, lifecycle, quota};
-use super::remote::RemoteWish;
-use super::{Access, AccessError, edit};
+pub use self::apply::Applied;
+use super::limits::{QuotaWish, RuleEntry};
 use crate::text::{self, BadText, Markup, Read, pem, secret};
 
 /// The file.
@@ -189,6 +185,9 @@ pub enum BadFile {
     /// What another store decides.
     #[error("bucket {0:?} is in another store, which has its versioning, quota and lifecycle rules")]
     Elsewhere(String),
+    /// A name in another store, without that store.
+    #[error("bucket {0:?} has `existing`: name the remote that has it with `on`")]
+    Nowhere(String),
     /// A value that cannot be.
     #[error("{what} cannot be {value:?}: expected {expected}")]
     Value {
@@ -207,13 +206,6 @@ pub enum BadFile {
         /// What is wrong with it.
         what: String,
     },
-}
-
-/// What was done.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Applied {
-    /// What was made or changed, one line each.
-    pub changed: Vec<String>,
 }
 
 impl Provision {
@@ -255,204 +247,6 @@ impl Provision {
         }
         Ok(wish)
     }
-}
-
-fn partly(Applied { changed }: Applied, error: AccessError) -> AccessError {
-    match changed.is_empty() {
-        true => error,
-        false => AccessError::Partly { done: changed, error: Box::new(error) },
-    }
-}
-
-fn remote_wish(remote: &RemoteEntry) -> Result<RemoteWish, AccessError> {
-    let missing = || BadFile::Incomplete { what: "remote", name: remote.name.clone(), element: "secret_key" };
-    Ok(RemoteWish {
-        endpoint: remote.endpoint.clone(),
-        region: remote.region.clone(),
-        access_key: remote.access_key.clone(),
-        secret_key: remote.secret_key.clone().ok_or_else(missing)?,
-        ca: remote.ca.clone(),
-        ops: remote.ops.clone(),
-    })
-}
-
-/// With the file that the policy is from.
-fn named(error: AccessError, file: Option<&PathBuf>) -> AccessError {
-    match (error, file) {
-        (AccessError::Policy { name, error }, Some(file)) => {
-            AccessError::Policy { name: format!("{name} ({})", file.display()), error }
-        }
-        (error, _) => error,
-    }
-}
-
-impl Access {
-    /// Brings about what `wish` says. It is judged as a whole first: what cannot be is refused before anything is done.
-    pub async fn provision(&self, wish: &Provision) -> Result<Applied, AccessError> {
-        let known = self.buckets().await?;
-        for bucket in &wish.buckets {
-            let there = known.iter().find(|known| known.name.as_str() == bucket.name);
-            self.judge(bucket, there).map_err(|error| named(error, bucket.policy_file.as_ref()))?;
-        }
-        let mut applied = Applied::default();
-        let named = parking_lot::Mutex::new(Vec::new());
-        self.change(|now| {
-            let changes = self.identity_changes(now, wish)?;
-            *named.lock() = changes.iter().map(describe).collect();
-            Ok(changes)
-        })
-        .await?;
-        applied.changed.extend(named.into_inner());
-        for remote in &wish.remotes {
-            // It may be away just now: whether it takes the key, its first bucket shows.
-            match self.set_remote(&remote.name, &remote_wish(remote)?, false).await {
-                Ok(true) => applied.changed.push(format!("remote {}", remote.name)),
-                Ok(false) => {}
-                Err(error) => return Err(partly(applied, error)),
-            }
-        }
-        for bucket in &wish.buckets {
-            if let Err(error) = self.provision_bucket(bucket, &mut applied).await {
-                return Err(partly(applied, error));
-            }
-        }
-        Ok(applied)
-    }
-
-    /// Refuses what cannot be made of a bucket, whatever the cluster says to it.
-    fn judge(&self, wish: &BucketEntry, there: Option<&Bucket>) -> Result<(), AccessError> {
-        let name = &wish.name;
-        if there.is_none() {
-            name.parse::<BucketName>().map_err(|_| AccessError::BucketName(name.clone()))?;
-            wish.owner.as_deref().or(self.root()).ok_or_else(|| BadFile::NoOwner(name.clone()))?;
-        }
-        let kept = there.and_then(|bucket| bucket.document(Document::Policy));
-        if let Some(policy) = wish.policy.as_ref().map(edit::document).filter(|policy| Some(policy.as_str()) != kept) {
-            Policy::bucket(&policy, name).map_err(|error| AccessError::Policy { name: name.clone(), error })?;
-        }
-        let elsewhere = wish.on.is_some() || there.is_some_and(|bucket| Elsewhere::of(bucket).is_some());
-        if elsewhere && (wish.versioning.is_some() || wish.quota.is_some() || wish.lifecycle.is_some()) {
-            return Err(BadFile::Elsewhere(name.clone()).into());
-        }
-        if let Some(wish) = &wish.quota {
-            quota(None, wish)?;
-        }
-        if let Some(rules) = &wish.lifecycle {
-            lifecycle(rules, self.day_ms())?;
-        }
-        Ok(())
-    }
-
-    fn identity_changes(&self, now: &Identities, wish: &Provision) -> Result<Vec<IdentityChange>, AccessError> {
-        let mut changes = Vec::new();
-        for PolicyEntry { name, document, document_file } in &wish.policies {
-            let missing = || BadFile::Incomplete { what: "policy", name: name.clone(), element: "document" };
-            let document = document.clone().ok_or_else(missing)?;
-            let change = edit::policy(now, name, &edit::PolicyWish { document });
-            changes.extend(change.map_err(|error| named(error, document_file.as_ref()))?);
-        }
-        for UserEntry { name, enabled, policies } in &wish.users {
-            changes.extend(edit::user(now, name, &edit::UserWish { enabled: *enabled, policies: policies.clone() })?);
-        }
-        for GroupEntry { name, members, policies } in &wish.groups {
-            let group = edit::GroupWish { members: members.clone(), policies: policies.clone() };
-            changes.extend(edit::group(now, name, &group)?);
-        }
-        for RoleEntry { name, trust, trust_file, policies, session_max_s } in &wish.roles {
-            let role =
-                edit::RoleWish { trust: trust.clone(), policies: policies.clone(), session_max_s: *session_max_s };
-            changes.extend(edit::role(now, name, &role).map_err(|error| named(error, trust_file.as_ref()))?);
-        }
-        for key in &wish.keys {
-            changes.extend(self.key_change(now, key)?);
-        }
-        Ok(changes)
-    }
-
-    fn key_change(&self, now: &Identities, wish: &KeyEntry) -> Result<Option<IdentityChange>, AccessError> {
-        let id = &wish.access_key;
-        let missing = || BadFile::Incomplete { what: "key", name: id.clone(), element: "secret_key" };
-        let secret = wish.secret_key.as_ref().ok_or_else(missing)?;
-        edit::key_halves(id, secret)?;
-        let known = now.keys.get(id);
-        let opened = known.and_then(|key| self.seal().open(id.as_bytes(), &key.sealed).ok());
-        let sealed = match known.filter(|_| opened.as_deref() == Some(secret.as_bytes())) {
-            Some(key) => key.sealed.clone(),
-            None => self.seal().seal(&*self.seams().random, id.as_bytes(), secret.as_bytes()),
-        };
-        let now_ms = self.seams().clock.unix_millis();
-        let next = AccessKey {
-            user: wish.user.clone(),
-            sealed,
-            enabled: wish.enabled.or(known.map(|key| key.enabled)).unwrap_or(true),
-            expires_ms: match &wish.expires {
-                Some(text) => edit::moment(text, now_ms)?,
-                None => known.and_then(|key| key.expires_ms),
-            },
-            created_ms: known.map_or(now_ms, |key| key.created_ms),
-        };
-        Ok((known != Some(&next)).then(|| IdentityChange::Key(id.clone(), Some(next))))
-    }
-
-    async fn provision_bucket(&self, wish: &BucketEntry, applied: &mut Applied) -> Result<(), AccessError> {
-        let name = &wish.name;
-        let mut bucket = match self.bucket(name).await {
-            Ok(bucket) => bucket,
-            Err(AccessError::NoSuchBucket(_)) => {
-                let owner = wish.owner.as_deref().or(self.root());
-                let owner = owner.ok_or_else(|| BadFile::NoOwner(name.clone()))?;
-                let made = self.make_bucket(name, owner, wish.on.as_deref(), wish.existing.as_deref()).await?;
-                applied.changed.push(format!("bucket {name}"));
-                made
-            }
-            Err(error) => return Err(error),
-        };
-        if let Some(on) = wish.versioning {
-            let wanted = if on { Versioning::Enabled } else { Versioning::Suspended };
-            let off = !on && bucket.versioning() == Versioning::Off;
-            if bucket.versioning() != wanted && !off {
-                bucket = self.change_bucket(name, BucketChange::Versioning(wanted)).await?;
-                applied.changed.push(format!("versioning of bucket {name}"));
-            }
-        }
-        if let Some(tags) = &wish.tags {
-            let tags: Vec<(String, String)> = tags.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-            if bucket.tags != tags {
-                bucket = self.change_bucket(name, BucketChange::Tags(tags)).await?;
-                applied.changed.push(format!("tags of bucket {name}"));
-            }
-        }
-        if let Some(policy) = &wish.policy {
-            let text = edit::document(policy);
-            if bucket.document(Document::Policy) != Some(&text) {
-                self.set_bucket_policy(name, Some(text)).await?;
-                applied.changed.push(format!("policy of bucket {name}"));
-            }
-        }
-        if let Some(quota) = &wish.quota
-            && self.set_quota(name, quota).await?.1
-        {
-            applied.changed.push(format!("quota of bucket {name}"));
-        }
-        if let Some(rules) = &wish.lifecycle
-            && self.set_lifecycle(&bucket, rules).await?
-        {
-            applied.changed.push(format!("lifecycle of bucket {name}"));
-        }
-        Ok(())
-    }
-}
-
-/// A change in words, without secrets.
-pub fn describe(change: &IdentityChange) -> String {
-    let (kind, name, removed) = match change {
-        IdentityChange::User(name, value) => ("user", name, value.is_none()),
-        IdentityChange::Group(name, value) => ("group", name, value.is_none()),
-        IdentityChange::Role(name, value) => ("role", name, value.is_none()),
-        IdentityChange::Policy(name, value) => ("policy", name, value.is_none()),
-        IdentityChange::Key(name, value) => ("key", name, value.is_none()),
-    };
-    format!("{kind} {name}{}", if removed { " removed" } else { "" })
 }
 
 #[cfg(test)]

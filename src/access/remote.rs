@@ -186,8 +186,8 @@ impl Access {
         self.store(name, &remote, &secret)
     }
 
-    /// Names another store, or gives it a new key; says whether anything is other than before. `greeted`: only if it takes the key.
-    pub async fn set_remote(&self, name: &str, wish: &RemoteWish, greeted: bool) -> Result<bool, AccessError> {
+    /// What would be kept of another store, and the way to it. Asks nobody.
+    pub(super) fn wished_remote(&self, name: &str, wish: &RemoteWish) -> Result<(Remote, Store), AccessError> {
         edit::name(name)?;
         if name == LEAST_BUSY {
             return Err(wrong(name, "this name stands for the least busy of all"));
@@ -220,6 +220,13 @@ impl Access {
                 .collect(),
         };
         let store = self.store(name, &remote, secret)?;
+        Ok((remote, store))
+    }
+
+    /// Names another store, or gives it a new key; says whether anything is other than before. `greeted`: only if it takes the key.
+    pub async fn set_remote(&self, name: &str, wish: &RemoteWish, greeted: bool) -> Result<bool, AccessError> {
+        let (remote, store) = self.wished_remote(name, wish)?;
+        let (outside, context, secret) = (self.outside()?, Remote::context(name, &wish.endpoint), &wish.secret_key);
         if greeted {
             greet(&store).await.map_err(|refused| wrong(name, why(refused)))?;
         }

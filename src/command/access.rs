@@ -31,7 +31,7 @@ pub fn run(question: Question, json: bool, flags: Flags) -> Done {
         for body in bodies {
             let mut next = client.raw(method.clone(), &path, body).await.map_err(|error| match (error, &document) {
                 (ClientError::Invalid(reason), Some(path)) => failed(format!("{}: {reason}", path.display())),
-                (error, _) => failed(error),
+                (error, _) => failed(after(&answer, &error)),
             })?;
             let changed = |answer: &mut Value| answer.get_mut("changed")?.as_array_mut().map(std::mem::take);
             // What the parts before have changed stands first.
@@ -47,6 +47,15 @@ pub fn run(question: Question, json: bool, flags: Flags) -> Done {
             None => Ok(ExitCode::SUCCESS),
         }
     })
+}
+
+/// Why a part of a provision failed, with what the parts before it have changed.
+fn after(before: &Value, error: &ClientError) -> String {
+    let done: Vec<_> = before["changed"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    match done.is_empty() {
+        true => error.to_string(),
+        false => format!("{error}; earlier parts of the file are applied: {}", done.join(", ")),
+    }
 }
 
 /// Reads a file, or the standard input where the path is `-`.

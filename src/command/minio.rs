@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use super::{Done, failed};
 use crate::access::minio::{Export, Moved};
+use crate::text::{self, Markup};
 
 /// The folder within the archive that MinIO writes.
 const ASSETS: &str = "iam-assets";
@@ -14,8 +15,11 @@ const ASSETS: &str = "iam-assets";
 pub fn run(export: &Path, file: &Path) -> Done {
     let inner = export.join(ASSETS);
     let read = |name: &str| {
-        let read =
-            |dir: &Path| crate::read(&dir.join(name)).map_err(|error| format!("{}: {error}", dir.join(name).display()));
+        let read = |dir: &Path| match text::markup(&dir.join(name), Markup::Json, &crate::read) {
+            Ok(text) => Ok(Some(text.into_bytes())),
+            Err(error) if error.is_absence() => Ok(None),
+            Err(error) => Err(error.to_string()),
+        };
         Ok(match read(&inner)? {
             Some(text) => Some(text),
             None => read(export)?,

@@ -75,6 +75,10 @@ async fn policies_count_as_they_were_written_whatever_saved_them() {
         refused(cluster, &["policy", "set", "p", &file], place).await?;
         refused(cluster, &["policy", "show", "q"], "there is no policy \"q\"").await?;
 
+        save(cluster, "users.json", "\u{feff}{\"ann\":\u{a0}{\"secretKey\": \"12345678\"}}".as_bytes())?;
+        let moved = done(cluster, &["provision", "--from-minio", ".", "moved.toml"]).await?;
+        must(moved.contains("1 users"), moved)?;
+
         // Over S3 nothing is repaired either.
         done(cluster, &["bucket", "create", "bkt"]).await?;
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), SPREAD);
@@ -160,11 +164,28 @@ async fn what_did_not_happen_is_an_error() {
         refused(cluster, &["undelete", "bkt", "--prefix", "never"], "nothing came back").await?;
 
         // A mistake in the last line keeps the first from being carried out.
-        let file = "[[users]]\nname = 'ann'\n[[buckets]]\nname = 'first'\n[[buckets]]\nname = 'second'\nquota = { bytes = 'much' }\n";
-        let file = save(cluster, "p.toml", file.as_bytes())?;
-        refused(cluster, &["provision", &file], "bytes cannot be \"much\": expected a whole number").await?;
-        let there = done(cluster, &["user", "list"]).await? + &done(cluster, &["bucket", "list"]).await?;
-        must(!there.contains("ann") && !there.contains("first"), there)
+        let bucket = |line: &str| format!("[[buckets]]\nname = 'second'\n{line}\n");
+        let remote = |lines: &str| format!("[[remotes]]\nname = 'far'\naccess_key = 'key'\n{lines}\n");
+        for (mistake, said) in [
+            (bucket("quota = { bytes = 'much' }"), "bytes cannot be \"much\": expected a whole number"),
+            (bucket("tags = { 'holdfast.ack' = 'al' }"), "expected majority, all or leader"),
+            (bucket("tags = { 'holdfast.akc' = 'all' }"), "expected holdfast.ack"),
+            (bucket("on = 'far'"), "there is no remote \"far\""),
+            (bucket("existing = 'theirs'"), "name the remote"),
+            (remote("endpoint = 'http://127.0.0.1:1'"), "needs secret_key"),
+            (remote("endpoint = 'no URL'\nsecret_key = 'secret'"), "remote \"far\""),
+        ] {
+            let file = format!("[[users]]\nname = 'ann'\n[[buckets]]\nname = 'first'\n{mistake}");
+            refused(cluster, &["provision", &save(cluster, "p.toml", file.as_bytes())?], said).await?;
+            let there = done(cluster, &["user", "list"]).await? + &done(cluster, &["bucket", "list"]).await?;
+            must(!there.contains("ann") && !there.contains("first"), mistake + &there)?;
+        }
+
+        // A file that is too long for one request says how far it came.
+        let long = DENY.replace("/*", &"x".repeat(900));
+        let policies = (0..80).map(|at| format!("[[policies]]\nname = 'p{at}'\ndocument = '''{long}'''\n"));
+        let file = policies.collect::<String>() + &bucket("on = 'far'");
+        refused(cluster, &["provision", &save(cluster, "p.toml", file.as_bytes())?], "are applied: policy p0, ").await
     })
     .await;
 }
