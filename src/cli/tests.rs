@@ -157,17 +157,22 @@ fn flags_of_other_commands_and_secrets_are_refused() {
 }
 
 /// Pages that tell commands. `tests/operate/run` carries out those of the life of a cluster.
-const PAGES: [&str; 15] = [
+const PAGES: [&str; 20] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
     include_str!("../../docs/backup.md"),
+    include_str!("../../docs/cache.md"),
     include_str!("../../docs/configuration.md"),
+    include_str!("../../docs/console.md"),
     include_str!("../../docs/getting-started.md"),
+    include_str!("../../docs/install-compose.md"),
     include_str!("../../docs/install-kubernetes.md"),
+    include_str!("../../docs/install-linux.md"),
     include_str!("../../docs/install-openshift.md"),
     include_str!("../../docs/migrating-from-minio.md"),
     include_str!("../../docs/operations.md"),
+    include_str!("../../docs/other-clusters.md"),
     include_str!("../../docs/performance.md"),
     include_str!("../../docs/redis.md"),
     include_str!("../../docs/runbooks.md"),

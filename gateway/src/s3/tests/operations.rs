@@ -20,6 +20,8 @@ fn documented() -> BTreeMap<String, &'static str> {
         let Some(state) = ["yes", "stub", "refused"].into_iter().find(|known| state.starts_with(known)) else {
             continue;
         };
+        let counted = format!("{state} ({})", names.split(", ").count());
+        assert_eq!(cells[0], counted, "in docs/s3-compatibility.md");
         for name in names.split(", ") {
             assert_eq!(found.insert(name.to_owned(), state), None, "{name} stands twice");
         }
@@ -55,13 +57,13 @@ fn every_operation_is_documented_as_it_is() {
             Some((_, "=", what)) if !what.starts_with("inert") && !what.starts_with("unconfigured") => Fate::Served,
             Some(_) => Fate::Stub,
         };
-        assert_eq!(operation.row().fate, actual, "{name}");
+        assert_eq!(operation.row().fate, actual, "{name}: stubs, and only they, are in `inert` or `unconfigured`");
         let state = match actual {
             Fate::Served => "yes",
             Fate::Stub => "stub",
             Fate::Refused | Fate::None => "refused",
         };
-        assert_eq!(documented.get(name), Some(&state), "{name}");
+        assert_eq!(documented.get(name), Some(&state), "{name} in docs/s3-compatibility.md");
     }
     assert_eq!(carried_out, OPERATIONS.len(), "an operation that the table does not know");
 }
