@@ -1,4 +1,4 @@
-//! Headers of reads that s3s refuses with 400 and HTTP does not: ranges and dates that are written in other ways, or that make no sense and count
+//! Headers of reads that s3s refuses with 400 and HTTP does not: ranges, dates and entity tags that are written in other ways, or that make no sense and count
 //! as not given (RFC 9110 §13.1.3, §13.1.4, §14.2).
 
 use std::time::SystemTime;
@@ -23,7 +23,20 @@ pub fn meant(operation: Operation, headers: &HeaderMap) -> Meant {
         let legible = Timestamp::parse(TimestampFormat::HttpDate, text).is_ok();
         (!legible).then(|| (name, date(text)))
     });
-    range.into_iter().chain(dates).collect()
+    let tags = [header::IF_MATCH, header::IF_NONE_MATCH].into_iter().filter_map(|name| {
+        let meant = tags(headers.get(&name)?)?;
+        Some((name, Some(meant)))
+    });
+    range.into_iter().chain(dates).chain(tags).collect()
+}
+
+/// A list of entity tags without empty elements at its ends (§5.6.1.2), and in ASCII (§8.8.3 allows more, which matches no object
+/// here, and neither does `?`). `None`: it is so already, or has no tag.
+fn tags(list: &HeaderValue) -> Option<HeaderValue> {
+    let text: String =
+        list.as_bytes().iter().map(|byte| if byte.is_ascii() { char::from(*byte) } else { '?' }).collect();
+    let meant = HeaderValue::try_from(text.trim_matches([' ', '\t', ','])).ok()?;
+    (meant != list && !meant.is_empty()).then_some(meant)
 }
 
 /// A date in the form that all write today; recipients must read two older ones as well (§5.6.7).
@@ -35,6 +48,20 @@ fn date(text: &str) -> Option<HeaderValue> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lists_of_tags_may_have_empty_elements_and_any_letters() {
+        for (sent, read) in [
+            (r#""a", W/"b""#, None),
+            (r#", "a", "b" , ,"#, Some(r#""a", "b""#)),
+            (r#""ä", "b,""#, Some(r#""??", "b,""#)),
+            (",", None),
+        ] {
+            let headers = HeaderMap::from_iter([(header::IF_MATCH, HeaderValue::from_bytes(sent.as_bytes()).unwrap())]);
+            let read = read.map(|read| (header::IF_MATCH, Some(HeaderValue::from_static(read))));
+            assert_eq!(meant(Operation::GetObject, &headers), Vec::from_iter(read), "{sent}");
+        }
+    }
 
     #[test]
     fn dates_are_read_in_all_three_forms_and_nonsense_counts_for_nothing() {
