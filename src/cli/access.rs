@@ -94,7 +94,7 @@ pub fn commands(with: &dyn Fn(Command) -> Command) -> Vec<Command> {
                     .arg(Arg::new("FILE").required(true).help("File with IAM's JSON; - is the standard input")),
             )
             .subcommand(leaf("remove", "Remove a policy that nobody has").arg(named("The policy"))),
-        parent("bucket", "Buckets, whosever they are")
+        parent("bucket", "Buckets of all users")
             .subcommand(leaf("list", "Show all buckets"))
             .subcommand(
                 leaf("create", "Make a bucket")

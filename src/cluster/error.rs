@@ -10,7 +10,7 @@ use crate::status::removal::Costs;
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
     /// Nobody has been heard yet.
-    #[error("this process has not heard from the cluster yet")]
+    #[error("this process has not heard from the cluster yet: its log and `holdfast health` say for whom it waits")]
     NoView,
     /// No such group.
     #[error("there is no group {0}")]

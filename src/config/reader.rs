@@ -43,7 +43,9 @@ impl Reader<'_> {
                 let path = PathBuf::from(path);
                 let wrong = |error| ConfigError::File { name: name.clone(), error };
                 let text = texts::markup(&path, Markup::Json, self.read).map_err(wrong)?;
-                let no_keys = Flaw::Syntax("this is no JSON Web Key Set".to_owned());
+                texts::json(&path, &text).map_err(wrong)?;
+                let no_keys = r#"this is no JSON Web Key Set: expected {"keys": [{"kty": …}]}"#;
+                let no_keys = Flaw::Syntax(no_keys.to_owned());
                 let keys = KeySet::parse(text.as_bytes());
                 Jwks::Given(keys.ok_or_else(|| wrong(texts::flawed(&path, &text, 0, no_keys)))?)
             }

@@ -171,6 +171,18 @@ pub fn toml_key(text: &str, field: &str) -> usize {
     place.map_or(0, |key| key.span().start)
 }
 
+/// Checks that the file's text is JSON.
+///
+/// # Errors
+/// Where it is not, and why.
+pub fn json(path: &Path, text: &str) -> Result<(), BadText> {
+    let Err(error) = serde_json::from_str::<serde_json::Value>(text) else { return Ok(()) };
+    let line: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+    let offset = text.floor_char_boundary(line + error.column().saturating_sub(1));
+    let reason = error.to_string().replace(&format!(" at line {} column {}", error.line(), error.column()), "");
+    Err(flawed(path, text, offset, Flaw::Syntax(reason)))
+}
+
 /// What a TOML parser says of the file's text.
 pub fn toml(path: &Path, text: &str, error: &toml::de::Error) -> BadText {
     let reason = error.message().replace('\n', " ");

@@ -64,6 +64,14 @@ fn what_may_be_meant_otherwise_is_refused_with_its_place() {
 }
 
 #[test]
+fn broken_json_is_refused_with_its_place() {
+    let said = |text| json(Path::new("f"), text).map_err(|error| error.to_string());
+    assert_eq!(said("{\n\"ö\": 1}"), Ok(()));
+    assert_eq!(said("{\n\"ö\": 1,}").unwrap_err(), "f, line 2, character 8: trailing comma");
+    assert!(said("").is_err() && said("\"ö").is_err());
+}
+
+#[test]
 fn texts_and_comments_are_left_alone() {
     let toml =
         "# caf\u{e9}\u{a0}“x” 'y\na = '''it's \\ # ö'''\nb = \"\"\"q\" \\\" 👩\u{200d}💻\"\"\" # “\nc = '\\' # '\n";

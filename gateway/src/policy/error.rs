@@ -46,10 +46,22 @@ pub enum Problem {
     Operator(String),
     #[error("Policy has an invalid condition key: {0:?}")]
     ConditionKey(String),
-    #[error("Invalid value for {operator}: {value:?}")]
+    #[error("Invalid value for {operator}: {value:?}{}", expected(operator))]
     ConditionValue { operator: String, value: String },
     #[error("Invalid policy variable in {0:?}")]
     Variable(String),
+}
+
+/// The form of the values that a condition's operator takes.
+fn expected(operator: &str) -> &'static str {
+    let forms = [
+        ("Date", " (expected a time like 2027-01-31T00:00:00Z)"),
+        ("Numeric", " (expected a number)"),
+        ("IpAddress", " (expected an address or a network like 10.0.0.0/8)"),
+        ("Bool", " (expected true or false)"),
+        ("Null", " (expected true or false)"),
+    ];
+    forms.iter().find(|(kind, _)| operator.contains(kind)).map_or("", |(_, form)| form)
 }
 
 /// A document that is no policy.

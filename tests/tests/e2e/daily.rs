@@ -75,6 +75,10 @@ async fn policies_count_as_they_were_written_whatever_saved_them() {
         refused(cluster, &["policy", "set", "p", &file], place).await?;
         refused(cluster, &["policy", "show", "q"], "there is no policy \"q\"").await?;
 
+        let dated = DENY.replace("}}", r#", "Condition": {"DateLessThan": {"aws:CurrentTime": "31.01.2027"}}}}"#);
+        let file = save(cluster, "dated.json", dated.as_bytes())?;
+        refused(cluster, &["policy", "set", "p", &file], "expected a time like").await?;
+
         save(cluster, "users.json", "\u{feff}{\"ann\":\u{a0}{\"secretKey\": \"12345678\"}}".as_bytes())?;
         let moved = done(cluster, &["provision", "--from-minio", ".", "moved.toml"]).await?;
         must(moved.contains("1 users"), moved)?;
