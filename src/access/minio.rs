@@ -32,14 +32,25 @@ pub struct Export {
 struct User {
     secret_key: String,
     #[serde(default)]
-    status: String,
+    status: Status,
 }
 
 #[derive(Debug, Deserialize)]
 struct Group {
     members: Option<Vec<String>>,
     #[serde(default)]
-    status: String,
+    status: Status,
+}
+
+/// Any other word is refused: taken for `enabled`, it would let in somebody who was shut out.
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Status {
+    #[default]
+    #[serde(alias = "on", alias = "")]
+    Enabled,
+    #[serde(alias = "off")]
+    Disabled,
 }
 
 /// Names with commas between them.
@@ -56,7 +67,7 @@ struct Account {
     parent: String,
     secret_key: String,
     #[serde(default)]
-    status: String,
+    status: Status,
     claims: Option<Map<String, Value>>,
     session_policy: Option<Value>,
     expiration: Option<String>,
@@ -110,7 +121,7 @@ impl Export {
                 moved.notes.push(format!("user {name:?} is left out: no user here can be called so"));
                 continue;
             }
-            let (enabled, policies) = (Some(user.status != "disabled"), attached(&self.of_users, name));
+            let (enabled, policies) = (Some(user.status != Status::Disabled), attached(&self.of_users, name));
             moved.provision.users.push(UserEntry { name: name.clone(), enabled, policies });
             moved.key(secrets, name, name, &user.secret_key, None, None);
         }
@@ -122,7 +133,7 @@ impl Export {
             let members = group.members.iter().flatten().filter(|member| self.users.contains_key(*member));
             let members = members.filter(|member| edit::name(member).is_ok()).cloned().collect();
             // Groups are not switched off here: one without policies gives nothing.
-            let off = group.status == "disabled";
+            let off = group.status == Status::Disabled;
             let policies = if off { Some(BTreeSet::new()) } else { attached(&self.of_groups, name) };
             moved.provision.groups.push(GroupEntry { name: name.clone(), members: Some(members), policies });
         }
@@ -188,7 +199,7 @@ impl Export {
         }
         // The beginning of time stands for no end.
         let expires = expiration.clone().filter(|at| !at.starts_with("1970-") && !at.starts_with("0001-"));
-        moved.key(secrets, user, id, secret_key, (status == "off").then_some(false), expires);
+        moved.key(secrets, user, id, secret_key, (*status == Status::Disabled).then_some(false), expires);
     }
 }
 
@@ -341,6 +352,13 @@ mod tests {
         assert_eq!(again.users, moved.provision.users);
         assert_eq!(again.policies, moved.provision.policies);
         assert_eq!(again.keys[0].secret_key.as_deref(), Some("12345678"));
+    }
+
+    #[test]
+    fn an_unknown_status_lets_nobody_in() {
+        let users = br#"{"ann": {"secretKey": "12345678", "status": "Disabled"}}"#;
+        let refused = Export::read(|name| Ok((name == "users.json").then(|| users.to_vec()))).unwrap_err();
+        assert!(refused.contains("`Disabled`") && refused.contains("`disabled`"), "{refused}");
     }
 
     #[test]
