@@ -82,7 +82,8 @@ impl Halving {
             .and_then(|range| range.cut(split.at))
             .ok_or(IndexError::Corrupt { table: Table::Split as u8 })?;
         let generation = inner.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        let known = is_in_force(&*inner.engine, split.child)? && !Fault::BornTwice.is_planted();
+        let known =
+            inner.engine.get(Space::Records, &key::pointer(split.child))?.is_some() && !Fault::BornTwice.is_planted();
         let mut highest = 0;
         if !known {
             // An earlier life may have left half of it.
@@ -257,6 +258,12 @@ impl Index {
         halving.step(&*inner.engine)?;
         let ready = halving.next.is_none() && halving.behind < FEW;
         Ok(Some(Prepared { rows: halving.rows, ready, held: false }))
+    }
+
+    /// For a group that begins empty here, to be filled by its leader: a parent that comes to its split later, replaying its
+    /// log, leaves it alone.
+    pub fn claim(&self) -> Result<(), IndexError> {
+        if self.applied().position.is_none() { self.clear() } else { Ok(()) }
     }
 
     /// The last split of this shard that is in force here.

@@ -234,7 +234,7 @@ fn a_late_split_leaves_a_new_shard_alone_that_is_here_already() {
     let mut member = Member::new();
     let engine = member.index.0.engine.clone();
     let child = Index::open(engine.clone(), CHILD).unwrap();
-    Log::default().apply(&child, 0, Command::InstallBucket(home(7)));
+    child.claim().unwrap();
     let before = rows(&child);
     member.apply(Command::PlanSplit(PLAN));
     assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::Done);

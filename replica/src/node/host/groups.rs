@@ -34,20 +34,13 @@ impl Host {
     pub(super) async fn follow_layout(self: &Arc<Self>, tasks: &TaskTracker, stop: &CancellationToken) {
         let mut leaving = self.changing.lock().await;
         let layout = self.layout.borrow().clone();
-        let mut wanted: Vec<GroupId> = layout
-            .map
-            .groups
-            .iter()
-            .filter(|place| place.voters.contains(&self.id()) && !self.is_to_be_born(place))
-            .map(|place| place.group)
-            .collect();
-        wanted.extend(self.unstarted());
         // What the log holds was promised to others: such a group is left only with its members' consent.
-        wanted.extend(self.log.groups());
-        wanted.sort();
-        wanted.dedup();
-        for group in wanted {
+        let here: BTreeSet<GroupId> = self.log.groups().into_iter().chain(self.unstarted()).collect();
+        let given = layout.map.groups.iter().filter(|place| place.voters.contains(&self.id()));
+        for group in &here | &given.map(|place| place.group).collect() {
+            // Asked for each in turn: its parent may have been started a moment ago.
             if self.group(group).is_err()
+                && (here.contains(&group) || !layout.map.group(group).is_some_and(|place| self.is_to_be_born(place)))
                 && !leaving.swept.contains(&group)
                 && let Err(reason) = self.start_group(group, tasks, stop).await
             {
@@ -116,6 +109,10 @@ impl Host {
             Some(newborn) => newborn.index.clone(),
             None => Index::open(self.engine.clone(), id).map_err(|error| error.to_string())?,
         };
+        let founded = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
+        if !founded && !self.log.groups().contains(&id) {
+            index.claim().map_err(|error| format!("group {id}: {error}"))?;
+        }
         if let Some((parent, at)) = index.lineage().parent {
             self.blobs.descends(id, parent);
             self.begin_log(&index, at).await.map_err(|error| format!("group {id}: {error}"))?;

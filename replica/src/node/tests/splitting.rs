@@ -161,6 +161,20 @@ async fn a_voter_that_was_down_gets_both_halves_by_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_empty_node_gets_both_halves_while_it_replays_the_split() {
+    let (mut cluster, bucket) = filled(NodeConfig::default()).await;
+    cluster.order_split(PARENT).await.unwrap();
+    cluster.shown().await;
+    cluster.cut_power(2);
+    (cluster.disks[2], cluster.engines[2]) = (SimulatedFiles::new(9), Arc::new(Memory::with_power_cuts()));
+    cluster.start_node(2).await;
+    cluster.has_both(2, &bucket, 3).await;
+    cluster.cut_power(2);
+    cluster.start_node(2).await;
+    cluster.has_both(2, &bucket, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_voter_does_not_begin_the_new_shard_empty() {
     let (cluster, bucket) = filled(NodeConfig::default()).await;
     cluster.show_unsplit().await;
