@@ -18,6 +18,7 @@
 # make fuzz-corpus   the same for longer, and keep the inputs that reach most in fuzz/corpus
 # make mutants changes the pure cores line by line and looks whether a test notices; MUTANTS='-f FILE' for a part
 # make bench   the load generator against a cluster on this machine; ARGS=cache draws docs/cache.svg
+# make console-pictures   takes the pictures of docs/console.md
 # make growth  three nodes become six under load; draws docs/growth.svg
 
 SHELL := /bin/bash
@@ -101,6 +102,11 @@ bench: toolchain
 growth: toolchain tools
 	cargo build --workspace --all-targets --locked $(AS_PACKAGED)
 	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
+
+.PHONY: console-pictures
+console-pictures: toolchain tools
+	cargo build --workspace --bin holdfast --test e2e --locked $(AS_PACKAGED)
+	"$(TOOLS)/clients/bin/python" -B tests/console/pictures.py --binary "$$CARGO_TARGET_DIR/debug/holdfast" --into docs $(ARGS)
 
 manifests: manifests-tools
 	PATH="$(TOOLS)/manifests/bin:$$PATH" python3 openshift/check/check.py --render

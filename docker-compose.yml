@@ -1,4 +1,4 @@
-# A cluster on one host: three replicas, gateways, and a small balancer on port 9000.
+# A cluster on one host: three replicas, gateways, and a small balancer on port 9000. The web console: http://localhost:9004.
 #
 #   compose/env               makes .env with secrets of your own: there are no defaults
 #   docker compose up -d      builds the image if it is not there (or `make image`, which pulls nothing)
@@ -35,6 +35,7 @@ x-root: &root
   HOLDFAST_ROOT_SECRET_KEY: ${HOLDFAST_ROOT_SECRET_KEY:?compose/env makes a .env with secrets of your own}
   HOLDFAST_DEFAULT_BUCKETS: ${HOLDFAST_DEFAULT_BUCKETS:-}
   HOLDFAST_LINGER_SECONDS: ${HOLDFAST_LINGER_SECONDS:-}
+  HOLDFAST_CONSOLE_LISTEN: "[::]:9004"
 
 services:
   replica-1:
@@ -64,7 +65,10 @@ services:
   gateway:
     <<: *holdfast
     command: [gateway]
-    environment: { <<: [*peers, *root] }
+    environment:
+      <<: [*peers, *root]
+      HOLDFAST_CONSOLE_URL: http://localhost:${HOLDFAST_CONSOLE_PORT:-9004}
+      HOLDFAST_S3_URL: http://localhost:${HOLDFAST_S3_PORT:-9000}
     deploy:
       replicas: ${HOLDFAST_GATEWAYS:-2}
     networks: [peers, s3]
@@ -79,7 +83,7 @@ services:
     volumes:
       - ./compose/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
       - ./compose/pause.lua:/usr/local/etc/haproxy/pause.lua:ro
-    ports: ["${HOLDFAST_S3_PORT:-9000}:9000"]
+    ports: ["${HOLDFAST_S3_PORT:-9000}:9000", "127.0.0.1:${HOLDFAST_CONSOLE_PORT:-9004}:9004"]
     networks: [s3]
     depends_on: [gateway]
 
@@ -104,9 +108,13 @@ services:
     <<: *holdfast
     profiles: [single]
     command: [server]
-    environment: { <<: *root, HOLDFAST_LOG: "${HOLDFAST_LOG:-info}" }
+    environment:
+      <<: *root
+      HOLDFAST_LOG: ${HOLDFAST_LOG:-info}
+      HOLDFAST_CONSOLE_URL: http://localhost:${HOLDFAST_SINGLE_CONSOLE_PORT:-9014}
+      HOLDFAST_S3_URL: http://localhost:${HOLDFAST_SINGLE_PORT:-9010}
     volumes: ["single:/data"]
-    ports: ["${HOLDFAST_SINGLE_PORT:-9010}:9000"]
+    ports: ["${HOLDFAST_SINGLE_PORT:-9010}:9000", "127.0.0.1:${HOLDFAST_SINGLE_CONSOLE_PORT:-9014}:9004"]
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0

@@ -1,11 +1,11 @@
 // Which page is shown, by what stands behind the # of the address.
 
-import { onLost, resume } from "./lib/api.js";
+import { onLost } from "./lib/api.js";
 import { el } from "./lib/dom.js";
 import { show, trouble } from "./parts/dialog.js";
 import { build } from "./parts/frame.js";
-import { comeBack, welcome } from "./parts/signin.js";
-import { activity } from "./pages/activity.js";
+import { comeBack, enter } from "./parts/signin.js";
+import { activity, live } from "./pages/activity.js";
 import { browse } from "./pages/browse.js";
 import { buckets } from "./pages/buckets.js";
 import { cluster } from "./pages/cluster.js";
@@ -14,9 +14,10 @@ import { deleted } from "./pages/deleted.js";
 import { object } from "./pages/object.js";
 import { people } from "./pages/people.js";
 import { settings } from "./pages/settings.js";
+import { why } from "./pages/why.js";
 
 /** @type {Record<string, (bucket: string, path: string, left: AbortSignal) => unknown>} */
-const PAGES = { buckets, browse, object, deleted, settings, connect, people, activity, cluster: (_, __, left) => cluster(left) };
+const PAGES = { buckets, browse, object, deleted, settings, connect, people, activity, why, live, cluster: (_, __, left) => cluster(left) };
 
 let leaving = new AbortController();
 
@@ -34,7 +35,7 @@ function route() {
 
 async function start() {
   onLost(comeBack);
-  if (!(await resume())) await welcome();
+  await enter();
   build();
   addEventListener("hashchange", route);
   route();

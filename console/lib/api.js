@@ -1,6 +1,6 @@
 // Everything that the page asks for goes through here. Who is asked for a sign-in waits, and goes on when it was given.
 
-/** @typedef {{name: string, kind: string, access_key: string, until_ms: number, may_read_cluster: boolean,
+/** @typedef {{name: string, kind: string, via: string, person: string | null, access_key: string, until_ms: number, may_read_cluster: boolean,
  *   may_change_cluster: boolean, region: string, s3_url: string | null, version: string, header?: string}} User */
 /** @typedef {{bucket?: string, key?: string, [parameter: string]: string | number | undefined}} Named */
 
@@ -13,17 +13,18 @@ let header = localStorage.getItem(KEPT) ?? "";
 let user = null;
 /** @type {Promise<void> | null} */
 let returning = null;
-/** @type {(before: User) => Promise<User>} */
+/** @type {(before: User) => Promise<unknown>} */
 let ask = () => new Promise(() => {});
 
 /** Something that was refused or failed. */
 export class Failure extends Error {
-  /** @param {string} message @param {{status?: number, code?: string, request?: string}} facts */
-  constructor(message, { status = 0, code = "", request = "" } = {}) {
+  /** @param {string} message @param {{status?: number, code?: string, request?: string, trust?: object}} facts */
+  constructor(message, { status = 0, code = "", request = "", trust } = {}) {
     super(message);
     this.status = status;
     this.code = code;
     this.request = request;
+    this.trust = trust;
   }
 }
 
@@ -40,8 +41,8 @@ export function onLost(how) {
 }
 
 /** @param {string} method @param {string} path @param {unknown} [body] */
-async function send(method, path, body) {
-  const headers = { [HEADER]: header, "content-type": "application/json" };
+async function send(method, path, body, value = header) {
+  const headers = { [HEADER]: value, "content-type": "application/json" };
   let response;
   try {
     response = await fetch(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body), redirect: "manual" });
@@ -65,16 +66,29 @@ export async function call(method, path, body) {
       await again(used);
       continue;
     }
-    if (answer.status >= 400) throw new Failure(answer.body.error, { status: answer.status });
-    return answer.body;
+    return accepted(answer);
   }
 }
 
+/** @param {{status: number, body: any}} answer */
+function accepted({ status, body }) {
+  if (status >= 400) throw new Failure(body.error, { status, trust: body.trust });
+  return body;
+}
+
+/** Asks for what needs no session.
+ * @param {string} method @param {string} path @param {unknown} [body] */
+export async function open(method, path, body) {
+  return accepted(await send(method, path, body));
+}
+
 /** Lines of JSON as they come, until `left`.
- * @param {string} path @param {AbortSignal} left @param {(line: any) => void} take */
-export async function follow(path, left, take) {
+ * @param {string} path @param {AbortSignal} left @param {(line: any) => void} take @param {(gateway: string | null) => void} begun */
+export async function follow(path, left, take, begun) {
+  await call("GET", "session");
   const response = await fetch(path, { headers: { [HEADER]: header }, signal: left });
   if (!response.ok || !response.body) throw new Failure(`The server answers ${response.status}`, { status: response.status });
+  begun(response.headers.get("x-holdfast-gateway"));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
@@ -86,65 +100,69 @@ export async function follow(path, left, take) {
   }
 }
 
-/** Signs in.
- * @param {{access_key: string, secret_key: string, session_token?: string}} credentials @returns {Promise<User>} */
-export async function signIn(credentials) {
-  const answer = await send("POST", "session", credentials);
-  if (answer.status >= 400) throw new Failure(answer.body.error, { status: answer.status });
-  header = answer.body.header;
-  localStorage.setItem(KEPT, header);
-  user = answer.body;
-  return answer.body;
+/** Leaves nothing of this user's lists and uploads.
+ * @returns {Promise<never>} */
+function anew(target = location.pathname) {
+  header = "";
+  dispatchEvent(new Event("signedout"));
+  document.body.replaceChildren();
+  location.replace(target);
+  return new Promise(() => {});
 }
 
-/** The user of this browser's session, if there is one.
- * @returns {Promise<User | null>} */
+/** The same user goes on with a new session. For another one the page begins anew, before anything is sent in their name.
+ * @param {User} next @param {string} value */
+async function adopt(next, value) {
+  if (user && (user.name !== next.name || user.kind !== next.kind)) await anew();
+  [user, header] = [next, value];
+  dispatchEvent(new Event("signedin"));
+}
+
+/** Signs in, unless there are roles to choose from.
+ * @param {object} proof @returns {Promise<{roles?: string[], choice?: string}>} */
+export async function signIn(proof) {
+  const answer = await open("POST", "session", proof);
+  if (answer.header) {
+    localStorage.setItem(KEPT, answer.header);
+    await adopt(answer, answer.header);
+  }
+  return answer;
+}
+
+/** Takes up this browser's session; says whether there is one. */
 export async function resume() {
-  header = localStorage.getItem(KEPT) ?? "";
-  if (!header) return null;
-  const answer = await send("GET", "session");
-  if (answer.status === 401) return null;
-  if (answer.status >= 400) throw new Failure(answer.body.error, { status: answer.status });
-  user = answer.body;
-  return user;
+  const value = localStorage.getItem(KEPT);
+  if (!value) return false;
+  const answer = await send("GET", "session", undefined, value);
+  if (answer.status === 401) return false;
+  await adopt(accepted(answer), value);
+  return true;
 }
 
 /** Ends the session; nothing of it stays. */
 export async function signOut() {
-  await send("DELETE", "session");
+  await send("DELETE", "session").catch(() => {}); // Without the header's value the cookie is worth nothing.
   localStorage.clear();
   sessionStorage.clear();
-  location.assign("#/");
-  location.reload();
+  await anew(me().via === "proxy" ? "/oauth/sign_out" : undefined);
 }
 
-/** Waits until the same user is signed in again; for another one the page begins anew.
+/** Waits until the same user is signed in again.
  * @param {string} used what the refused call had sent */
 function again(used) {
-  const before = me();
-  const return_ = async () => {
+  const back = async () => {
     // Another call has found out already, or another tab.
-    if (used !== header) return;
-    const now = localStorage.getItem(KEPT) !== header ? await resume() : null;
-    const next = now ?? (await ask(before));
-    if (next.access_key !== before.access_key) {
-      location.reload();
-      await new Promise(() => {});
-    }
+    if (used !== header || (localStorage.getItem(KEPT) !== header && (await resume()))) return;
+    await ask(me());
   };
-  returning ??= return_().finally(() => {
+  returning ??= back().finally(() => {
     returning = null;
   });
   return returning;
 }
 
 // Somebody has signed in or out in another tab.
-addEventListener("storage", async (event) => {
-  if (!user || (event.key !== null && event.key !== KEPT)) return;
-  const before = user;
-  const now = await resume().catch(() => before);
-  if (now?.access_key !== before.access_key) location.reload();
-});
+addEventListener("storage", () => user && (localStorage.getItem(KEPT) ? resume() : anew()));
 
 /** @param {string} path @param {Record<string, string | number | undefined>} [parameters] */
 export function url(path, parameters = {}) {
@@ -198,10 +216,13 @@ function once(method, named, { headers = {}, body, as = "document", onprogress, 
 export async function s3(method, named, sent = {}) {
   for (;;) {
     const used = header;
-    const request = await once(method, named, sent);
-    // S3's own refusals of a key have a request id; those of the console have none.
-    const ours = request.getResponseHeader("x-amz-request-id") !== null;
-    if (request.status === 401 || (!ours && request.status < 400)) {
+    const request = await once(method, named, sent).catch(async (error) => {
+      // A proxy's redirect to its sign-in looks like a broken connection.
+      if (error instanceof Failure && (await send("GET", "session")).status === 401) return null;
+      throw error;
+    });
+    const ours = request?.getResponseHeader("x-amz-request-id") || request?.getResponseHeader("content-type")?.startsWith("application/json");
+    if (!request || request.status === 401 || (!ours && (request.status < 400 || request.status === 403))) {
       await again(used);
       continue;
     }
@@ -236,7 +257,7 @@ export function decoded(text) {
 }
 
 /** The address of an object for links, images and videos, which send no header.
- * @param {{bucket: string, key: string, version?: string, view?: boolean}} wanted */
+ * @param {{bucket: string, key: string, version?: string, view?: boolean, zip?: boolean}} wanted */
 export async function address(wanted) {
   return url("file", { ticket: (await call("POST", "ticket", wanted)).ticket });
 }

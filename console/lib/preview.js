@@ -7,7 +7,7 @@ const [KEYS, TIME] = [100_000, 10_000];
 const DAY = 86_400_000;
 
 /** @param {string} bucket @param {string} prefix @param {"objects" | "versions"} kind @param {number} days
- * @returns {Promise<{count: number, bytes: number, first: string, whole: boolean}>} */
+ * @returns {Promise<{count: number, bytes: number, first: string, whole: boolean, seen: number}>} */
 export async function preview(bucket, prefix, kind, days) {
   const [began, until] = [Date.now(), Date.now() - days * DAY];
   const sum = { count: 0, bytes: 0, first: "", whole: false };
@@ -39,7 +39,7 @@ export async function preview(bucket, prefix, kind, days) {
       seen += page.found.length;
       next = page.next;
     }
-    if (!next) return { ...sum, whole: true };
+    if (!next) return { ...sum, seen, whole: true };
   }
-  return sum;
+  return { ...sum, seen };
 }

@@ -159,7 +159,7 @@ async function inParts(bucket, key, file, { replace, moved, signal }) {
     } else {
       const headers = { "x-amz-checksum-crc32": base64(crc) };
       const onprogress = (/** @type {number} */ bytes) => progress(at, bytes);
-      const answer = await patiently(() => s3("PUT", { bucket, key, partNumber: at + 1, uploadId: id }, { body, headers, signal, onprogress }), signal);
+      const answer = await patiently(() => s3("PUT", { bucket, key, partNumber: at + 1, uploadId: id }, { body: slice(at), headers, signal, onprogress }), signal);
       parts[at] = { crc, etag: answer.header("etag") ?? "" };
     }
     progress(at, body.length);

@@ -9,6 +9,7 @@ import { destroy, download, place, share } from "../parts/actions.js";
 import { attempt, show, trouble } from "../parts/dialog.js";
 import { dropped, picked } from "../parts/files.js";
 import { empty, page, to, trail, waiting } from "../parts/frame.js";
+import { unfinished } from "../parts/unfinished.js";
 import { uploads } from "../parts/uploads.js";
 
 /** @param {string} bucket @param {string} prefix @param {AbortSignal} left */
@@ -19,6 +20,8 @@ export async function browse(bucket, prefix, left) {
   const chosen = new Set();
   const wrong = el("div", {});
   const body = el("div", { class: "stack" }, waiting());
+  const begun = el("section", { class: "card", hidden: true });
+  const links = el("div", { class: "acts links" });
   const tools = el("div", { class: "tools" });
   const find = el("input", { type: "search", placeholder: "Names that begin with…", "aria-label": "Names that begin with", oninput: () => {
     clearTimeout(typing);
@@ -31,6 +34,8 @@ export async function browse(bucket, prefix, left) {
   const take = (files) => {
     if (files.length) uploads.add(bucket, files.map(({ key, file }) => ({ key: prefix + key, file })));
   };
+
+  const zip = (/** @type {string} */ folder) => attempt(wrong, () => download(bucket, folder, undefined, true));
 
   function toolbar() {
     const may = there?.may;
@@ -52,10 +57,14 @@ export async function browse(bucket, prefix, left) {
     const upload = may?.write && [
       el("button", { type: "button", class: "primary", onclick: async () => take(await picked(false)) }, icon("upload"), "Upload files"),
       el("button", { type: "button", onclick: async () => take(await picked(true)) }, icon("folder"), "Upload a folder"),
-      el("button", { type: "button", class: "minor", onclick: () => folder() }, icon("plus"), "New folder"),
+      el("button", { type: "button", onclick: () => folder() }, icon("plus"), "New folder"),
     ];
-    replace(tools, upload || null, el("a", { class: "button quiet", href: to("deleted", bucket, prefix) }, icon("undo"), "Deleted files"),
-      !prefix && may?.configure && el("a", { class: "button quiet", href: to("settings", bucket) }, icon("more"), "Settings"), find);
+    const typed = document.activeElement === find;
+    replace(tools, upload || null, find);
+    if (typed) find.focus();
+    replace(links, may?.read && may.list && el("button", { type: "button", class: "quiet", title: "Download this folder as a zip", onclick: () => zip(prefix) }, icon("download"), "Zip"),
+      may?.versions && el("a", { class: "button quiet", href: to("deleted", bucket, prefix) }, icon("undo"), "Deleted files"),
+      !prefix && may?.configure && el("a", { class: "button quiet", href: to("settings", bucket) }, icon("more"), "Settings"));
   }
 
   function folder() {
@@ -89,7 +98,8 @@ export async function browse(bucket, prefix, left) {
   ], to("object", bucket, key), "file", `${size(bytes)} · ${moment(modified)}`);
 
   /** @param {string} key */
-  const inner = (key) => row(key, [el("td", { class: "number" }), el("td", { class: "minor" }), el("td", {})], to("browse", bucket, key), "folder");
+  const inner = (key) => row(key, [el("td", { class: "number" }), el("td", { class: "minor" }), el("td", {}, el("div", { class: "acts" },
+    el("button", { type: "button", class: "quiet icon-only", "aria-label": `Download ${name(key)} as zip`, title: "Download as zip", onclick: () => zip(key) }, icon("download"))))], to("browse", bucket, key), "folder");
 
   /** Adds what was found: at once as much as a screen shows, the rest while somebody looks at that.
    * @param {HTMLElement} into @param {Awaited<ReturnType<typeof list>>} found */
@@ -109,6 +119,7 @@ export async function browse(bucket, prefix, left) {
       if (mine !== turn) return;
       chosen.clear();
       toolbar();
+      rights.then(() => there?.may.uploads && !uploads.open() ? unfinished(begun, bucket, prefix) : undefined).catch((error) => replace(wrong, trouble(error)));
       const rest = el("tbody", {});
       fill(rest, found);
       if (!rest.childElementCount) {
@@ -140,7 +151,7 @@ export async function browse(bucket, prefix, left) {
     there = found;
     toolbar();
   }, (error) => left.aborted || replace(wrong, trouble(error)));
-  page("buckets", name(prefix) || bucket, el("div", { class: "head" }, trail(bucket, prefix)), tools, wrong, body);
+  page("buckets", name(prefix) || bucket, el("div", { class: "head" }, trail(bucket, prefix), links), tools, wrong, body, begun);
   toolbar();
   dropped(left, (files) => there?.may.write && take(files));
   addEventListener("uploaded", (event) => /** @type {CustomEvent} */ (event).detail === bucket && load(), { signal: left });

@@ -1,10 +1,9 @@
 // The buckets that somebody may list, and the way to those of which they may not.
 
-import { call, me } from "../lib/api.js";
+import { call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
 import { count, exact, moment, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
-import { s3 } from "../lib/api.js";
 import { put } from "../lib/s3.js";
 import { attempt, note, show, trouble } from "../parts/dialog.js";
 import { empty, page, to, waiting } from "../parts/frame.js";
@@ -20,7 +19,7 @@ export async function buckets() {
     const wanted = find.value.trim();
     const shown = all.filter(({ name }) => name.includes(wanted.split("/")[0]));
     if (shown.length) replace(table, list(shown));
-    else if (wanted) replace(table, empty("search", "No bucket of yet another name is listed"), go(wanted));
+    else if (wanted) replace(table, empty("search", "No such bucket is listed"), go(wanted));
     else replace(table, nothing());
   };
   const find = el("input", { type: "search", placeholder: "Find a bucket, or open bucket/folder", "aria-label": "Find a bucket, or open a folder by its name", oninput: draw });

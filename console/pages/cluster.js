@@ -1,6 +1,6 @@
 // The cluster: what is wrong, what is done about it, and how busy the nodes are.
 
-import { call } from "../lib/api.js";
+import { call, me } from "../lib/api.js";
 import { el, replace, svg } from "../lib/dom.js";
 import { exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
@@ -37,6 +37,7 @@ export async function cluster(left) {
       replace(body, shown(status));
     } catch (error) {
       // What was seen last stays.
+      body.querySelector(".waiting")?.remove();
       replace(wrong, trouble(error));
     }
     await new Promise((resolve) => setTimeout(resolve, EVERY));
@@ -72,7 +73,7 @@ function row({ name, alive, draining, not_ready, version, load }, leads) {
 /** @param {number[]} values */
 function plot(values) {
   const [width, height, top] = [96, 24, Math.max(1000, ...values)];
-  const points = values.map((value, at) => `${(width - (values.length - 1 - at) * (width / (KEPT - 1))).toFixed(1)},${(height - 1 - (value / top) * (height - 2)).toFixed(1)}`);
+  const points = values.map((value, at) => `${(width - (values.length - 1 - at) * (width / Math.max(1, values.length - 1))).toFixed(1)},${(height - 1 - (value / top) * (height - 2)).toFixed(1)}`);
   return svg("svg", { viewBox: `0 0 ${width} ${height}`, class: "plot", "aria-hidden": "true" }, svg("polyline", { points: points.join(" ") }));
 }
 
@@ -83,7 +84,7 @@ async function scrub(into) {
   const state = told.running ? `It reads everything again now: ${told.percent} % so far.`
     : told.all_read_ms ? `Everything was read again by ${exact(told.all_read_ms)}.` : "Not every node has read everything again yet.";
   const found = told.bad ? `${several(told.bad, "bad copy", "bad copies")} found, ${told.repaired} repaired.` : "No bad copies found.";
-  replace(into, el("header", {}, el("h2", {}, "Scrub"), !told.running && el("button", { type: "button", onclick: () => attempt(wrong, async () => {
+  replace(into, el("header", {}, el("h2", {}, "Scrub"), !told.running && me().may_change_cluster && el("button", { type: "button", onclick: () => attempt(wrong, async () => {
     await call("POST", "v1/scrub");
     await scrub(into);
   }) }, "Start one now")), el("p", {}, `${state} ${found}`), wrong);

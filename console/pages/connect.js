@@ -31,7 +31,8 @@ rclone lsd holdfast:`],
 }
 
 export function connect() {
-  const user = me();
+  // Nobody has the secret of a key that the console has made for a role.
+  const user = me().person ? { ...me(), access_key: "YOUR-ACCESS-KEY" } : me();
   const endpoint = user.s3_url ?? "https://S3-HOST";
   const fact = (/** @type {string} */ label, /** @type {string} */ value) => el("div", {}, el("dt", {}, label), el("dd", {}, el("code", {}, value)));
   const unknown = !user.s3_url && el("p", { class: "trouble" }, "Nobody has told the console where others reach S3. An operator sets ", el("code", {}, "HOLDFAST_S3_URL"), "; until then put the right host in the place of S3-HOST.");

@@ -1,20 +1,21 @@
 // What holds for a bucket: versions, quota, what goes by itself, and who gets in.
 
-import { Failure, call, child, decoded, me, s3 } from "../lib/api.js";
+import { Failure, call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
-import { count, exact, moment, several, size } from "../lib/format.js";
+import { count, exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { preview } from "../lib/preview.js";
 import { escaped, put } from "../lib/s3.js";
 import { attempt, confirm, note, trouble } from "../parts/dialog.js";
 import { page, to, trail } from "../parts/frame.js";
+import { grant } from "../parts/policy.js";
 
 /** @typedef {{id: string, enabled?: boolean, prefix?: string, tags?: Record<string, string>, larger_than?: number, smaller_than?: number,
  *   expire_days?: number, expire_at?: string, expired_markers?: boolean, noncurrent_days?: number, noncurrent_keep?: number, abort_uploads_days?: number}} Rule */
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = [versions, quota, unfinished, lifecycle, policy].map((part) => ({ part, box: el("section", { class: "card" }) }));
+  const parts = [versions, quota, lifecycle, policy].map((part) => ({ part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, trouble(error)))));
@@ -53,25 +54,8 @@ async function quota(box, bucket, own) {
   };
   const used = `${size(usage.bytes + usage.part_bytes)} in ${several(usage.objects, "object")}${usage.versions ? ` and ${several(usage.versions, "older version")}` : ""}${usage.uploads ? `; ${several(usage.uploads, "unfinished upload")}` : ""}.`;
   replace(box, el("h2", {}, "Space"), el("p", {}, used), me().may_change_cluster
-    ? el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Most bytes", most), el("label", {}, "Most objects", many), el("button", {}, "Set quota")), wrong)
+    ? el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Size limit", most), el("label", {}, "Object limit", many), el("button", {}, "Set quota")), wrong)
     : (bytes || objects) && el("p", { class: "hint" }, `At most ${[bytes && size(bytes), objects && several(objects, "object")].filter(Boolean).join(" and ")}.`));
-}
-
-/** Uploads that nobody finished: they take space, and no listing shows them.
- * @param {HTMLElement} box @param {string} bucket */
-async function unfinished(box, bucket) {
-  const { xml } = await s3("GET", { bucket, uploads: "", "encoding-type": "url" });
-  const open = [...xml.getElementsByTagName("Upload")].map((entry) => ({ key: decoded(child(entry, "Key")), id: child(entry, "UploadId"), since: child(entry, "Initiated") }));
-  box.hidden = !open.length;
-  const wrong = el("div", {});
-  const end = (/** @type {typeof open} */ some) => attempt(wrong, async () => {
-    for (const { key, id } of some) await s3("DELETE", { bucket, key, uploadId: id });
-    await unfinished(box, bucket);
-  });
-  const line = (/** @type {typeof open[0]} */ one) => el("li", {}, el("span", {}, one.key, " ", el("small", {}, `begun ${moment(one.since)}`)),
-    el("button", { type: "button", class: "quiet", onclick: () => end([one]) }, "End it"));
-  replace(box, el("header", {}, el("h2", {}, "Unfinished uploads"), open.length > 1 && el("button", { type: "button", onclick: () => end(open) }, "End all")),
-    el("p", { class: "hint" }, "Somebody may still go on with them. They take space until they are finished or ended."), el("ul", { class: "keys" }, open.map(line)), wrong);
 }
 
 /** A rule in words.
@@ -126,19 +110,20 @@ async function lifecycle(box, bucket, own) {
       await change(() => true, `<Rule><ID>${id}</ID><Filter><Prefix>${escaped(folder)}</Prefix></Filter><Status>Enabled</Status>${action}</Rule>`);
     });
   };
-  replace(box, el("h2", {}, "What goes by itself"),
-    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : el("p", { class: "hint" }, "Nothing: every object stays until somebody deletes it."),
-    el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Do what", what), el("label", {}, "Where", prefix), el("label", {}, "After so many days", days), el("button", {}, "Add rule")), wrong));
+  replace(box, el("h2", {}, "Lifecycle rules"),
+    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : el("p", { class: "hint" }, "None: every object stays until somebody deletes it."),
+    el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Action", what), el("label", {}, "Where", prefix), el("label", {}, "After days", days), el("button", {}, "Add rule")), wrong),
+    rules.length > 0 && el("details", {}, el("summary", {}, "As JSON"), el("pre", { tabindex: "0" }, JSON.stringify(rules, null, 2))));
 }
 
 /** Says what a rule would delete, before it does.
  * @param {string} bucket @param {string} prefix @param {"objects" | "versions"} kind @param {number} days */
 async function sure(bucket, prefix, kind, days) {
-  const { count: number, bytes, first, whole } = await preview(bucket, prefix, kind, days);
+  const { count: number, bytes, first, whole, seen } = await preview(bucket, prefix, kind, days);
   const what = several(number, kind === "objects" ? "object" : "older version");
   const text = number ? `${whole ? "" : "At least "}${what} with ${size(bytes)} would go within a day, ${first} among them.`
-    : `Nothing is that old now${whole ? "" : ", as far as was looked"}.`;
-  return confirm("Add this rule?", text, "Add rule", { danger: number > 0 });
+    : "Nothing is that old now.";
+  return confirm("Add this rule?", [text, !whole && ` Only the first ${count(seen)} keys were looked at.`], "Add rule", { danger: number > 0 });
 }
 
 /** @param {HTMLElement} box @param {string} bucket */
@@ -149,7 +134,7 @@ async function policy(box, bucket) {
   } catch (error) {
     if (!(error instanceof Failure) || error.status !== 404) throw error;
   }
-  const area = el("textarea", { rows: text ? 14 : 4, value: text, spellcheck: "false", placeholder: "None: its owner gets in, and whoever has a policy that says so." });
+  const area = el("textarea", { rows: 9, value: text, spellcheck: "false", placeholder: "None: its owner gets in, and whoever has a policy that says so." });
   const wrong = el("div", {});
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -160,7 +145,7 @@ async function policy(box, bucket) {
       await policy(box, bucket);
     });
   };
-  replace(box, el("h2", {}, "Who gets in besides"), el("form", { onsubmit: submit }, el("label", {}, "Bucket policy", area), wrong, el("div", {}, el("button", {}, "Save policy"))));
+  replace(box, el("h2", {}, "Access"), el("div", { class: "beside" }, grant(bucket, area), el("form", { onsubmit: submit }, el("label", {}, "Bucket policy", area), wrong, el("div", {}, el("button", { class: "primary" }, "Save policy")))));
 }
 
 /** @param {string} bucket */

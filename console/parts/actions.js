@@ -22,10 +22,10 @@ export function canUndo({ may, versioning }) {
   return versioning === "enabled" ? may.delete_version : versioning === "off" && may.read_version && may.write;
 }
 
-/** Saves an object.
+/** Saves an object, or a folder as a zip.
  * @param {string} bucket @param {string} key @param {string} [version] */
-export async function download(bucket, key, version) {
-  const link = el("a", { href: await address({ bucket, key, version }), download: "" });
+export async function download(bucket, key, version, zip = false) {
+  const link = el("a", { href: await address({ bucket, key, version, zip }), download: "" });
   document.body.append(link);
   link.click();
   link.remove();
@@ -78,11 +78,12 @@ export function share(bucket, key, version) {
   const renew = () => attempt(wrong, async () => {
     link.value = "";
     const seconds = Number(time.value);
-    const { url } = await call("POST", "share", { bucket, key, version, seconds });
+    const { url, until_ms, shortened } = await call("POST", "share", { bucket, key, version, seconds });
     link.value = url;
-    const ends = new Date(Date.now() + 1000 * seconds);
-    const sooner = user.kind === "role" ? " It ends sooner if your session does." : "";
-    replace(until, `Whoever has this link can read ${name(key)} until ${exact(ends)}.${sooner} To end it before that, the key ${user.access_key} has to be disabled.`);
+    const role = user.kind === "role";
+    const sooner = shortened ? `, when your ${role ? "session" : "key"} ends` : "";
+    const stop = role ? "your role has to lose the right to read it" : `the key ${user.access_key} has to be disabled`;
+    replace(until, `Whoever has this link can read ${name(key)} until ${exact(until_ms)}${sooner}. To end it before that, ${stop}.`);
   });
   const time = el("select", { onchange: renew }, TIMES.map(([seconds, label]) => el("option", { value: seconds, selected: seconds === 86_400 }, label)));
   show("Share by a link", el("label", {}, "Good for", time), wrong, el("div", { class: "joined" }, link, copier(() => link.value)), until);

@@ -10,23 +10,26 @@ export function show(title, ...children) {
   const dialog = el("dialog", { "aria-label": title }, el("header", {}, el("h2", {}, title), close), children);
   dialog.addEventListener("close", () => dialog.remove());
   // A click beside it closes it.
-  dialog.addEventListener("pointerdown", (event) => event.target === dialog && dialog.close());
+  dialog.addEventListener("pointerdown", ({ target, x, y }) => {
+    const { left, right, top, bottom } = dialog.getBoundingClientRect();
+    if (target === dialog && (x < left || x > right || y < top || y > bottom)) dialog.close();
+  });
   document.body.append(dialog);
   dialog.showModal();
   return dialog;
 }
 
 /** Asks before something is done.
- * @param {string} title @param {import("../lib/dom.js").Children} text @param {string} action @param {{danger?: boolean}} how
+ * @param {string} title @param {import("../lib/dom.js").Children} text @param {string} action @param {{danger?: boolean, otherwise?: string}} how
  * @returns {Promise<boolean>} */
-export function confirm(title, text, action, { danger = false } = {}) {
+export function confirm(title, text, action, { danger = false, otherwise = "Cancel" } = {}) {
   return new Promise((resolve) => {
     let sure = false;
     const yes = el("button", { type: "button", class: danger ? "danger" : "primary", autofocus: true, onclick: () => {
       sure = true;
       dialog.close();
     } }, action);
-    const no = el("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
+    const no = el("button", { type: "button", onclick: () => dialog.close() }, otherwise);
     const dialog = show(title, el("p", {}, text), el("footer", {}, no, yes));
     dialog.addEventListener("close", () => resolve(sure));
   });
@@ -60,7 +63,7 @@ export function note(text, action) {
 export function trouble(error) {
   const { message, code, request, status } = /** @type {import("../lib/api.js").Failure} */ (error);
   const facts = [code, request && `request ${request}`].filter(Boolean).join(" · ");
-  return el("div", { class: "trouble", role: "alert" }, icon("warning"), el("div", {}, el("p", {}, message || String(error)), facts && el("small", {}, facts, request && status === 403 && [" · ", el("a", { href: `#/activity/${request}` }, "Why?")])));
+  return el("div", { class: "trouble", role: "alert" }, icon("warning"), el("div", {}, el("p", {}, message || String(error)), facts && el("small", {}, facts, request && status === 403 && [" · ", el("a", { href: `#/why/${request}` }, "Why denied?")])));
 }
 
 /** Lets a button do something that takes time, and shows what goes wrong beside it.

@@ -2,7 +2,7 @@
 
 import { call, me, signOut } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
-import { exact } from "../lib/format.js";
+import { exact, several } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, confirm, show } from "./dialog.js";
 import { uploads } from "./uploads.js";
@@ -33,9 +33,9 @@ export function build() {
   const user = me();
   const leave = el("button", { type: "button", class: "quiet", onclick: async () => {
     const open = uploads.open();
-    if (!open || (await confirm("Sign out?", `${open} uploads are not finished. They end now.`, "Sign out"))) signOut();
+    if (!open || (await confirm("Sign out?", `This ends ${several(open, "unfinished upload")}.`, "Sign out"))) signOut();
   } }, "Sign out");
-  const who = el("div", { class: "who" }, el("button", { type: "button", class: "quiet", onclick: self }, el("span", {}, user.name)), leave);
+  const who = el("div", { class: "who" }, el("button", { type: "button", class: "quiet", onclick: self }, el("span", {}, user.person ?? user.name)), leave);
   const brand = el("a", { href: to("buckets"), class: "brand" }, "Holdfast");
   replace(document.body, el("a", { href: "#main", class: "skip", onclick: (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -45,13 +45,13 @@ export function build() {
 
 /** Who one is here. */
 function self() {
-  const { name, kind, access_key, until_ms } = me();
+  const { name, kind, access_key, until_ms, person } = me();
   const wrong = el("div", {});
   const everywhere = () => attempt(wrong, async () => {
     await call("POST", "sign-out", { user: name });
     await signOut();
   });
-  show(`Signed in as ${name}`, el("p", {}, "With the key ", el("code", {}, access_key), `, until ${exact(until_ms)}.`), wrong,
+  show(`Signed in as ${person ?? name}`, el("p", {}, person ? "In the role " : "With the key ", el("code", {}, person ? name.split("/")[0] : access_key), `, until ${exact(until_ms)}.`), wrong,
     kind === "user" && el("footer", {}, el("button", { type: "button", onclick: everywhere }, "Sign out everywhere")));
 }
 

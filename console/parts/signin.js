@@ -1,11 +1,14 @@
-// The form in which a key is typed in: as a page at the start, as a dialog when a session has ended at work.
+// The ways to sign in: as a page at the start, as a dialog when a session has ended at work.
 
-import { signIn } from "../lib/api.js";
-import { el } from "../lib/dom.js";
-import { attempt, show } from "./dialog.js";
+import { Failure, open, resume, signIn } from "../lib/api.js";
+import { el, replace } from "../lib/dom.js";
+import { brought, leave } from "../lib/oidc.js";
+import { attempt, copier, note, show, trouble } from "./dialog.js";
 
-/** @param {string} access_key @param {(user: import("../lib/api.js").User) => void} done */
-function form(access_key, done) {
+const signedIn = () => new Promise((resolve) => addEventListener("signedin", resolve, { once: true }));
+
+/** @param {string} access_key */
+function form(access_key) {
   const key = el("input", { name: "access_key", value: access_key, required: true, autocomplete: "username", spellcheck: "false", autocapitalize: "off" });
   const secret = el("input", { name: "secret_key", type: "password", required: true, autocomplete: "current-password" });
   const token = el("input", { name: "session_token", autocomplete: "off", spellcheck: "false" });
@@ -15,9 +18,7 @@ function form(access_key, done) {
     event.preventDefault();
     go.focus();
     const given = { access_key: key.value.trim(), secret_key: secret.value.trim(), session_token: token.value.trim() || undefined };
-    const user = await attempt(wrong, () => signIn(given));
-    if (user) done(/** @type {import("../lib/api.js").User} */ (user));
-    else secret.select();
+    if (!(await attempt(wrong, () => signIn(given)))) secret.select();
   };
   (access_key ? secret : key).autofocus = true;
   return el("form", { onsubmit: submit },
@@ -27,31 +28,69 @@ function form(access_key, done) {
     wrong, go);
 }
 
-/** The page before there is a session.
- * @returns {Promise<import("../lib/api.js").User>} */
-export function welcome() {
-  return new Promise((resolve) => {
-    document.title = "Sign in · Holdfast";
-    document.body.replaceChildren(el("main", { class: "welcome" },
-      el("h1", { class: "brand" }, "Holdfast"),
-      el("p", {}, "Sign in with the same keys as your S3 client."),
-      form("", resolve)));
-    document.querySelector("input")?.focus();
-  });
+/** Signs in somebody whom a provider or proxy vouches for. Who fits several roles chooses.
+ * @param {HTMLElement} place @param {object} proof @param {string} [role] */
+async function vouched(place, proof, role = "") {
+  try {
+    const { roles, choice } = await signIn(proof);
+    if (roles?.includes(role)) await signIn({ choice, role });
+    else if (roles) {
+      const dialog = show("Choose a role", roles.map((role) => el("button", { type: "button", class: "wide", onclick: () => {
+        dialog.close();
+        vouched(place, { choice, role });
+      } }, role)));
+    }
+  } catch (error) {
+    const trust = error instanceof Failure && error.trust && JSON.stringify(error.trust, null, 2);
+    if (!trust) return replace(place, trouble(error));
+    show(/** @type {Failure} */ (error).message, el("p", {}, "Send this to an administrator. A role with this trust policy would:"),
+      el("pre", { tabindex: "0" }, trust), el("footer", {}, copier(() => trust))).classList.add("large");
+  }
 }
 
-/** The session has ended; what was under way waits.
- * @param {import("../lib/api.js").User} before @returns {Promise<import("../lib/api.js").User>} */
-export function comeBack(before) {
-  return new Promise((resolve) => {
-    let back = false;
+/** Waits until there is a session. */
+export async function enter() {
+  const query = new URLSearchParams(location.search);
+  history.replaceState(null, "", location.pathname + location.hash);
+  // The role of a session that has ended in another tab.
+  let role = query.get("again") ?? "";
+  if (!role && !query.has("state") && (await resume())) return;
+  const done = signedIn();
+  const { provider, proxy } = await open("GET", "sign-in");
+  const wrong = el("div", {});
+  const ways = { proxy: () => vouched(wrong, { proxy }, role), provider: () => attempt(wrong, () => leave(role)) };
+  const way = (/** @type {string} */ label, /** @type {() => void} */ onclick) => el("button", { type: "button", class: "primary wide", onclick }, label);
+  document.title = "Sign in · Holdfast";
+  replace(document.body, el("main", { class: "welcome" }, el("h1", { class: "brand" }, "Holdfast"), wrong,
+    proxy && way(`Continue as ${proxy}`, ways.proxy), provider && way(`Sign in with ${provider.split("/")[0]}`, ways.provider),
+    proxy || provider ? el("details", {}, el("summary", {}, "Use an access key"), form("")) : [el("p", {}, "Sign in with the same keys as your S3 client."), form("")]));
+  /** @type {HTMLElement} */ (document.querySelector("button, input")).focus();
+  if (query.has("state")) {
+    await attempt(wrong, () => {
+      const back = brought(query);
+      role = back.role;
+      return vouched(wrong, { oidc: back.oidc }, role);
+    });
+  } else if (role) await (query.get("via") === "proxy" ? ways.proxy() : ways.provider());
+  await done;
+  if (role) setTimeout(() => note("You are back. Your other tab goes on."));
+}
+
+/** The session has ended; what was under way waits. Providers and proxies are visited in a new tab: this one keeps its uploads.
+ * @param {import("../lib/api.js").User} before */
+export async function comeBack({ via, name, access_key }) {
+  const back = new AbortController();
+  const ask = () => {
+    const href = `?via=${via}&again=${encodeURIComponent(name.split("/")[0])}`;
     const dialog = show("Sign in again", el("p", {}, "Your session has ended. What was under way goes on as soon as you are back."),
-      form(before.access_key, (user) => {
-        back = true;
-        dialog.close();
-        resolve(user);
-      }));
+      via === "key" ? form(access_key) : el("a", { class: "button primary", href, target: "_blank", autofocus: true }, "Sign in in a new tab"));
     // Without a session nothing else works.
-    dialog.addEventListener("close", () => back || resolve(comeBack(before)));
-  });
+    dialog.addEventListener("close", ask, { signal: back.signal });
+    back.signal.addEventListener("abort", () => dialog.close());
+  };
+  ask();
+  // Perhaps only the proxy's own session had ended.
+  addEventListener("focus", resume, { signal: back.signal });
+  await signedIn();
+  back.abort();
 }

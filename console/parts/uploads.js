@@ -4,10 +4,10 @@ import { el, replace } from "../lib/dom.js";
 import { name, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { Taken, send } from "../lib/upload.js";
-import { confirm } from "./dialog.js";
+import { confirm, trouble } from "./dialog.js";
 
 /** @typedef {{file: File, bucket: string, key: string, state: "waiting" | "sending" | "done" | "same" | "skipped" | "failed",
- *   sent: number, error: string, replace: boolean, abort: AbortController}} Upload */
+ *   sent: number, error: unknown, replace: boolean, abort: AbortController}} Upload */
 
 /** Files on their way at once; their pieces share as many places. */
 const AT_ONCE = 4;
@@ -39,7 +39,11 @@ const under = () => all.filter(({ state }) => state === "waiting" || state === "
 async function finish() {
   const open = under();
   if (open.length && !(await confirm("Stop uploading?", `${several(open.length, "file")} will not be uploaded. Pick the same files later to go on where they stopped.`, "Stop"))) return;
-  for (const upload of open) upload.abort.abort();
+  clear();
+}
+
+function clear() {
+  for (const upload of under()) upload.abort.abort();
   all = [];
   answer = null;
   draw();
@@ -54,7 +58,7 @@ function draw() {
     const failed = all.filter(({ state }) => state === "failed").length;
     const bytes = all.reduce((sum, { file }) => sum + file.size + 1, 0);
     const sent = all.reduce((sum, { file, state, sent }) => sum + (state === "sending" ? sent : state === "waiting" ? 0 : file.size + 1), 0);
-    const ended = all.length - failed;
+    const ended = all.filter(({ state }) => state === "done" || state === "same").length;
     replace(title, open ? `Uploading ${several(open, "file")}` : failed ? `${several(failed, "file")} not uploaded` : `${several(ended, "file")} uploaded`);
     bar.value = sent / bytes;
     bar.hidden = !open;
@@ -75,14 +79,14 @@ function line(upload) {
     done: size(file.size),
     same: "was there already",
     skipped: "left as it was",
-    failed: error,
+    failed: state === "failed" && trouble(error),
   }[state];
   const again = state === "failed" && el("button", { type: "button", onclick: () => {
     upload.state = "waiting";
     upload.error = "";
     next();
   } }, "Try again");
-  return el("li", { class: state }, el("span", { class: "name", title: key }, name(key)), el("span", { class: "told" }, told), again);
+  return el("li", { class: state }, el("span", { class: "name", title: key }, name(key)), el("div", { class: "told" }, told), again);
 }
 
 /** @param {string} bucket */
@@ -105,7 +109,7 @@ async function run(upload) {
         break;
       } catch (error) {
         if (!(error instanceof Taken) || upload.replace) throw error;
-        answer ??= confirm("Replace files?", `Some files have names that are taken, ${key} among them.`, "Replace them");
+        answer ??= confirm("Replace files?", `Some files have names that are taken, ${key} among them.`, "Replace them", { otherwise: "Skip them" });
         if (!(await answer)) {
           upload.state = "skipped";
           break;
@@ -115,7 +119,7 @@ async function run(upload) {
     }
   } catch (error) {
     upload.state = "failed";
-    upload.error = /** @type {Error} */ (error).message;
+    upload.error = error;
   }
 }
 
@@ -132,6 +136,7 @@ function next() {
   draw();
 }
 
+addEventListener("signedout", clear);
 addEventListener("beforeunload", (event) => {
   if (under().length) event.preventDefault();
 });

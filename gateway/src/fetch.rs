@@ -1,22 +1,40 @@
-//! Small documents over HTTP: an identity provider's keys, how busy another cluster is.
+//! Small documents over HTTP: an identity provider's keys and tokens, how busy another cluster is.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_wire::seam::Net;
-use http::{Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Empty, Limited};
+use http::{Method, Request, StatusCode, Uri, header};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 
 /// The largest document, bytes.
 const DOCUMENT_MAX: usize = 256 << 10;
+const FORM: &str = "application/x-www-form-urlencoded";
+
+/// What is posted.
+pub struct Form {
+    /// Its fields, encoded.
+    pub body: String,
+    /// The header of that name.
+    pub authorization: Option<String>,
+}
 
 /// What a URL gives. `net` says how it is reached, if its scheme is https or not.
 ///
 /// # Errors
 /// Why there is no document, in words.
 pub async fn get(url: &str, net: impl FnOnce(bool) -> Result<Arc<dyn Net>, String>) -> Result<Bytes, String> {
+    ask(url, None, net).await
+}
+
+/// The same; with a form, what it answers to that.
+pub async fn ask(
+    url: &str,
+    form: Option<Form>,
+    net: impl FnOnce(bool) -> Result<Arc<dyn Net>, String>,
+) -> Result<Bytes, String> {
     let uri: Uri = url.parse().map_err(|_| "not a URL".to_owned())?;
     let (net, port) = match uri.scheme_str() {
         Some("http") => (net(false)?, 80),
@@ -29,14 +47,32 @@ pub async fn get(url: &str, net: impl FnOnce(bool) -> Result<Arc<dyn Net>, Strin
     let (mut send, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
     let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
     let request = Request::get(path).header(header::HOST, authority.as_str()).header(header::CONNECTION, "close");
-    let request = request.body(Empty::<Bytes>::new()).map_err(|error| error.to_string())?;
+    let posts = form.is_some();
+    let request = match form {
+        None => request.body(Full::<Bytes>::default()),
+        Some(Form { body, authorization }) => {
+            let mut request = request.method(Method::POST).header(header::CONTENT_TYPE, FORM);
+            if let Some(value) = authorization {
+                request = request.header(header::AUTHORIZATION, value);
+            }
+            request.body(Full::from(body))
+        }
+    };
+    let request = request.map_err(|error| error.to_string())?;
     let exchange = async {
         let response = send.send_request(request).await.map_err(|error| error.to_string())?;
-        if response.status() != StatusCode::OK {
-            return Err(format!("answered {}", response.status()));
+        let status = response.status();
+        if status != StatusCode::OK && !posts {
+            return Err(format!("answered {status}"));
         }
         let body = Limited::new(response.into_body(), DOCUMENT_MAX).collect().await;
-        body.map(|body| body.to_bytes()).map_err(|error| error.to_string())
+        let body = body.map_err(|error| error.to_string())?.to_bytes();
+        if status != StatusCode::OK {
+            // What was wrong with a form: RFC 6749, section 5.2.
+            let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+            return Err(format!("answered {status}: {}", said["error"].as_str().unwrap_or("no reason given")));
+        }
+        Ok(body)
     };
     tokio::pin!(exchange);
     tokio::select! {

@@ -55,6 +55,7 @@ spec:
             - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}
           ports:
             - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext:
             allowPrivilegeEscalation: false

@@ -42,7 +42,10 @@ CLUSTER_SCOPED = {
     "SecurityContextConstraints", "PersistentVolume", "ValidatingWebhookConfiguration", "MutatingWebhookConfiguration",
 }
 # For plain Kubernetes no security context constraint chooses the group of the volume.
-MAY_SET_FSGROUP = {"kubernetes", "kubernetes-backup", "kubernetes-gateway-api", "helm-gateway-api", "helm-kubernetes", "helm-kubernetes-three-pods"}
+MAY_SET_FSGROUP = {
+    "kubernetes", "kubernetes-backup", "kubernetes-console", "kubernetes-gateway-api",
+    "helm-gateway-api", "helm-kubernetes-console", "helm-kubernetes", "helm-kubernetes-three-pods",
+}
 
 
 def overlays():

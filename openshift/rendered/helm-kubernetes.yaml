@@ -225,6 +225,7 @@ spec:
             - {name: HOLDFAST_TLS_PLAIN, value: "admin,ops"}
           ports:
             - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext:
             allowPrivilegeEscalation: false

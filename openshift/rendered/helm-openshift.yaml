@@ -232,6 +232,7 @@ spec:
             - {name: peers, containerPort: 9003, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}
             - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1607,6 +1607,9 @@ spec:
         - containerPort: 9000
           name: s3
           protocol: TCP
+        - containerPort: 9004
+          name: console
+          protocol: TCP
         - containerPort: 9003
           name: peers
           protocol: TCP

@@ -167,6 +167,9 @@ spec:
         - containerPort: 9000
           name: s3
           protocol: TCP
+        - containerPort: 9004
+          name: console
+          protocol: TCP
         - containerPort: 9002
           name: ops
           protocol: TCP

@@ -1,17 +1,13 @@
 //! The audit log: one line of JSON for every administrative change and every refusal. Into the file that `audit-log` names,
 //! otherwise into the process's own log under the target `holdfast_audit`. The newest can be asked for.
 
-use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_gateway::audit::{AuditSink, Record};
 use holdfast_replica::file::{File, Files, Open};
+use holdfast_wire::audit::{Entry, Filter, Recent};
 use parking_lot::Mutex;
-use serde_json::Value;
-
-/// Records that are remembered: a few megabytes.
-const KEPT: usize = 10_000;
 
 /// Where records go. Cheap to clone.
 #[derive(Clone, Default)]
@@ -20,7 +16,7 @@ pub struct Log(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     file: Option<Appender>,
-    newest: Mutex<VecDeque<Box<[u8]>>>,
+    newest: Mutex<Recent>,
 }
 
 struct Appender {
@@ -40,20 +36,31 @@ impl Log {
         Ok(Self(Arc::new(Inner { file: Some(Appender { file, end }), newest: Mutex::default() })))
     }
 
-    /// The newest records of this process that are `wanted`, the newest first.
-    pub fn newest(&self, limit: usize, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
-        // Copied, so that whoever reads holds up nobody who is refused.
-        let lines: Vec<Box<[u8]>> = self.0.newest.lock().iter().rev().cloned().collect();
-        let records = lines.iter().filter_map(|line| serde_json::from_slice(line).ok());
-        records.filter(wanted).take(limit).collect()
+    /// The records of this process that are wanted, the newest first.
+    pub fn find(&self, filter: &Filter) -> Vec<Entry> {
+        self.0.newest.lock().find(filter)
     }
 
-    fn remember(&self, line: &[u8]) {
-        let mut newest = self.0.newest.lock();
-        if newest.len() == KEPT {
-            newest.pop_front();
-        }
-        newest.push_back(line.into());
+    /// Those behind the one with this number, the oldest first.
+    pub fn since(&self, number: u64) -> Vec<Entry> {
+        let mut new: Vec<_> =
+            self.0.newest.lock().newest().take_while(|entry| entry.number > number).cloned().collect();
+        new.reverse();
+        new
+    }
+
+    fn remember(&self, record: &Record<'_>, line: &[u8]) {
+        let entry = Entry {
+            time_ms: record.time_ms,
+            who: record.who.to_owned(),
+            request: record.request_id.to_owned(),
+            refused: record.result == "refused",
+            record: String::from_utf8_lossy(line).into_owned(),
+            ..Entry::default()
+        };
+        let mut recent = self.0.newest.lock();
+        let number = recent.newest().next().map_or(1, |last| last.number + 1);
+        recent.add([Entry { number, ..entry }]);
     }
 }
 
@@ -61,7 +68,7 @@ impl AuditSink for Log {
     /// A line is a few hundred bytes into the page cache: the caller does not wait for a disk.
     fn record(&self, record: &Record<'_>) {
         let mut line = serde_json::to_vec(record).expect("records are always serializable");
-        self.remember(&line);
+        self.remember(record, &line);
         line.push(b'\n');
         let Some(appender) = &self.0.file else {
             tracing::info!(target: "holdfast_audit", record = %String::from_utf8_lossy(&line).trim_end(), "audit");

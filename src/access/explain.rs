@@ -28,6 +28,12 @@ pub struct ExplainAsk {
     /// The access key that asks; left out: nobody that we know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// In place of a key, a session of a role: `ROLE` or `ROLE/SESSION`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+    /// The policy that this session was limited to when it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_policy: Option<String>,
     /// The action: `s3:GetObject`.
     pub action: String,
     /// The resource: `arn:aws:s3:::bucket/key`, or `bucket/key`.
@@ -50,6 +56,9 @@ pub struct Explanation {
     pub policies: Vec<String>,
     /// The statement that decided.
     pub statement: Option<Value>,
+    /// Whether that stands in the bucket's policy.
+    #[serde(skip)]
+    pub in_bucket_policy: bool,
 }
 
 struct Known(BTreeMap<String, String>);
@@ -93,6 +102,7 @@ pub fn explain(
         who,
         policies: Vec::new(),
         statement: None,
+        in_bucket_policy: false,
     };
     if ask.key.is_some() && ask.key.as_deref() == root {
         return Ok(allowed("the root key may do everything".to_owned(), format!("arn:aws:iam::{ACCOUNT}:root")));
@@ -112,10 +122,19 @@ pub fn explain(
             Some(key.user.as_str())
         }
     };
-    let identity = match user {
-        None => Vec::new(),
-        Some(user) => compile(now, user).map_err(|(name, error)| AccessError::Policy { name, error })?,
+    let (caller, owner, identity) = match (user, ask.role.as_deref()) {
+        (Some(user), _) => {
+            let policies = compile(now, user).map_err(|(name, error)| AccessError::Policy { name, error })?;
+            (Caller::User(user), Some(user.to_owned()), policies)
+        }
+        (None, Some(named)) => {
+            let (role, session) = named.split_once('/').unwrap_or((named, "any"));
+            (Caller::Role { role, session }, Some(format!("role/{role}")), policies_of_role(now, role)?)
+        }
+        (None, None) => (Caller::Anonymous, None, Vec::new()),
     };
+    let limit = ask.session_policy.as_deref().map(|text| read("session", text)).transpose()?;
+    let limit = limit.as_ref().map(|policy| ("session", policy));
     let own = match bucket.and_then(|bucket| Some((bucket, bucket.document(Document::Policy)?))) {
         None => None,
         Some((bucket, text)) => {
@@ -123,7 +142,6 @@ pub fn explain(
             Some(Policy::bucket(text, name).map_err(|error| AccessError::Policy { name: name.to_owned(), error })?)
         }
     };
-    let caller = user.map_or(Caller::Anonymous, Caller::User);
     let who = caller.arn().unwrap_or_else(|| "anonymous".to_owned());
     let mut facts: BTreeMap<String, String> = BTreeMap::new();
     if let Some(user) = user {
@@ -131,24 +149,28 @@ pub fn explain(
         facts.insert("aws:userid".to_owned(), user.to_owned());
         facts.insert("aws:principalarn".to_owned(), who.clone());
     }
+    if let Caller::Role { role, session } = caller {
+        facts.insert("aws:userid".to_owned(), format!("{role}:{session}"));
+        facts.insert("aws:principalarn".to_owned(), format!("arn:aws:iam::{ACCOUNT}:role/{role}"));
+    }
     facts.extend(ask.facts.iter().map(|(key, value)| (fold(key), value.clone())));
     let facts = Known(facts);
     let names: Vec<(&str, &Policy)> = identity.iter().map(|(name, policy)| (name.as_str(), policy)).collect();
     let restrict = bucket.is_some_and(|bucket| PublicAccess::of(bucket).restrict_public_buckets);
     // Lists of objects are not looked at: they are as many as objects.
     let grant = bucket.map(|bucket| match Ownership::of(bucket).lists_count() {
-        false => Grant { owner: user == Some(bucket.owner.as_str()), granted: false },
+        false => Grant { owner: owner.as_ref() == Some(&bucket.owner), granted: false },
         true => {
             let list = ownership::list_of(bucket);
             let bucket_list = Listed { owner: &bucket.owner, list: Some(&list) };
             let public = !PublicAccess::of(bucket).ignore_public_acls;
-            lists::judge(&action, user, &Lists { bucket: bucket_list, object: None, public })
+            lists::judge(&action, owner.as_deref(), &Lists { bucket: bucket_list, object: None, public })
         }
     });
     let grant = grant.unwrap_or_default();
     let applying = PolicySet {
         identity: &names,
-        session: &[],
+        session: limit.as_slice(),
         bucket: own.as_ref(),
         owner: grant.owner,
         granted: grant.granted,
@@ -170,10 +192,22 @@ pub fn explain(
     let statement = source.and_then(|source| match source {
         Source::Identity { policy, statement, .. } => statement_of(now.policies.get(policy)?, *statement),
         Source::Bucket { statement, .. } => statement_of(bucket?.document(Document::Policy)?, *statement),
-        Source::Session { .. } | Source::Ownership | Source::List => None,
+        Source::Session { statement, .. } => statement_of(ask.session_policy.as_ref()?, *statement),
+        Source::Ownership | Source::List => None,
     });
+    let in_bucket_policy = matches!(source, Some(Source::Bucket { .. }));
     let decision = if decision.is_allowed() { "allowed" } else { "denied" }.to_owned();
-    Ok(Explanation { decision, why, who, policies, statement })
+    Ok(Explanation { decision, why, who, policies, statement, in_bucket_policy })
+}
+
+fn policies_of_role(now: &Identities, role: &str) -> Result<Vec<(String, Policy)>, AccessError> {
+    let missing = || AccessError::NoSuch { kind: EntityKind::Role, name: role.to_owned() };
+    let names = now.roles.get(role).ok_or_else(missing)?.policies.iter();
+    names.map(|name| Ok((name.clone(), read(name, now.policies.get(name).map_or("", String::as_str))?))).collect()
+}
+
+fn read(name: &str, text: &str) -> Result<Policy, AccessError> {
+    Policy::identity(text).map_err(|error| AccessError::Policy { name: name.to_owned(), error })
 }
 
 fn statement_of(text: &str, number: usize) -> Option<Value> {
@@ -233,7 +267,7 @@ mod tests {
                 key: key.map(str::to_owned),
                 action: action.to_owned(),
                 resource: resource.to_owned(),
-                facts: BTreeMap::new(),
+                ..ExplainAsk::default()
             };
             explain(&now, None, Some("ROOT"), &ask, at).unwrap()
         };

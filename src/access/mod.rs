@@ -3,6 +3,7 @@
 //! [`edit`] decides (pure: the identities and a wish in, changes out), [`Access`] asks root and tries again when somebody
 //! else was faster, [`provision`] brings a whole file about, [`explain`] says why a request is allowed or not.
 
+pub mod activity;
 pub mod audit;
 pub mod clusters;
 pub mod edit;

@@ -4,7 +4,7 @@ use http::Uri;
 
 use super::key::Role;
 use super::layer::is_default;
-use super::{ConfigError, Reader, peers};
+use super::{ConfigError, Reader, Secret, peers, required};
 
 /// Where something is found from outside: `https://host[:port][/path/]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +68,12 @@ pub struct ConsoleConfig {
     pub url: Option<WebAddress>,
     /// Where others reach S3.
     pub s3_url: Option<WebAddress>,
+    /// Its client at the identity provider.
+    pub oidc_client: Option<String>,
+    /// That client's secret.
+    pub oidc_client_secret: Option<Secret>,
+    /// What a proxy proves itself by that names users.
+    pub proxy_secret: Option<Secret>,
 }
 
 /// What the keys say.
@@ -93,7 +99,16 @@ pub(super) fn config(from: &Reader<'_>, role: Role) -> Result<ConsoleConfig, Con
     if !peers::is_loopback(&listen) && site.is_none() {
         return Err(ConfigError::NoConsoleUrl { address: listen });
     }
-    Ok(ConsoleConfig { listen, chosen, url: site, s3_url })
+    let oidc_client = from.set("oidc-client").map(|(_, client)| client.to_owned());
+    let oidc_client_secret = from.secret("oidc-client-secret", 1, 1024)?;
+    if oidc_client.is_some() && from.set("oidc-issuer").is_none() {
+        return Err(required("oidc-issuer", "oidc-client names a client of that provider"));
+    }
+    if oidc_client.is_none() && oidc_client_secret.is_some() {
+        return Err(required("oidc-client", "oidc-client-secret is that client's secret"));
+    }
+    let proxy_secret = from.secret("console-proxy-secret", 16, 1024)?;
+    Ok(ConsoleConfig { listen, chosen, url: site, s3_url, oidc_client, oidc_client_secret, proxy_secret })
 }
 
 #[cfg(test)]

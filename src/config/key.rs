@@ -281,6 +281,13 @@ pub const KEYS: &[Key] = &[
         GATEWAY,
         "Audiences that such tokens may be for: their `aud`."
     ),
+    key!("oidc-client", "ID", "", GATEWAY, "The web console's client at `oidc-issuer`: people then sign in there."),
+    key!(secret "oidc-client-secret", GATEWAY, "That client's secret. A public client has none."),
+    key!(
+        secret "console-proxy-secret",
+        GATEWAY,
+        "What an oauth-proxy before the console sends as password with the user's name, at least 16 characters."
+    ),
     key!(
         "oidc-jwks",
         "URL or FILE",

@@ -26,6 +26,7 @@ files! {
     "lib/dom.js"
     "lib/format.js"
     "lib/icons.js"
+    "lib/oidc.js"
     "lib/preview.js"
     "lib/s3.js"
     "lib/undo.js"
@@ -34,7 +35,9 @@ files! {
     "parts/dialog.js"
     "parts/files.js"
     "parts/frame.js"
+    "parts/policy.js"
     "parts/signin.js"
+    "parts/unfinished.js"
     "parts/uploads.js"
     "pages/activity.js"
     "pages/browse.js"
@@ -45,6 +48,7 @@ files! {
     "pages/object.js"
     "pages/people.js"
     "pages/settings.js"
+    "pages/why.js"
 }
 
 const INDEX: &str = include_str!("../../console/index.html");
@@ -60,6 +64,7 @@ const ANEW: &str = "setTimeout(() => location.reload(), 1000);\n";
 pub struct Assets {
     folder: String,
     index: Bytes,
+    files: Vec<(&'static str, Bytes)>,
 }
 
 impl Assets {
@@ -78,7 +83,8 @@ impl Assets {
             writeln!(modules, "<link rel=\"modulepreload\" href=\"{folder}/{name}\">").expect("writing to a string");
         }
         let index = INDEX.replace("<!-- modules -->\n", &modules).replace("FOLDER", &folder);
-        Self { folder, index: index.into() }
+        let files = FILES.iter().map(|(name, bytes)| (*name, without_jsdoc(&String::from_utf8_lossy(bytes)).into()));
+        Self { folder, index: index.into(), files: files.collect() }
     }
 
     /// The first page.
@@ -95,9 +101,22 @@ impl Assets {
             let other = folder.len() == 16 && folder.bytes().all(|byte| byte.is_ascii_hexdigit());
             return (other && name == "boot.js").then(|| file(kind(name), ANEW.into(), "no-store"));
         }
-        let (name, bytes) = FILES.iter().find(|(known, _)| *known == name)?;
-        Some(file(kind(name), Bytes::from_static(bytes), "public, max-age=31536000, immutable"))
+        let (name, bytes) = self.files.iter().find(|(known, _)| *known == name)?;
+        Some(file(kind(name), bytes.clone(), "public, max-age=31536000, immutable"))
     }
+}
+
+/// Types are for the checker: browsers are not sent them. Lines keep their numbers.
+fn without_jsdoc(mut source: &str) -> String {
+    let mut sent = String::new();
+    while let Some((code, rest)) = source.split_once("/** ")
+        && let Some((comment, rest)) = rest.split_once("*/")
+    {
+        sent.push_str(code.trim_end_matches(' '));
+        sent.extend(comment.matches('\n'));
+        source = rest;
+    }
+    sent + source
 }
 
 fn kind(name: &str) -> &'static str {
@@ -126,8 +145,8 @@ mod tests {
 
     use super::*;
 
-    /// Together, bytes.
-    const MOST: usize = 150 << 10;
+    /// What a browser is sent, bytes.
+    const MOST: usize = 150_000;
 
     #[test]
     fn every_file_is_built_in_and_all_of_them_are_small() {
@@ -141,7 +160,8 @@ mod tests {
         let built: BTreeSet<String> =
             FILES.iter().map(|(name, _)| (*name).to_owned()).chain(["index.html".to_owned()]).collect();
         assert_eq!(built, there);
-        let size = FILES.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() + INDEX.len();
+        let Assets { files, index, .. } = Assets::new();
+        let size = files.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() + index.len();
         assert!(size < MOST, "{size} bytes: what is loaded at the start is to be there at once");
     }
 

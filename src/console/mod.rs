@@ -14,9 +14,11 @@ mod reply;
 mod rights;
 mod session;
 mod share;
+mod sign_in;
 mod site;
 mod ticket;
 mod why;
+mod zip;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,29 +31,28 @@ use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
 use holdfast_gateway::auth::{Asker, Buckets, Keyring, Rights, Signer};
 use holdfast_gateway::call::{Origin, Who};
 use holdfast_gateway::http::{Answer, Front, Way};
+use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seal::Seal;
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body as _, Incoming};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json as object;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::assets::Assets;
 use self::reply::{Refused, harden, reply};
-use self::session::{Begun, Session, Sessions, cookie_name};
+use self::session::{Session, Sessions, Via, cookie_name};
 use self::site::Site;
 use self::ticket::{TICKET, Ticket};
+use crate::access::activity::Activity;
 use crate::admin::{self, Api, route::Ask};
 use crate::config::{ConsoleConfig, WebAddress};
 use crate::http::{Content, json};
 
-/// A failed sign-in is answered so much later.
-const FAILED: Duration = Duration::from_secs(1);
 /// The longest document of the page's, bytes.
 const DOCUMENT_MAX: usize = 1 << 20;
 /// How long one may take to arrive.
@@ -73,6 +74,10 @@ pub struct Parted {
     pub buckets: Arc<dyn Buckets>,
     /// The admin API.
     pub api: Api,
+    /// The audit records of all gateways.
+    pub activity: Arc<Activity>,
+    /// The identity provider that people sign in at.
+    pub oidc: Option<RelyingParty>,
     /// The cluster's secret; `None`: everybody can derive it.
     pub secret: Option<ClusterSecret>,
     /// Ends streams.
@@ -91,18 +96,13 @@ struct Inner {
     signer: Signer,
     buckets: Arc<dyn Buckets>,
     api: Api,
+    activity: Arc<Activity>,
+    oidc: Option<RelyingParty>,
     s3_url: Option<WebAddress>,
     s3_listen: (String, bool),
     region: String,
     version: &'static str,
     stop: CancellationToken,
-}
-
-/// Whose sessions are to end.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SignOut {
-    user: String,
 }
 
 /// Somebody's call.
@@ -117,7 +117,7 @@ struct Call<'a> {
 impl Console {
     /// Made of `parts`.
     pub fn new(parts: Parted) -> Self {
-        let Parted { config, s3_listen, region, version, keyring, buckets, api, secret, stop } = parts;
+        let Parted { config, s3_listen, region, version, keyring, buckets, api, activity, oidc, secret, stop } = parts;
         let random = api.access().seams().random.clone();
         // What nobody else knows, where everybody knows the cluster's: cookies then end with the process.
         let drawn = || {
@@ -129,11 +129,13 @@ impl Console {
         Self(Arc::new(Inner {
             site: Site::new(config.url),
             assets: Assets::new(),
-            sessions: Sessions::new(keyring.clone(), seal, random),
+            sessions: Sessions::new(keyring.clone(), seal, random, config.proxy_secret),
             rights: Rights::new(keyring.clone(), buckets.clone(), region.clone()),
             signer: Signer::new(keyring, region.clone()),
             buckets,
             api,
+            activity,
+            oidc,
             s3_url: config.s3_url,
             s3_listen,
             region,
@@ -164,7 +166,12 @@ impl Front for Console {
 }
 
 impl Inner {
-    async fn route(&self, way: &Way, parts: &Parts, body: &mut Option<Incoming>) -> Result<Response<Answer>, Refused> {
+    async fn route(
+        self: &Arc<Self>,
+        way: &Way,
+        parts: &Parts,
+        body: &mut Option<Incoming>,
+    ) -> Result<Response<Answer>, Refused> {
         let (host, path) = self.site.admit(parts)?;
         let call = Call { way, parts, host, origin: way.origin(&parts.headers) };
         let own = |response: Response<Content>| Ok(reply(response, &self.stop));
@@ -176,8 +183,11 @@ impl Inner {
             if let Some(file) = self.assets.file(path) {
                 return own(file);
             }
-            if path == "file" {
-                return self.follow(&call).await;
+            match path {
+                "file" => return self.follow(&call).await,
+                "sign-in" => return own(self.ways_in(&call)),
+                "sign-in/provider" => return own(self.authorization().await?),
+                _ => {}
             }
         }
         if path == "session" && *method == Method::POST {
@@ -192,10 +202,11 @@ impl Inner {
             (&Method::GET, "buckets") => own(buckets::list(&self.api, &self.rights, call.asker(&session.who)).await?),
             (&Method::GET, "activity") => {
                 let ask = Ask::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
-                own(why::activity(&self.api, &self.rights, call.asker(&session.who), &ask))
+                own(why::activity(&self.activity, &self.rights, call.asker(&session.who), &ask).await)
             }
             (&Method::POST, "explain") => {
-                own(why::explain(&self.api, &self.rights, call.asker(&session.who), read(body).await?).await?)
+                let limit = self.sessions.of_role(session.with()).and_then(|claims| claims.policy);
+                own(why::explain(&self.api, &self.rights, call.asker(&session.who), limit, read(body).await?).await?)
             }
             (&Method::POST, "ticket") => {
                 let ticket = Ticket::new(session.proof, self.sessions.now_ms(), read(body).await?);
@@ -203,7 +214,7 @@ impl Inner {
             }
             (&Method::POST, "share") => {
                 let endpoint = self.endpoint(host).ok_or_else(|| Refused::forbidden(share::NO_URL))?;
-                own(share::link(&self.signer, &endpoint, &session, read(body).await?).await?)
+                own(share::link(&self.signer, &self.sessions, &endpoint, &session, read(body).await?).await?)
             }
             (_, path) if path.starts_with("v1/") => {
                 let body = bytes(body).await?;
@@ -227,8 +238,8 @@ impl Inner {
         Ok(object::answer(call.way.s3(Request::from_parts(parts, body.take())).await))
     }
 
-    /// Reads the object of a ticket.
-    async fn follow(&self, call: &Call<'_>) -> Result<Response<Answer>, Refused> {
+    /// Reads the object or the folder of a ticket.
+    async fn follow(self: &Arc<Self>, call: &Call<'_>) -> Result<Response<Answer>, Refused> {
         let text = call.parts.uri.query().and_then(|query| query.strip_prefix("ticket=")).unwrap_or_default();
         let ticket: Ticket = self.sessions.opened(TICKET, text).ok_or_else(Refused::nobody)?;
         if self.sessions.now_ms() >= ticket.until_ms {
@@ -236,6 +247,10 @@ impl Inner {
         }
         let name = cookie_name(call.host);
         let session = self.sessions.following(&call.parts.headers, &name, ticket.proof).await?;
+        if ticket.zip {
+            let source = zip::Source::new(self.clone(), call, session, ticket.bucket.clone());
+            return zip::answer(source, &ticket.bucket, ticket.key, self.sessions.now_ms()).await;
+        }
         let named = object::Named::version(&ticket.bucket, &ticket.key, ticket.version.as_deref());
         let mut parts = object::request(call.parts.method.clone(), &named, &call.parts.headers)?;
         parts.version = call.parts.version;
@@ -249,69 +264,24 @@ impl Inner {
         }
     }
 
-    async fn sign_in(&self, call: &Call<'_>, given: session::Credentials) -> Result<Response<Content>, Refused> {
-        let access_key = given.access_key.clone();
-        let begun = self.sessions.begin(given).await?;
-        let (who, status) = match &begun {
-            Some(begun) => (begun.session.who.arn(), StatusCode::OK),
-            None => ("unknown".to_owned(), StatusCode::FORBIDDEN),
-        };
-        let access = self.api.access();
-        access.audit().record(&Record {
+    /// Writes down what the console itself has done or refused.
+    fn audit(&self, call: &Call<'_>, who: Option<&Who>, what: &str, resource: &str, refused: Option<&Refused>) {
+        let status = refused.map_or(StatusCode::OK, |refused| refused.0);
+        self.api.access().audit().record(&Record {
             time_ms: self.sessions.now_ms(),
             interface: "console",
-            who: &who,
-            access_key: begun.is_some().then_some(access_key.as_str()),
-            what: "SignIn",
-            resource: "",
+            who: &who.map_or_else(|| "unknown".to_owned(), Who::arn),
+            access_key: who.and_then(Who::access_key),
+            what,
+            resource,
             result: holdfast_gateway::audit::result(status),
             status: status.as_u16(),
             code: None,
-            why: begun.is_none().then(|| "no such key, or another secret".to_owned()),
+            why: refused.map(|refused| refused.1.clone()),
             needed: None,
             source: Some(call.origin.address),
-            request_id: &format!("{:016X}", access.seams().random.next_u64()),
+            request_id: &format!("{:016X}", self.api.access().seams().random.next_u64()),
         });
-        let Some(Begun { session, cookie, header }) = begun else {
-            sleep(FAILED).await;
-            return Err(Refused::forbidden("This key and secret do not belong together, or the key does not work"));
-        };
-        let mut told = self.told(call, &session);
-        told["header"] = header.into();
-        let mut response = json(StatusCode::OK, &told);
-        response.headers_mut().insert(header::SET_COOKIE, self.cookie(call, &cookie, ""));
-        Ok(response)
-    }
-
-    fn sign_out(&self, call: &Call<'_>) -> Response<Content> {
-        let mut response = json(StatusCode::OK, &object!({}));
-        response.headers_mut().insert(header::SET_COOKIE, self.cookie(call, "", "; Max-Age=0"));
-        response
-    }
-
-    /// Ends all sessions of a user: one's own, or with the right to change users anybody's.
-    async fn sign_out_everywhere(
-        &self,
-        call: &Call<'_>,
-        session: &Session,
-        SignOut { user }: SignOut,
-    ) -> Result<Response<Content>, Refused> {
-        let own = matches!(&session.who, Who::User { name, .. } if **name == *user);
-        if !own && !self.rights.may_administer(call.asker(&session.who), ADMIN_WRITE) {
-            return Err(Refused::forbidden(format!("you would need {ADMIN_WRITE}")));
-        }
-        match self.api.access().sign_out(&user).await {
-            Ok(true) => Ok(json(StatusCode::OK, &object!({}))),
-            Ok(false) => Err(Refused::bad("nobody of this name has a key")),
-            Err(_) => Err(Refused::busy()),
-        }
-    }
-
-    fn cookie(&self, call: &Call<'_>, value: &str, more: &str) -> HeaderValue {
-        let secure = if self.site.is_secure(&call.parts.headers, call.host) { "; Secure" } else { "" };
-        let (name, path) = (cookie_name(call.host), self.site.path(call.host));
-        let text = format!("{name}={value}; Path={path}; HttpOnly; SameSite=Strict{secure}{more}");
-        HeaderValue::try_from(text).expect("base64 and a path that was a URL's")
     }
 
     /// Where S3 is for whoever has this page: where the settings say, or on this machine.
@@ -333,11 +303,18 @@ impl Inner {
             Who::User { name, .. } => ("user", name.to_string()),
             Who::Session { role, session, .. } => ("role", format!("{role}/{session}")),
         };
+        let (via, person) = match &session.via {
+            Via::Key => ("key", None),
+            Via::Provider(name) => ("provider", Some(name)),
+            Via::Proxy(name) => ("proxy", Some(name)),
+        };
         let asker = call.asker(&session.who);
         let may = |action| self.rights.may_administer(asker, action);
         object!({
             "name": name,
             "kind": kind,
+            "via": via,
+            "person": person,
             "access_key": session.with().access_key,
             "until_ms": session.until_ms,
             "may_read_cluster": may(ADMIN_READ),
@@ -371,14 +348,22 @@ impl Inner {
         };
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
         let ask = Ask::new(parameters, query, body);
-        rights::admit(&self.rights, call.asker(&session.who), route.right, &ask).await?;
+        if let Err(refused) = rights::admit(&self.rights, call.asker(&session.who), route.right, &ask).await {
+            self.audit(call, Some(&session.who), route.command, ask.parameter(0), Some(&refused));
+            return Err(refused);
+        }
         let asker = admin::Asker {
             who: session.who.arn(),
             access_key: session.who.access_key().map(str::to_owned),
             source: Some(call.origin.address),
             id: format!("{:016X}", self.api.access().seams().random.next_u64()),
         };
-        Ok(self.api.answer(route, ask, asker).await)
+        let mut response = self.api.answer(route, ask, asker).await;
+        // A trace is one gateway's, and a balancer has chosen which.
+        if let Ok(name) = HeaderValue::try_from(self.activity.name()) {
+            response.headers_mut().insert("x-holdfast-gateway", name);
+        }
+        Ok(response)
     }
 }
 

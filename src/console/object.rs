@@ -61,6 +61,14 @@ pub struct Named {
 }
 
 impl Named {
+    /// A page of all keys below a prefix.
+    pub fn listing(bucket: &str, prefix: &str, token: Option<&str>) -> Self {
+        let rest = [("list-type", "2"), ("encoding-type", "url"), ("prefix", prefix)];
+        let rest = rest.into_iter().chain(token.map(|token| ("continuation-token", token)));
+        let rest = rest.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Self { bucket: bucket.to_owned(), key: String::new(), rest }
+    }
+
     /// An object, or a version of it.
     pub fn version(bucket: &str, key: &str, version: Option<&str>) -> Self {
         let rest = version.map(|version| ("versionId".to_owned(), version.to_owned()));

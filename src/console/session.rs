@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use holdfast_gateway::auth::Keyring;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use holdfast_gateway::auth::directory::Mark;
 use holdfast_gateway::auth::sign::With;
-use holdfast_gateway::call::Who;
+use holdfast_gateway::auth::{Keyring, session as sts};
+use holdfast_gateway::call::{Origin, Who};
+use holdfast_gateway::sts::person::Person;
 use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::Random;
 use http::{HeaderMap, header};
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::reply::Refused;
+use crate::config::Secret;
 
 /// What the page sends with every call.
 pub const HEADER: &str = "x-holdfast-console";
@@ -25,6 +27,19 @@ const COOKIE: &[u8] = b"cookie";
 const USER: Duration = Duration::from_secs(12 * 3600);
 /// The same for the root key and for roles, whom nobody can sign out.
 const OTHERS: Duration = Duration::from_secs(3600);
+/// Characters of a name that a cookie has room for.
+const NAME_MAX: usize = 128;
+
+/// How a session began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Via {
+    /// With a key.
+    Key,
+    /// At the identity provider, by somebody of this name.
+    Provider(String),
+    /// As this user of the proxy. Every request has to name the same: the proxy may have another one by now.
+    Proxy(String),
+}
 
 /// What the cookie says.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +52,14 @@ struct Claims {
     /// The hash of the header's value.
     proof: Mark,
     until_ms: u64,
+    via: Via,
+}
+
+impl Claims {
+    fn session(self, who: Who) -> Session {
+        let Self { access_key, token, proof, until_ms, via, .. } = self;
+        Session { who, until_ms, proof, via, access_key, token }
+    }
 }
 
 /// Somebody who has signed in.
@@ -48,6 +71,8 @@ pub struct Session {
     pub until_ms: u64,
     /// What tells it from other sessions.
     pub proof: Mark,
+    /// How it began.
+    pub via: Via,
     access_key: String,
     token: Option<String>,
 }
@@ -63,8 +88,7 @@ impl Session {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Credentials {
-    /// The public half.
-    pub access_key: String,
+    access_key: String,
     secret_key: String,
     /// Where the key is a session's.
     #[serde(default)]
@@ -86,12 +110,13 @@ pub struct Sessions {
     keyring: Arc<Keyring>,
     seal: Seal,
     random: Arc<dyn Random>,
+    proxy_secret: Option<Secret>,
 }
 
 impl Sessions {
     /// Of keys that `keyring` knows, sealed with `seal`.
-    pub fn new(keyring: Arc<Keyring>, seal: Seal, random: Arc<dyn Random>) -> Self {
-        Self { keyring, seal, random }
+    pub fn new(keyring: Arc<Keyring>, seal: Seal, random: Arc<dyn Random>, proxy_secret: Option<Secret>) -> Self {
+        Self { keyring, seal, random, proxy_secret }
     }
 
     /// Begins one; `None`: the key is unknown, or the secret is wrong.
@@ -101,30 +126,76 @@ impl Sessions {
         if !self.keyring.knows(&access_key, &secret_key).await.map_err(|_| Refused::busy())? {
             return Ok(None);
         }
-        let Ok(who) = self.keyring.identify(&access_key, token.as_deref()).await else { return Ok(None) };
+        Ok(self.open(access_key, token, Via::Key).await)
+    }
+
+    /// The roles that trust somebody, by name.
+    pub async fn roles(&self, person: &Person, origin: Origin) -> Vec<String> {
+        // A role that was made for them a moment ago counts.
+        self.keyring.refresh().await;
+        let directory = self.keyring.directory();
+        let fitting = directory.roles.iter().filter(|(_, role)| person.fits(&role.trust, origin, self.now_ms()));
+        let mut names: Vec<_> = fitting.map(|(name, _)| name.clone()).collect();
+        names.sort();
+        names
+    }
+
+    /// Begins one of a role that trusts them. Its key, which signs their links, lasts as long as the role allows.
+    pub async fn assume(&self, person: &Person, role: &str) -> Result<Begun, Refused> {
+        let seconds = self.keyring.directory().roles.get(role).ok_or_else(Refused::busy)?.session_max_s;
+        let expires_ms = self.now_ms() + u64::from(seconds) * 1000;
+        let claims = sts::Claims { role: role.to_owned(), session: person.session_name(), policy: None, expires_ms };
+        let key = self.keyring.sessions().issue(&*self.random, &claims);
+        let via = match person.audience {
+            Some(_) => Via::Provider(person.name.chars().take(NAME_MAX).collect()),
+            None => Via::Proxy(person.subject.clone()),
+        };
+        self.open(key.access_key, Some(key.token), via).await.ok_or_else(Refused::busy)
+    }
+
+    async fn open(&self, access_key: String, token: Option<String>, via: Via) -> Option<Begun> {
+        let who = self.keyring.identify(&access_key, token.as_deref()).await.ok()?;
         let mark = self.keyring.mark(&access_key);
         let lasts = if mark.is_some() { USER } else { OTHERS };
-        let latest = self.keyring.now_ms() + lasts.as_millis() as u64;
-        let until_ms = self.keyring.expires_ms(&access_key).map_or(latest, |expires| latest.min(expires));
+        let with = With { access_key: &access_key, token: token.as_deref() };
+        let until_ms = self.key_ends_ms(with).min(self.now_ms() + lasts.as_millis() as u64);
         let mut header = [0; 32];
         self.random.fill(&mut header);
         let header = URL_SAFE_NO_PAD.encode(header);
-        let proof: Mark = Sha256::digest(&header).into();
-        let claims = Claims { access_key, token, mark, proof, until_ms };
-        let cookie = self.sealed(COOKIE, &claims);
-        let Claims { access_key, token, .. } = claims;
-        Ok(Some(Begun { session: Session { who, until_ms, proof, access_key, token }, cookie, header }))
+        let claims = Claims { access_key, token, mark, proof: Sha256::digest(&header).into(), until_ms, via };
+        Some(Begun { cookie: self.sealed(COOKIE, &claims), session: claims.session(who), header })
+    }
+
+    /// When a key stops working, Unix milliseconds; `u64::MAX`: never.
+    pub fn key_ends_ms(&self, with: With<'_>) -> u64 {
+        let of_user = self.keyring.expires_ms(with.access_key);
+        self.of_role(with).map(|claims| claims.expires_ms).or(of_user).unwrap_or(u64::MAX)
+    }
+
+    /// What the token of a role's key says.
+    pub fn of_role(&self, with: With<'_>) -> Option<sts::Claims> {
+        self.keyring.sessions().claims(with.access_key, with.token?)
+    }
+
+    /// The user whom the proxy names. Others reach this port too, so only its secret makes that count. Names have colons
+    /// (`kube:admin`), and so may the secret: it is told by its length.
+    pub fn proxy_user(&self, headers: &HeaderMap) -> Option<String> {
+        let secret = self.proxy_secret.as_ref()?;
+        let basic = headers.get(header::AUTHORIZATION)?.to_str().ok()?.strip_prefix("Basic ")?;
+        let pair = String::from_utf8(STANDARD.decode(basic).ok()?).ok()?;
+        let (user, password) = pair.split_at_checked(pair.len().checked_sub(secret.reveal().len())?)?;
+        user.strip_suffix(':').filter(|user| secret.is(password.as_bytes()) && !user.is_empty()).map(str::to_owned)
     }
 
     /// The session that a cookie speaks of.
     async fn find(&self, headers: &HeaderMap, name: &str) -> Option<Session> {
         let claims: Claims = cookies(headers, name).find_map(|cookie| self.opened(COOKIE, cookie))?;
-        let Claims { access_key, token, mark, proof, until_ms } = claims;
-        if self.keyring.now_ms() >= until_ms {
+        let replaced = matches!(&claims.via, Via::Proxy(user) if self.proxy_user(headers).as_ref() != Some(user));
+        if replaced || self.keyring.now_ms() >= claims.until_ms {
             return None;
         }
-        let who = self.keyring.identify(&access_key, token.as_deref()).await.ok()?;
-        (self.keyring.mark(&access_key) == mark).then_some(Session { who, until_ms, proof, access_key, token })
+        let who = self.keyring.identify(&claims.access_key, claims.token.as_deref()).await.ok()?;
+        (self.keyring.mark(&claims.access_key) == claims.mark).then(|| claims.session(who))
     }
 
     /// Whose call it is: the page's own header must come with the cookie.

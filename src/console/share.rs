@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json as object;
 
 use super::reply::Refused;
-use super::session::Session;
+use super::session::{Session, Sessions};
 use crate::http::{Content, json};
 
 /// Why there are no links.
@@ -26,9 +26,10 @@ pub struct Shared {
     seconds: u32,
 }
 
-/// Makes a link.
+/// Makes a link, and says when it ends: with the key that signs it at the latest.
 pub async fn link(
     signer: &Signer,
+    sessions: &Sessions,
     endpoint: &str,
     session: &Session,
     wanted: Shared,
@@ -44,5 +45,8 @@ pub async fn link(
     }
     let named = (&*bucket, &*key, version.as_deref());
     let url = signer.link(endpoint, named, seconds, session.with()).await.map_err(|_| Refused::busy())?;
-    Ok(json(StatusCode::OK, &object!({ "url": url })))
+    let (wished_ms, key_ends_ms) =
+        (sessions.now_ms() + u64::from(seconds) * 1000, sessions.key_ends_ms(session.with()));
+    let told = object!({ "url": url, "until_ms": wished_ms.min(key_ends_ms), "shortened": key_ends_ms < wished_ms });
+    Ok(json(StatusCode::OK, &told))
 }

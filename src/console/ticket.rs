@@ -1,4 +1,4 @@
-//! Links, images and videos cannot carry the page's header. A ticket does its work: for reading one object, for an hour, and only together
+//! Links, images and videos cannot carry the page's header. A ticket does its work: for reading one object or folder, for an hour, and only together
 //! with the cookie of the session that asked for it.
 
 use holdfast_gateway::auth::directory::Mark;
@@ -28,6 +28,9 @@ pub struct Wanted {
     /// Whether it is to be shown within the page, not saved.
     #[serde(default)]
     pub view: bool,
+    /// Whether the key is a folder, to be saved as a zip.
+    #[serde(default)]
+    pub zip: bool,
 }
 
 /// What a ticket says.
@@ -45,13 +48,15 @@ pub struct Ticket {
     pub version: Option<String>,
     /// Whether it is to be shown.
     pub view: bool,
+    /// Whether it is a folder.
+    pub zip: bool,
 }
 
 impl Ticket {
     /// For what `wanted` names.
     pub fn new(proof: Mark, now_ms: u64, wanted: Wanted) -> Self {
-        let Wanted { bucket, key, version, view } = wanted;
-        Self { proof, until_ms: now_ms + LASTS_MS, bucket, key, version, view }
+        let Wanted { bucket, key, version, view, zip } = wanted;
+        Self { proof, until_ms: now_ms + LASTS_MS, bucket, key, version, view, zip }
     }
 }
 
@@ -90,12 +95,20 @@ pub fn shown(kind: &str, key: &str) -> Option<&'static str> {
 /// The name under which an object is saved: no folders, and nothing that reads otherwise than it is written.
 pub fn file_name(key: &str) -> String {
     let last = key.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
-    let hidden = |c: char| {
-        c.is_control()
-            || matches!(c, '\\' | '\u{200B}'..='\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}')
-    };
-    let name: String = last.chars().filter(|c| !hidden(*c)).collect();
+    let name: String = last.chars().filter(|c| !is_hidden(*c)).collect();
     if matches!(name.as_str(), "" | "." | "..") { "object".to_owned() } else { name }
+}
+
+/// Whether a character has no place in the name of a file.
+pub fn is_hidden(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\\' | '\u{200B}'..='\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}')
+}
+
+/// The `Content-Disposition` of what is saved under `name`.
+pub fn attachment(name: &str) -> HeaderValue {
+    let name = utf8_percent_encode(name, NON_ALPHANUMERIC);
+    HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}")).expect("letters, digits and percent signs")
 }
 
 /// S3's answer as the browser gets it who follows a ticket.
@@ -109,11 +122,7 @@ pub fn answer(ticket: &Ticket, response: Response<Answer>) -> Response<Answer> {
             headers.remove(header::CONTENT_DISPOSITION);
         }
         None => {
-            let name = utf8_percent_encode(&file_name(&ticket.key), NON_ALPHANUMERIC).to_string();
-            let value = HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}"));
-            if let Ok(value) = value {
-                headers.insert(header::CONTENT_DISPOSITION, value);
-            }
+            headers.insert(header::CONTENT_DISPOSITION, attachment(&file_name(&ticket.key)));
         }
     }
     response

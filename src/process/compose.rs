@@ -33,6 +33,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::access::activity::Activity;
 use crate::access::provision::Provision;
 use crate::access::remote::Outside;
 use crate::access::{Access, AccessError, audit};
@@ -134,6 +135,7 @@ pub struct Process {
     buckets: TaskTracker,
     stop: CancellationToken,
     cluster: Cluster,
+    activity: Arc<Activity>,
     ops: Arc<Ops>,
     servers: Vec<HttpServer>,
     tls: Arc<Tls>,
@@ -258,7 +260,7 @@ impl Process {
                     &config,
                     root,
                     (&router, elsewhere, cache),
-                    (&seams, providers),
+                    (&seams, providers.clone()),
                     counters.clone(),
                     faults.as_deref(),
                     audit.clone(),
@@ -283,6 +285,8 @@ impl Process {
             (None, None) => unreachable!("a process without a replica is a gateway and has a root key"),
         };
         let cluster = Cluster::new(views, client, seams.random.clone(), seams.clock.clone()).with_remotes(remotes);
+        let (peers, name) = (Client::new(seams.clone(), secret(&config)), gateway::name(&config, &*files));
+        let activity = Arc::new(Activity::new(audit.clone(), cluster.clone(), peers, name));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as Waiting).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
@@ -312,6 +316,8 @@ impl Process {
                 keyring,
                 buckets: Arc::new(router.clone()),
                 api,
+                activity: activity.clone(),
+                oidc: gateway::relying_party(&config, providers),
                 secret: (!config.cluster_secret.reveal().is_empty()).then(|| secret(&config)),
                 stop: stop.clone(),
             });
@@ -325,7 +331,7 @@ impl Process {
             servers.push(HttpServer::start(listener, Arc::new(OpsHandler(ops.clone()))));
         }
         buckets.close();
-        Ok(Process { nodes, gateway, buckets, stop, cluster, ops, servers, tls: certificates })
+        Ok(Process { nodes, gateway, buckets, stop, cluster, activity, ops, servers, tls: certificates })
     }
 
     /// Waits until every group has a leader, every node of the process is ready, and the default buckets exist.
@@ -347,9 +353,9 @@ impl Process {
         self.buckets.wait().await;
     }
 
-    /// Takes over rotated certificates, and knows since when something is wrong with the cluster; for ever.
+    /// Takes over rotated certificates, passes audit records on, and knows since when something is wrong with the cluster; for ever.
     pub async fn keep_watch(&self) {
-        tokio::join!(self.tls.watch(), self.cluster.watch());
+        tokio::join!(self.tls.watch(), self.cluster.watch(), self.activity.watch());
     }
 
     /// Resolves with the reason once a replica cannot go on: the process must end at once.
@@ -377,6 +383,7 @@ impl Process {
         self.buckets.wait().await;
         if let Some(S3 { server, tasks, membership, .. }) = self.gateway {
             server.stop().await;
+            self.activity.tell().await;
             tasks.close();
             if timeout(TASKS_WITHIN, tasks.wait()).await.is_err() {
                 tracing::warn!(tasks = tasks.len(), "work of clients that have left is cut off");

@@ -10,7 +10,9 @@ use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::remote::{Everywhere, Remotes};
 use holdfast_gateway::s3::{S3Config, S3Service};
+use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_gateway::sts::oidc::Nets;
+use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::Faults;
 use holdfast_wire::seam::{Net, Seams};
 use tokio_util::task::TaskTracker;
@@ -33,6 +35,23 @@ pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources
         Arc::new(tls::TlsNet { inner: plain.clone(), dialer })
     });
     Ok(Nets { plain, https })
+}
+
+/// The console as a client of the identity provider, if it is one.
+pub fn relying_party(config: &Config, nets: Nets) -> Option<RelyingParty> {
+    let secret = config.console.oidc_client_secret.as_ref().map(|secret| Secret::new(secret.reveal()));
+    Some(RelyingParty::new(config.oidc.clone()?, nets, config.console.oidc_client.clone()?, secret))
+}
+
+/// What people know this process by: its node's name, or that of its machine or pod.
+pub fn name(config: &Config, files: &dyn Files) -> String {
+    let host = file::read(files, "/etc/hostname".as_ref()).unwrap_or_default();
+    let host = String::from_utf8_lossy(&host);
+    [config.name.as_str(), host.trim()]
+        .into_iter()
+        .find(|name| !name.is_empty())
+        .unwrap_or(&config.s3_listen)
+        .to_owned()
 }
 
 /// Starts the gateway; what outlives its clients, and its keys.

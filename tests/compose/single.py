@@ -80,7 +80,7 @@ class Single:
         """The one container of the profile `single`; and the program takes the variables of `.env`."""
         compose = Compose(f"{self.project}-single", self.variables)
         try:
-            compose("--profile", "single", "up", "--detach", "--no-build", "single", env={"HOLDFAST_SINGLE_PORT": "19012"})
+            compose("--profile", "single", "up", "--detach", "--no-build", "single", env={"HOLDFAST_SINGLE_PORT": "19012", "HOLDFAST_SINGLE_CONSOLE_PORT": "19024"})
             until("the single server answers", lambda: BUCKET in self.buckets("http://127.0.0.1:19012"))
         finally:
             compose.remove()

@@ -57,7 +57,7 @@ def main():
     # The variables of the new `.env` count, whatever else this shell has.
     for name in [name for name in os.environ if name.startswith(("HOLDFAST_", "AWS_"))]:
         del os.environ[name]
-    os.environ |= {"HOLDFAST_S3_PORT": str(PORT), "AWS_EC2_METADATA_DISABLED": "true"}
+    os.environ |= {"HOLDFAST_S3_PORT": str(PORT), "HOLDFAST_CONSOLE_PORT": str(PORT + 4), "AWS_EC2_METADATA_DISABLED": "true"}
     began = time.monotonic()
     with tempfile.TemporaryDirectory() as temporary, concurrent.futures.ThreadPoolExecutor() as side_by_side:
         directory = pathlib.Path(temporary)

@@ -7,6 +7,7 @@
 //! whether it lives in this process or on another node).
 
 pub mod acl;
+pub mod audit;
 pub mod backup;
 pub mod balance;
 pub mod bucket;

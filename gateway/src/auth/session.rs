@@ -114,7 +114,7 @@ impl Sessions {
     }
 
     /// What the token says that came with a key.
-    fn claims(&self, access_key: &str, token: &str) -> Option<Claims> {
+    pub fn claims(&self, access_key: &str, token: &str) -> Option<Claims> {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         postcard::from_bytes(&self.seal.open(access_key.as_bytes(), &sealed).ok()?).ok()
     }

@@ -7,6 +7,7 @@ use ring::signature::{
     RSA_PKCS1_2048_8192_SHA512, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde::Deserialize;
+use serde_json::Value;
 
 /// Clocks of others may be off by so much, seconds.
 const LEEWAY_S: i64 = 60;
@@ -179,6 +180,21 @@ pub struct Identity {
     pub subject: String,
     /// That of the wanted audiences which it names.
     pub audience: String,
+    claims: Value,
+}
+
+impl Identity {
+    /// A further claim, if it is text.
+    pub fn text(&self, claim: &str) -> Option<&str> {
+        self.claims[claim].as_str()
+    }
+
+    /// A claim that may have several values.
+    pub fn texts(&self, claim: &str) -> Vec<String> {
+        let value = &self.claims[claim];
+        let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        values.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+    }
 }
 
 fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, BadToken> {
@@ -230,5 +246,5 @@ pub fn verify(
     if early(payload.nbf) || early(payload.iat) {
         return Err(BadToken::TooEarly);
     }
-    Ok(Identity { subject: payload.sub, audience })
+    Ok(Identity { subject: payload.sub, audience, claims: part(body)? })
 }

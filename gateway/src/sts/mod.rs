@@ -7,8 +7,10 @@
 //! ```
 
 mod answer;
+pub mod code;
 pub mod jwt;
 pub mod oidc;
+pub mod person;
 #[cfg(test)]
 mod tests;
 

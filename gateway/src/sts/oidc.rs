@@ -7,6 +7,7 @@ use bytes::Bytes;
 use holdfast_wire::seam::Net;
 use parking_lot::Mutex;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use super::Refused;
@@ -74,8 +75,14 @@ struct Kept {
 }
 
 #[derive(Deserialize)]
-struct Discovery {
+struct Discovery<T> {
     issuer: String,
+    #[serde(flatten)]
+    wanted: T,
+}
+
+#[derive(Deserialize)]
+struct Keys {
     jwks_uri: String,
 }
 
@@ -138,26 +145,29 @@ impl Provider {
         let jwks = match &self.config.jwks {
             Jwks::Given(keys) => return Ok(keys.clone()),
             Jwks::Url(url) => url.clone(),
-            Jwks::Discovered => {
-                let url = format!("{}/.well-known/openid-configuration", self.config.issuer.trim_end_matches('/'));
-                let found: Discovery = serde_json::from_slice(&self.get(&url).await?)
-                    .map_err(|error| format!("{url} is no discovery document: {error}"))?;
-                if found.issuer != self.config.issuer {
-                    return Err(format!("{url} speaks of another issuer: {}", found.issuer));
-                }
-                found.jwks_uri
-            }
+            Jwks::Discovered => self.discover::<Keys>().await?.jwks_uri,
         };
-        KeySet::parse(&self.get(&jwks).await?).ok_or_else(|| format!("{jwks} is no set of keys"))
+        KeySet::parse(&self.ask(&jwks, None).await?).ok_or_else(|| format!("{jwks} is no set of keys"))
     }
 
-    async fn get(&self, url: &str) -> Result<Bytes, String> {
+    /// A part of the issuer's discovery document.
+    pub(super) async fn discover<T: DeserializeOwned>(&self) -> Result<T, String> {
+        let url = format!("{}/.well-known/openid-configuration", self.config.issuer.trim_end_matches('/'));
+        let found: Discovery<T> = serde_json::from_slice(&self.ask(&url, None).await?)
+            .map_err(|error| format!("{url} is no discovery document: {error}"))?;
+        if found.issuer != self.config.issuer {
+            return Err(format!("{url} speaks of another issuer: {}", found.issuer));
+        }
+        Ok(found.wanted)
+    }
+
+    pub(super) async fn ask(&self, url: &str, form: Option<fetch::Form>) -> Result<Bytes, String> {
         let net = |secure| match (secure, &self.nets.https) {
             (false, _) => Ok(self.nets.plain.clone()),
             (true, Some(net)) => Ok(net.clone()),
             (true, None) => Err("no authorities are known: set oidc-ca".to_owned()),
         };
-        let got = timeout(WITHIN, fetch::get(url, net)).await;
+        let got = timeout(WITHIN, fetch::ask(url, form, net)).await;
         got.unwrap_or_else(|_| Err("no answer in time".to_owned())).map_err(|error| format!("{url}: {error}"))
     }
 }

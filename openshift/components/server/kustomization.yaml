@@ -36,6 +36,7 @@ patches:
                 args: [server]
                 ports:
                   - {name: s3, containerPort: 9000, protocol: TCP}
+                  - {name: console, containerPort: 9004, protocol: TCP}
                 env:
                   - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}
                   - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}

@@ -85,6 +85,23 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-send-timeout: "600"
     nginx.ingress.kubernetes.io/load-balance: ewma
 
+# The web console (docs/console.md), by the same kind of way in as S3.
+console:
+  # A host of its own. Empty: only `port-forward` reaches it.
+  host: ""
+  # Where shared links lead. Empty: https and the host of `route`, `tlsRoute` or `ingress`.
+  s3Url: ""
+  # The certificate of its Ingress.
+  tlsSecretName: holdfast-console-tls
+  # Sign-in at an identity provider.
+  oidc:
+    issuer: ""
+    client: ""
+    # `false`: the client's secret is `oidc-client-secret` in the Secret that you make.
+    public: false
+    # Pods are let out to this port.
+    port: 443
+
 # Where there is the Prometheus operator (on OpenShift: user workload monitoring): what to scrape, alerts, a dashboard for
 # Grafana's sidecar.
 monitoring:

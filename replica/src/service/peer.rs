@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_TELL, Entry};
 use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context::{self, Context};
@@ -65,6 +66,17 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
         .boxed(),
         ROUND => round(host, head).boxed(),
         SHARD => shard(host, head).boxed(),
+        AUDIT_TELL => async move {
+            let entries: Vec<Entry> = decode(&head)?;
+            host.activity().lock().add(entries);
+            Ok((Bytes::new(), Body::empty()))
+        }
+        .boxed(),
+        AUDIT_FIND => async move {
+            let found = host.activity().lock().find(&decode(&head)?);
+            Ok((encode(&found), Body::empty()))
+        }
+        .boxed(),
         SCRUB => async move {
             let order = decode(&head)?;
             let state = host.scrub().obey(order, host.seams().clock.unix_millis());

@@ -129,6 +129,7 @@ const TABLE: &[Row] = &[
     row(&[], "SERVER --tls-cert certs/a.crt --tls-key certs/b.key", 2, "is not the key of the certificate"),
     row(&[], "SERVER --tls-cert certs/a.key --tls-key certs/a.key", 2, "no certificate in PEM form"),
     row(&[], "SERVER --tls-cert certs/a.crt --tls-key certs/a.crt", 2, "no private key in PEM form"),
+    row(&[], "SERVER --oidc-client console", 2, "oidc_issuer is required"),
     row(&[], "SERVER --tls-plain everything", 2, "expected s3, admin, ops or console"),
     row(&[], "certs init certs", 2, "never overwritten"),
     row(&[], "certs issue directory n1", 2, "ca.key"),

@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use holdfast_tests::client::plain::exchange;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
-use holdfast_tests::cluster::{Cluster, Options};
+use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::wait;
 use http::{Method, Request, Response};
@@ -21,14 +23,16 @@ type Test = Result<(), Failure>;
 
 const SPREAD: Duration = Duration::from_secs(5);
 /// For all that a browser is let do.
-const LIMIT: Duration = Duration::from_secs(300);
+const LIMIT: Duration = Duration::from_secs(900);
 
 /// Somebody's browser.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct Browser {
     authority: String,
     cookie: String,
     header: String,
+    /// The `Authorization` that a proxy adds.
+    proxy: String,
 }
 
 fn at(cluster: &mut Cluster, node: usize) -> String {
@@ -37,18 +41,21 @@ fn at(cluster: &mut Cluster, node: usize) -> String {
 
 impl Browser {
     async fn sign_in(authority: String, keys: &Keys) -> Result<Self, Failure> {
-        let mut browser = Self { authority, cookie: String::new(), header: String::new() };
-        let answer = browser
-            .call(Method::POST, "session", json!({ "access_key": keys.access, "secret_key": keys.secret }))
-            .await?;
+        Self { authority, ..Self::default() }
+            .enter(json!({ "access_key": keys.access, "secret_key": keys.secret }))
+            .await
+    }
+
+    async fn enter(mut self, proof: Value) -> Result<Self, Failure> {
+        let answer = self.call(Method::POST, "session", proof).await?;
         if answer.status() != 200 {
             return Err(Failure::new(answer.into_body()));
         }
         let set = answer.headers()["set-cookie"].to_str()?.to_owned();
         assert!(set.contains("HttpOnly; SameSite=Strict"), "{set}");
-        browser.cookie = set.split(';').next().unwrap_or_default().to_owned();
-        browser.header = body(&answer)?["header"].as_str().unwrap_or_default().to_owned();
-        Ok(browser)
+        self.cookie = set.split(';').next().unwrap_or_default().to_owned();
+        self.header = body(&answer)?["header"].as_str().unwrap_or_default().to_owned();
+        Ok(self)
     }
 
     /// What it sends with a call; a header that is empty is left out.
@@ -57,6 +64,7 @@ impl Browser {
         vec![
             ("host", self.authority.clone()),
             ("origin", origin),
+            ("authorization", self.proxy.clone()),
             ("cookie", self.cookie.clone()),
             ("x-holdfast-console", self.header.clone()),
         ]
@@ -224,9 +232,14 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
         assert_eq!(refused.status(), 403);
         let id = refused.headers()["x-amz-request-id"].to_str()?.to_owned();
         let line = body(&reads.call(Method::GET, &format!("activity?request={id}"), Value::Null).await?)?;
+        let line = &line["records"];
         assert_eq!((&line[0]["code"], &line[0]["needed"]["action"]), (&json!("AccessDenied"), &json!("s3:ListBucket")));
         let line = body(&all.call(Method::GET, &format!("activity?request={id}"), Value::Null).await?)?;
-        assert_eq!(line, json!([]), "somebody else's");
+        assert_eq!(line["records"], json!([]), "somebody else's");
+
+        let made = reads.call(Method::POST, "ticket", json!({ "bucket": "made", "key": "", "zip": true })).await?;
+        let zip = format!("file?ticket={}", body(&made)?["ticket"].as_str().unwrap_or_default());
+        assert_eq!(reads.follow(&zip).await?.status(), 403, "a ticket gives no right");
 
         // Signed out everywhere: S3 clients notice nothing.
         let done = all.call(Method::POST, "sign-out", json!({ "user": "reads" })).await?;
@@ -246,34 +259,117 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
     .await;
 }
 
-/// Everything that people do with the console, by a real browser.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn people_find_what_they_need() {
-    let Some(browser) = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"]
-        .into_iter()
-        .find(|path| Path::new(path).exists())
-    else {
-        return println!("skipped: there is no chromium here (`make tools` installs it where there is a package)");
-    };
-    on_cluster(Options::untimed(), async |cluster| -> Test {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/check.py");
-        let console = at(cluster, 0);
-        let stopped = cluster.node(2);
-        let (name, pid) = (stopped.name.clone(), stopped.pid().unwrap_or_default().to_string());
-        let mut command = Command::new(python());
-        command.arg("-B").arg(script).args(["--browser", browser, "--console", &format!("http://{console}")]);
-        command.args(["--s3", &cluster.endpoint(0), "--stop", &format!("{name}={pid}")]).kill_on_drop(true);
-        // As much as shows the same in a build without optimisation.
-        command.args(["--mib", "40", "--files", "300"]);
-        command.env("CONSOLE_ACCESS_KEY", &cluster.keys().access).env("CONSOLE_SECRET_KEY", &cluster.keys().secret);
-        let done = tokio::time::timeout(LIMIT, command.output()).await?;
-        let done = done.map_err(|error| Failure::new(format!("{}: {error} (`make tools`)", python().display())))?;
-        let said = String::from_utf8_lossy(&done.stdout);
-        println!("{said}");
-        match done.status.success() {
-            true => Ok(()),
-            false => Err(Failure::new(format!("{said}{}", String::from_utf8_lossy(&done.stderr)))),
+async fn a_proxy_is_believed_by_its_secret_alone() {
+    const SECRET: &str = "the-secret-of-the-proxy";
+    let env = vec![("HOLDFAST_CONSOLE_PROXY_SECRET".into(), SECRET.into())];
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+        let authority = at(cluster, 0);
+        let root = Browser::sign_in(authority.clone(), cluster.keys()).await?;
+        let trust = async |principal: Value| -> Test {
+            let statement =
+                json!({ "Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRoleWithWebIdentity" });
+            let trust = json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string();
+            let set = root.call(Method::PUT, "v1/roles/staff", json!({ "trust": trust })).await?;
+            assert!(set.status().is_success(), "{}", set.body());
+            Ok(())
+        };
+        let basic = |user: &str, secret: &str| format!("Basic {}", STANDARD.encode(format!("{user}:{secret}")));
+        let enter = |proxy| {
+            Browser { authority: authority.clone(), proxy, ..Browser::default() }
+                .enter(json!({ "proxy": "kube:admin" }))
+        };
+
+        trust(json!("*")).await?;
+        let refused = enter(basic("kube:admin", SECRET)).await.err().expect("a role that does not name the proxy");
+        assert!(refused.to_string().contains("No role lets"), "{refused}");
+        trust(json!({ "Federated": "oauth-proxy" })).await?;
+        let admin = enter(basic("kube:admin", SECRET)).await?;
+        assert_eq!(admin.status(Method::GET, "session").await?, 200);
+        for wrong in
+            [String::new(), basic("kube:admin", ""), basic("kube:admin", &SECRET.to_uppercase()), basic("eve", SECRET)]
+        {
+            assert_eq!(admin.with(Method::GET, "session", "authorization", &wrong).await?, 401, "{wrong}");
+            assert!(enter(wrong).await.is_err_and(|refused| refused.to_string().contains("No proxy vouches")));
         }
+        let other = json!({ "role": "staff/eve", "action": "s3:GetObject", "resource": "b/k" });
+        assert_eq!(admin.call(Method::POST, "explain", other).await?.status(), 403);
+        Ok(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_is_found_at_every_gateway_once() {
+    on_cluster(Options { shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+        let wrong = Keys { secret: "not-the-secret".into(), ..cluster.keys().clone() };
+        let mut s3 = Raw::new(&cluster.gateways()[2], wrong, Duration::from_secs(10));
+        assert_eq!(s3.call(Call::bucket(Method::GET, "any")).await?.status, 403);
+        for node in 0..3 {
+            let root = Browser::sign_in(at(cluster, node), cluster.keys()).await?;
+            let told = || async {
+                let answer = root.call(Method::GET, "activity?refused", Value::Null).await;
+                let found = answer.and_then(|answer| body(&answer)).map_err(|failure| failure.to_string())?;
+                found["records"].as_array().filter(|records| !records.is_empty()).cloned().ok_or(found.to_string())
+            };
+            let records = wait::until("the refusal is known", Duration::from_secs(30), told).await?;
+            let found: Vec<_> = records.iter().map(|record| json!([record["gateway"], record["code"]])).collect();
+            assert_eq!(found, [json!(["n3", "SignatureDoesNotMatch"])]);
+        }
+        Ok(())
+    })
+    .await;
+}
+
+/// Runs a script of `tests/console` with a real browser.
+async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test {
+    let browsers = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
+    let Some(browser) = browsers.into_iter().find(|path| Path::new(path).exists()) else {
+        println!("skipped: there is no chromium here (`make tools` installs it where there is a package)");
+        return Ok(());
+    };
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("console").join(script);
+    let mut command = Command::new(python());
+    command.arg("-B").arg(script).args(["--browser", browser]).args(args).kill_on_drop(true);
+    if let Some(keys) = keys {
+        command.env("CONSOLE_ACCESS_KEY", &keys.access).env("CONSOLE_SECRET_KEY", &keys.secret);
+    }
+    let done = tokio::time::timeout(LIMIT, command.output()).await?;
+    let done = done.map_err(|error| Failure::new(format!("{}: {error} (`make tools`)", python().display())))?;
+    let said = String::from_utf8_lossy(&done.stdout);
+    println!("{said}");
+    match done.status.success() {
+        true => Ok(()),
+        false => Err(Failure::new(format!("{said}{}", String::from_utf8_lossy(&done.stderr)))),
+    }
+}
+
+/// The same for a script that starts its own `dev`.
+async fn on_dev(script: &str, args: &[&str]) -> Test {
+    let program = binary::find()?;
+    let _turn = binary::turn(&program, false).await?;
+    in_a_browser(script, &[&["--binary", &*program.to_string_lossy()], args].concat(), None).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn people_find_what_they_need() {
+    on_cluster(Options::untimed(), async |cluster| -> Test {
+        let (console, s3) = (format!("http://{}", at(cluster, 0)), cluster.endpoint(0));
+        let stopped = cluster.node(2);
+        let stop = format!("{}={}", stopped.name, stopped.pid().expect("it runs"));
+        in_a_browser("check.py", &["--console", &console, "--s3", &s3, "--stop", &stop], Some(cluster.keys())).await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn people_sign_in_by_key_provider_and_proxy() {
+    on_dev("signing_in.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
+#[ignore = "writing the keys takes minutes"]
+async fn first_rows_of_100_000_keys_come_at_once() {
+    let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;
+    checked.unwrap_or_else(|failure| panic!("{failure}"));
 }

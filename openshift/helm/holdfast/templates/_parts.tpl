@@ -52,13 +52,28 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- define "holdfast.s3env" -}}
 - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}
 - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}
+{{- with .Values.console.host }}
+- {name: HOLDFAST_CONSOLE_LISTEN, value: "[::]:9004"}
+- {name: HOLDFAST_CONSOLE_URL, value: "https://{{ . }}"}
+{{- $host := coalesce $.Values.route.host $.Values.tlsRoute.host $.Values.ingress.host }}
+- {name: HOLDFAST_S3_URL, value: {{ or $.Values.console.s3Url (printf "https://%s" (required "console.s3Url: where shared links lead" $host)) | quote }}}
+{{- end }}
+{{- with .Values.console.oidc }}
+{{- if .issuer }}
+- {name: HOLDFAST_OIDC_ISSUER, value: {{ .issuer | quote }}}
+- {name: HOLDFAST_OIDC_CLIENT, value: {{ required "console.oidc.client: the console's client at the provider" .client | quote }}}
+{{- if not .public }}
+- {name: HOLDFAST_OIDC_CLIENT_SECRET_FILE, value: /etc/holdfast/secret/oidc-client-secret}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with .Values.defaultBuckets }}
 - {name: HOLDFAST_DEFAULT_BUCKETS, value: {{ join "," . | quote }}}
 {{- end }}
 {{- if ne .Values.tls.mode "none" }}
 - {name: HOLDFAST_TLS_CERT, value: /etc/holdfast/tls/tls.crt}
 - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
-- {name: HOLDFAST_TLS_PLAIN, value: {{ ternary "s3,admin,ops" "admin,ops" (eq (include "holdfast.plain" .) "true") | quote }}}
+- {name: HOLDFAST_TLS_PLAIN, value: {{ ternary "s3,admin,ops,console" "admin,ops" (eq (include "holdfast.plain" .) "true") | quote }}}
 {{- end }}
 {{- end }}
 
@@ -85,6 +100,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if .s3 }}
       - {key: root-access-key, path: root-access-key}
       - {key: root-secret-key, path: root-secret-key}
+{{- if and .root.Values.console.oidc.issuer (not .root.Values.console.oidc.public) }}
+      - {key: oidc-client-secret, path: oidc-client-secret}
+{{- end }}
 {{- end }}
 {{- if ne .root.Values.tls.mode "none" }}
 - {name: peer-tls, secret: {secretName: {{ .root.Values.tls.peersSecretName }}}}

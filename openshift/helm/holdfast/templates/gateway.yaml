@@ -38,6 +38,7 @@ spec:
             {{- include "holdfast.s3env" . | nindent 12 }}
           ports:
             - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext:
             {{- include "holdfast.containerSecurity" . | nindent 12 }}

@@ -59,6 +59,7 @@ spec:
             - {name: ops, containerPort: 9002, protocol: TCP}
             {{- if $servers }}
             - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
             {{- end }}
           securityContext:
             {{- include "holdfast.containerSecurity" . | nindent 12 }}

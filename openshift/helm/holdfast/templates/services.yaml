@@ -41,6 +41,9 @@ spec:
     app.kubernetes.io/component: {{ $s3 }}
   ports:
     - {name: s3, port: 9000, targetPort: s3, protocol: TCP}
+    {{- if .Values.console.host }}
+    - {name: console, port: 9004, targetPort: console, protocol: TCP}
+    {{- end }}
     {{- if eq .Values.form "apart" }}
     - {name: ops, port: 9002, targetPort: ops, protocol: TCP}
     {{- end }}
@@ -89,7 +92,13 @@ spec:
         - namespaceSelector: {}
       ports: [{port: ops, protocol: TCP}]
     - ports: [{port: 9000, protocol: TCP}]
+    {{- if .Values.console.host }}
+    - ports: [{port: console, protocol: TCP}]
+    {{- end }}
   egress:
+    {{- if .Values.console.oidc.issuer }}
+    - ports: [{port: {{ .Values.console.oidc.port }}, protocol: TCP}]
+    {{- end }}
     - to:
         - podSelector:
             matchLabels:

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use holdfast_wire::audit::Recent;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -86,6 +87,8 @@ pub struct Host {
     /// Until when no blob is removed, for a backup.
     held_until: Mutex<Option<Instant>>,
     scrub: Scrub,
+    /// The audit records that gateways have told.
+    activity: Mutex<Recent>,
     slow_disk: SlowDisk,
     lifecycle: lifecycle::Done,
     balancing: Balancing,
@@ -157,6 +160,7 @@ impl Host {
             collected: Collected::default(),
             held_until: Mutex::default(),
             scrub: Scrub::default(),
+            activity: Mutex::default(),
             slow_disk: SlowDisk::default(),
             lifecycle: lifecycle::Done::default(),
             balancing: Balancing::default(),
@@ -270,6 +274,10 @@ impl Host {
     /// Whether a backup still needs blobs that nothing names any more.
     pub(crate) fn holds_blobs(&self) -> bool {
         self.held_until.lock().is_some_and(|until| Instant::now() < until)
+    }
+
+    pub(crate) fn activity(&self) -> &Mutex<Recent> {
+        &self.activity
     }
 
     pub(crate) fn scrub(&self) -> &Scrub {

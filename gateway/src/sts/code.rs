@@ -1,0 +1,147 @@
+//! The authorization code flow (OpenID Connect Core 1.0, section 3.1) with PKCE (RFC 7636): where a browser is sent, and who
+//! comes back with a code.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::Refused;
+use super::oidc::{Nets, OidcConfig, Provider};
+use super::person::Person;
+use crate::auth::Secret;
+use crate::auth::sign::parameters;
+use crate::fetch::Form;
+
+/// Endpoints are used without a question for so long.
+const FRESH_FOR: Duration = Duration::from_secs(600);
+/// Asked for besides `openid`, where the provider has them.
+const SCOPES: [&str; 3] = ["profile", "email", "groups"];
+
+/// A client of an identity provider.
+pub struct RelyingParty {
+    provider: Provider,
+    secure: bool,
+    client: String,
+    secret: Option<Secret>,
+    endpoints: Mutex<Option<(Instant, Arc<Endpoints>)>>,
+}
+
+#[derive(Deserialize)]
+struct Endpoints {
+    authorization_endpoint: String,
+    token_endpoint: String,
+    #[serde(default)]
+    scopes_supported: Vec<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
+}
+
+/// Where a browser asks for a code, and with what.
+#[derive(Debug, Serialize)]
+pub struct Authorization {
+    endpoint: String,
+    client_id: String,
+    scope: String,
+}
+
+/// What a browser has brought back, and what it had drawn before it left.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Code {
+    code: String,
+    verifier: String,
+    nonce: String,
+    redirect_uri: String,
+}
+
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+}
+
+impl RelyingParty {
+    /// The client `client` of the provider of `config`; a public one has no secret.
+    pub fn new(config: OidcConfig, nets: Nets, client: String, secret: Option<Secret>) -> Self {
+        let secure = !config.issuer.starts_with("http://");
+        let provider = Provider::new(OidcConfig { audiences: vec![client.clone()], ..config }, nets);
+        Self { provider, secure, client, secret, endpoints: Mutex::default() }
+    }
+
+    /// What policies call the provider.
+    pub fn provider(&self) -> &str {
+        self.provider.name()
+    }
+
+    /// Where a browser is sent.
+    pub async fn authorization(&self) -> Result<Authorization, Refused> {
+        let endpoints = self.endpoints().await?;
+        let known = SCOPES.into_iter().filter(|scope| endpoints.scopes_supported.iter().any(|known| known == scope));
+        let scope = ["openid"].into_iter().chain(known).collect::<Vec<_>>().join(" ");
+        Ok(Authorization { endpoint: endpoints.authorization_endpoint.clone(), client_id: self.client.clone(), scope })
+    }
+
+    /// Whose code it is. The provider answers that once.
+    pub async fn redeem(&self, code: &Code, now_ms: u64) -> Result<Person, Refused> {
+        let endpoints = self.endpoints().await?;
+        let answer = self.provider.ask(&endpoints.token_endpoint, Some(self.form(&endpoints, code))).await;
+        let tokens: Tokens = serde_json::from_slice(&answer.map_err(Refused::IdpCommunication)?)
+            .map_err(|_| Refused::IdpCommunication("its answer has no ID token".to_owned()))?;
+        let identity = self.provider.verify(&tokens.id_token, now_ms).await?;
+        if identity.text("nonce") != Some(&code.nonce) || identity.text("azp").is_some_and(|azp| azp != self.client) {
+            return Err(Refused::InvalidIdentityToken("the token is for another sign-in".to_owned()));
+        }
+        let name = identity.text("preferred_username").or(identity.text("email")).unwrap_or(&identity.subject);
+        Ok(Person {
+            provider: self.provider().to_owned(),
+            name: name.to_owned(),
+            groups: identity.texts("groups"),
+            subject: identity.subject,
+            audience: Some(identity.audience),
+        })
+    }
+
+    fn form(&self, endpoints: &Endpoints, code: &Code) -> Form {
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code.code.as_str()),
+            ("code_verifier", code.verifier.as_str()),
+            ("redirect_uri", code.redirect_uri.as_str()),
+        ];
+        let methods = &endpoints.token_endpoint_auth_methods_supported;
+        let basic = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
+        let secret = self.secret.as_ref().map(Secret::key);
+        let authorization = match secret.as_ref().map(|secret| secret.expose()) {
+            Some(secret) if basic => {
+                // Both are encoded as in a form first: RFC 6749, section 2.3.1.
+                let pair = parameters([(self.client.as_str(), secret)]).replacen('=', ":", 1);
+                Some(format!("Basic {}", STANDARD.encode(pair)))
+            }
+            secret => {
+                fields.push(("client_id", &self.client));
+                fields.extend(secret.map(|secret| ("client_secret", secret)));
+                None
+            }
+        };
+        Form { body: parameters(fields), authorization }
+    }
+
+    async fn endpoints(&self) -> Result<Arc<Endpoints>, Refused> {
+        let mut kept = self.endpoints.lock().await;
+        if let Some((_, endpoints)) = kept.as_ref().filter(|(at, _)| at.elapsed() < FRESH_FOR) {
+            return Ok(endpoints.clone());
+        }
+        let found: Endpoints = self.provider.discover().await.map_err(Refused::IdpCommunication)?;
+        for url in [&found.authorization_endpoint, &found.token_endpoint] {
+            let usable = url.starts_with("https://") || (!self.secure && url.starts_with("http://"));
+            if !usable {
+                return Err(Refused::IdpCommunication(format!("its endpoint {url} is not https")));
+            }
+        }
+        Ok(kept.insert((Instant::now(), Arc::new(found))).1.clone())
+    }
+}

@@ -1,0 +1,648 @@
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+---
+apiVersion: v1
+data:
+  HOLDFAST_CONSOLE_LISTEN: '[::]:9004'
+  HOLDFAST_CONSOLE_URL: https://console.example.com
+  HOLDFAST_LOG: info
+  HOLDFAST_LOG_FORMAT: json
+  HOLDFAST_REPLICAS: "3"
+  HOLDFAST_S3_URL: https://s3.example.com
+  HOLDFAST_SHARDS: "4"
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+---
+apiVersion: v1
+kind: Service
+metadata:
+  annotations:
+    service.beta.openshift.io/serving-cert-secret-name: "null"
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+spec:
+  ports:
+  - name: s3
+    port: 9000
+    protocol: TCP
+    targetPort: s3
+  - name: ops
+    port: 9002
+    protocol: TCP
+    targetPort: ops
+  - name: console
+    port: 9004
+    protocol: TCP
+    targetPort: console
+  selector:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+---
+apiVersion: v1
+kind: Service
+metadata:
+  annotations:
+    service.beta.openshift.io/serving-cert-secret-name: "null"
+  labels:
+    app.kubernetes.io/component: replica
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-peers
+spec:
+  clusterIP: None
+  ports:
+  - name: peers
+    port: 9003
+    protocol: TCP
+    targetPort: peers
+  - name: ops
+    port: 9002
+    protocol: TCP
+    targetPort: ops
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: replica
+    app.kubernetes.io/name: holdfast
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-gateway
+spec:
+  revisionHistoryLimit: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: gateway
+      app.kubernetes.io/name: holdfast
+  strategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: gateway
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+    spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: gateway
+                  app.kubernetes.io/name: holdfast
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - gateway
+        env:
+        - name: HOLDFAST_PEER_CA
+          value: /etc/holdfast/peer-tls/ca.crt
+        - name: HOLDFAST_PEER_CERT
+          value: /etc/holdfast/peer-tls/tls.crt
+        - name: HOLDFAST_PEER_KEY
+          value: /etc/holdfast/peer-tls/tls.key
+        - name: HOLDFAST_TLS_CERT
+          value: /etc/holdfast/tls/tls.crt
+        - name: HOLDFAST_TLS_KEY
+          value: /etc/holdfast/tls/tls.key
+        - name: HOLDFAST_TLS_PLAIN
+          value: admin,ops
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: HOLDFAST_PEERS
+          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: HOLDFAST_CLUSTER_SECRET_FILE
+          value: /etc/holdfast/secret/cluster-secret
+        - name: HOLDFAST_OTHER_CLUSTER_SECRET
+          valueFrom:
+            secretKeyRef:
+              key: other-cluster-secret
+              name: holdfast
+              optional: true
+        - name: HOLDFAST_ROOT_ACCESS_KEY_FILE
+          value: /etc/holdfast/secret/root-access-key
+        - name: HOLDFAST_ROOT_SECRET_KEY_FILE
+          value: /etc/holdfast/secret/root-secret-key
+        envFrom:
+        - configMapRef:
+            name: holdfast
+        image: ghcr.io/holdfast-s3/holdfast:0.1.0
+        imagePullPolicy: IfNotPresent
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /health/live
+            port: ops
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: holdfast
+        ports:
+        - containerPort: 9000
+          name: s3
+          protocol: TCP
+        - containerPort: 9004
+          name: console
+          protocol: TCP
+        - containerPort: 9002
+          name: ops
+          protocol: TCP
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /health/ready
+            port: ops
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 250m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /health/live
+            port: ops
+          periodSeconds: 1
+        volumeMounts:
+        - mountPath: /etc/holdfast/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/holdfast/peer-tls
+          name: peer-tls
+          readOnly: true
+        - mountPath: /etc/holdfast/secret
+          name: secret
+          readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: holdfast
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: gateway
+            app.kubernetes.io/name: holdfast
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      volumes:
+      - name: tls
+        secret:
+          secretName: holdfast-s3-tls
+      - name: peer-tls
+        secret:
+          secretName: holdfast-peers-tls
+      - name: secret
+        secret:
+          items:
+          - key: cluster-secret
+            path: cluster-secret
+          - key: root-access-key
+            path: root-access-key
+          - key: root-secret-key
+            path: root-secret-key
+          secretName: holdfast
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: replica
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+spec:
+  minReadySeconds: 10
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  podManagementPolicy: Parallel
+  replicas: 3
+  revisionHistoryLimit: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: replica
+      app.kubernetes.io/name: holdfast
+  serviceName: holdfast-peers
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: replica
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+    spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: replica
+                app.kubernetes.io/name: holdfast
+            topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - replica
+        env:
+        - name: HOLDFAST_PEER_CA
+          value: /etc/holdfast/peer-tls/ca.crt
+        - name: HOLDFAST_PEER_CERT
+          value: /etc/holdfast/peer-tls/tls.crt
+        - name: HOLDFAST_PEER_KEY
+          value: /etc/holdfast/peer-tls/tls.key
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: HOLDFAST_NAME
+          value: $(POD_NAME)
+        - name: HOLDFAST_PEERS
+          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: HOLDFAST_PEER_LISTEN
+          value: '[::]:9003'
+        - name: HOLDFAST_PEER_ADDRESS
+          value: $(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: HOLDFAST_DATA
+          value: /data
+        - name: HOLDFAST_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: HOLDFAST_CLUSTER_SECRET_FILE
+          value: /etc/holdfast/secret/cluster-secret
+        - name: HOLDFAST_OTHER_CLUSTER_SECRET
+          valueFrom:
+            secretKeyRef:
+              key: other-cluster-secret
+              name: holdfast
+              optional: true
+        envFrom:
+        - configMapRef:
+            name: holdfast
+        image: ghcr.io/holdfast-s3/holdfast:0.1.0
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - /usr/bin/holdfast
+              - cluster
+              - drained
+              - --wait
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /health/live
+            port: ops
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: holdfast
+        ports:
+        - containerPort: 9003
+          name: peers
+          protocol: TCP
+        - containerPort: 9002
+          name: ops
+          protocol: TCP
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /health/ready
+            port: ops
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 2Gi
+          requests:
+            cpu: 500m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 150
+          httpGet:
+            path: /health/live
+            port: ops
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/holdfast/peer-tls
+          name: peer-tls
+          readOnly: true
+        - mountPath: /data
+          name: data
+        - mountPath: /etc/holdfast/secret
+          name: secret
+          readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 1001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: holdfast
+      terminationGracePeriodSeconds: 3600
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: replica
+            app.kubernetes.io/name: holdfast
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      volumes:
+      - name: peer-tls
+        secret:
+          secretName: holdfast-peers-tls
+      - name: secret
+        secret:
+          items:
+          - key: cluster-secret
+            path: cluster-secret
+          secretName: holdfast
+  volumeClaimTemplates:
+  - metadata:
+      labels:
+        app.kubernetes.io/component: replica
+        app.kubernetes.io/name: holdfast
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 100Gi
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: replica
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: replica
+      app.kubernetes.io/name: holdfast
+  unhealthyPodEvictionPolicy: IfHealthyBudget
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-gateway
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: gateway
+      app.kubernetes.io/name: holdfast
+  unhealthyPodEvictionPolicy: IfHealthyBudget
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-gateway
+spec:
+  behavior:
+    scaleDown:
+      stabilizationWindowSeconds: 300
+  maxReplicas: 6
+  metrics:
+  - resource:
+      name: cpu
+      target:
+        averageUtilization: 75
+        type: Utilization
+    type: Resource
+  minReplicas: 2
+  scaleTargetRef:
+    apiVersion: apps/v1
+    kind: Deployment
+    name: holdfast-gateway
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/load-balance: ewma
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
+    nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-send-timeout: "600"
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast
+spec:
+  ingressClassName: nginx
+  rules:
+  - host: s3.example.com
+    http:
+      paths:
+      - backend:
+          service:
+            name: holdfast
+            port:
+              name: s3
+        path: /
+        pathType: Prefix
+  tls:
+  - hosts:
+    - s3.example.com
+    secretName: holdfast-ingress-tls
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/load-balance: ewma
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
+    nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-send-timeout: "600"
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-console
+spec:
+  ingressClassName: nginx
+  rules:
+  - host: console.example.com
+    http:
+      paths:
+      - backend:
+          service:
+            name: holdfast
+            port:
+              name: console
+        path: /
+        pathType: Prefix
+  tls:
+  - hosts:
+    - console.example.com
+    secretName: holdfast-console-tls
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: gateway
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-gateway
+spec:
+  egress:
+  - ports:
+    - port: 9003
+      protocol: TCP
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: replica
+          app.kubernetes.io/name: holdfast
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+  - ports:
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
+    to:
+    - namespaceSelector: {}
+  ingress:
+  - ports:
+    - port: s3
+      protocol: TCP
+  - from:
+    - namespaceSelector: {}
+    ports:
+    - port: ops
+      protocol: TCP
+  - ports:
+    - port: console
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: gateway
+      app.kubernetes.io/name: holdfast
+  policyTypes:
+  - Ingress
+  - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: replica
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-replica
+spec:
+  egress:
+  - ports:
+    - port: 9003
+      protocol: TCP
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: replica
+          app.kubernetes.io/name: holdfast
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+  - ports:
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
+    to:
+    - namespaceSelector: {}
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: holdfast
+    ports:
+    - port: peers
+      protocol: TCP
+  - from:
+    - namespaceSelector: {}
+    ports:
+    - port: ops
+      protocol: TCP
+  - ports:
+    - port: console
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: replica
+      app.kubernetes.io/name: holdfast
+  policyTypes:
+  - Ingress
+  - Egress

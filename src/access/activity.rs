@@ -1,0 +1,104 @@
+//! The audit records of the whole cluster: this process tells its own to every node, and asks the nodes for everybody's.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_TELL, Entry, Filter};
+use holdfast_wire::service::Body;
+use holdfast_wire::transport::{Client, Target, decode, encode};
+use tokio::time::sleep;
+
+use super::audit::Log;
+use crate::cluster::Cluster;
+use crate::status;
+
+/// Between two looks for new records: somebody who was refused asks why at once, and perhaps another gateway.
+const EVERY: Duration = Duration::from_secs(1);
+/// The same after no node has taken them, as before an upgrade of the nodes.
+const AGAIN: Duration = Duration::from_secs(10);
+/// For a node's answer.
+const WITHIN: Duration = Duration::from_secs(2);
+
+/// Exchanges records with the nodes.
+pub struct Activity {
+    log: Log,
+    cluster: Cluster,
+    client: Client,
+    name: String,
+    /// The number of the last record that some node has taken.
+    told: AtomicU64,
+}
+
+/// What was found.
+pub struct Found {
+    /// The newest first.
+    pub entries: Vec<Entry>,
+    /// Whether any node has answered: otherwise these are this process's alone.
+    pub everywhere: bool,
+}
+
+impl Activity {
+    /// Of the process called `name`, which writes to `log`.
+    pub fn new(log: Log, cluster: Cluster, client: Client, name: String) -> Self {
+        Self { log, cluster, client, name, told: AtomicU64::new(0) }
+    }
+
+    /// What this process is called.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Tells new records, for ever.
+    pub async fn watch(&self) {
+        loop {
+            sleep(if self.tell().await { EVERY } else { AGAIN }).await;
+        }
+    }
+
+    /// Tells new records once; `false`: no node took them. One node is enough, because readers ask all.
+    pub async fn tell(&self) -> bool {
+        let entries = self.named(self.log.since(self.told.load(Ordering::Relaxed)));
+        let Some(last) = entries.last() else { return true };
+        let taken = !self.ask_nodes(AUDIT_TELL, encode(&entries)).await.is_empty();
+        if taken {
+            self.told.store(last.number, Ordering::Relaxed);
+        }
+        taken
+    }
+
+    /// The newest records of all processes, each once.
+    pub async fn find(&self, filter: &Filter) -> Found {
+        let answers = self.ask_nodes(AUDIT_FIND, encode(filter)).await;
+        let answers: Vec<Vec<Entry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
+        let everywhere = !answers.is_empty();
+        let mut entries = self.named(self.log.find(filter));
+        entries.extend(answers.into_iter().flatten());
+        entries.sort_by(|a, b| (b.time_ms, b.number, &b.request).cmp(&(a.time_ms, a.number, &a.request)));
+        entries.dedup();
+        entries.truncate(filter.limit);
+        Found { entries, everywhere }
+    }
+
+    fn named(&self, own: Vec<Entry>) -> Vec<Entry> {
+        own.into_iter().map(|entry| Entry { gateway: self.name.clone(), ..entry }).collect()
+    }
+
+    /// The answers of those living nodes that give one.
+    async fn ask_nodes(&self, path: &'static str, head: Bytes) -> Vec<Bytes> {
+        let Some(view) = self.cluster.view().await else { return Vec::new() };
+        let mut asks = Vec::new();
+        for (heartbeat, age_ms) in &view.heartbeats {
+            if status::is_alive(*age_ms) {
+                let (node, head) = (&heartbeat.node, head.clone());
+                let target = Target { address: node.address.clone(), cluster: Some(view.cluster), node: Some(node.id) };
+                asks.push(async move {
+                    let answer = self.client.exchange(&target, path, head, Body::empty(), WITHIN).await;
+                    answer.map(|(head, _)| head).inspect_err(|error| tracing::debug!(path, %error, "no answer"))
+                });
+            }
+        }
+        join_all(asks).await.into_iter().flatten().collect()
+    }
+}
