@@ -501,7 +501,7 @@ spec:
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:
-  name: holdfast
+  name: holdfast-console
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
@@ -511,7 +511,7 @@ metadata:
 spec:
   parentRefs:
     - name: shared
-  hostnames: ["s3.example.com"]
+  hostnames: ["console.example.com"]
   rules:
     - backendRefs:
         - {name: holdfast, port: 9004}

@@ -5,6 +5,7 @@ import json
 import os
 import statistics
 import time
+import urllib.request
 
 from clients import BUCKET, Clients, connect
 from engine import docker, run, until
@@ -74,6 +75,15 @@ class Cluster:
         run("aws", "s3", "cp", str(sent), f"s3://{BUCKET}/a/b", env=env)
         run("aws", "s3", "cp", f"s3://{BUCKET}/a/b", str(back), env=env)
         assert sent.read_bytes() == back.read_bytes()
+        until("the console answers", self.console)
+
+    def console(self):
+        """Whether its page comes through the balancer."""
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{os.environ['HOLDFAST_CONSOLE_PORT']}", timeout=5) as page:
+                return b"<title>Holdfast" in page.read()
+        except OSError:
+            return False
 
     def faults(self):
         """Replicas are killed, paused, cut off and recreated."""

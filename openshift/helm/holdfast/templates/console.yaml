@@ -48,14 +48,11 @@ spec:
 {{- end }}
 {{- with .Values.tlsRoute }}
 {{- if .enabled }}
-{{- if eq (include "holdfast.plain" $) "true" }}
-{{- fail "tlsRoute: TLS ends at the gateways, so they need it: neither tls.mode=none nor route.termination=edge" }}
-{{- end }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ $.Release.Name }}-console
   labels:
     {{- include "holdfast.labels" $ | nindent 4 }}
 spec:
@@ -67,7 +64,7 @@ spec:
       {{- with .gateway.sectionName }}
       sectionName: {{ . }}
       {{- end }}
-  hostnames: [{{ required "tlsRoute.host: the host that clients use" .host | quote }}]
+  hostnames: [{{ $.Values.console.host | quote }}]
   rules:
     - backendRefs:
         - {name: {{ $.Release.Name }}, port: 9004}
