@@ -13,6 +13,8 @@ import { confirm, trouble } from "./dialog.js";
 const AT_ONCE = 4;
 /** Lines that are shown. */
 const SHOWN = 50;
+/** Between two drawings, milliseconds: each takes longer than a small upload. */
+const REDRAW = 400;
 
 /** @type {Upload[]} */
 let all = [];
@@ -50,8 +52,8 @@ function clear() {
 }
 
 function draw() {
-  cancelAnimationFrame(drawn);
-  drawn = requestAnimationFrame(() => {
+  drawn ||= setTimeout(() => {
+    drawn = 0;
     panel.hidden = !all.length;
     if (!all.length) return;
     const open = under().length;
@@ -67,7 +69,7 @@ function draw() {
     const order = { failed: 0, sending: 1, waiting: 2, skipped: 3, same: 4, done: 5 };
     const shown = [...all].sort((one, other) => order[one.state] - order[other.state]).slice(0, SHOWN);
     replace(lines, shown.map(line), all.length > SHOWN && el("li", { class: "rest" }, `and ${several(all.length - SHOWN, "more file", "more files")}`));
-  });
+  }, panel.hidden || !under().length ? 0 : REDRAW);
 }
 
 /** @param {Upload} upload */

@@ -45,7 +45,7 @@ pub fn relying_party(config: &Config, nets: Nets) -> Option<RelyingParty> {
 
 /// What people know this process by: its node's name, or that of its machine or pod.
 pub fn name(config: &Config, files: &dyn Files) -> String {
-    let host = file::read(files, "/etc/hostname".as_ref()).unwrap_or_default();
+    let host = file::read(files, "/etc/hostname".as_ref()).ok().flatten().unwrap_or_default();
     let host = String::from_utf8_lossy(&host);
     [config.name.as_str(), host.trim()]
         .into_iter()

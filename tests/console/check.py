@@ -353,7 +353,7 @@ parser.add_argument("--stop", help="a node that may be stopped for a while: NAME
 parser.add_argument("--keys", type=int, default=1010, help="objects of the large bucket: more than a page")
 with opened(parser.parse_args()) as there:
     if there.given.binary:
-        there.dev("--nodes", "1")
+        there.dev()
     elif not (there.given.console and there.given.s3):
         parser.error("say --console and --s3, or --binary")
     there.s3 = there.client(**KEYS)

@@ -99,6 +99,6 @@ parser = arguments(__doc__)
 parser.add_argument("--into", type=pathlib.Path, required=True)
 parser.add_argument("--all", action="store_true")
 with opened(parser.parse_args()) as fresh:
-    fresh.dev()
+    fresh.dev(nodes=1 if fresh.given.all else 3)
     shown = fresh.page()
     (everything if fresh.given.all else documentation)(fresh, shown, furnish(fresh, shown))

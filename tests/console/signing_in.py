@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from stand_ins import Provider, Proxy
 from world import KEYS, arguments, call, named, opened, pick, policy, run, sign_in
 
-PROXY_SECRET = "what the proxy: proves itself by"
+PROXY_SECRET = "the-secret:of-the-proxy"
 
 
 def role(root, name, trust):

@@ -28,13 +28,13 @@ class World:
         self.given, self.browser, self.ending, self.kept = given, browser, ending, None
         self.files = pathlib.Path(ending.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-console-")))
 
-    def dev(self, *flags, **settings):
+    def dev(self, nodes=1, **settings):
         """Starts `holdfast dev` on free ports, and goes where it says."""
         settings |= {"ROOT_ACCESS_KEY": KEYS["aws_access_key_id"], "ROOT_SECRET_KEY": KEYS["aws_secret_access_key"]}
         settings |= {f"{port}_LISTEN": "127.0.0.1:0" for port in ("S3", "ADMIN", "OPS", "CONSOLE")}
         said = self.files / "dev.log"
         with said.open("w") as log:
-            process = subprocess.Popen([self.given.binary, "dev", "--data", self.files / "data", *flags], stdout=log, stderr=log,
+            process = subprocess.Popen([self.given.binary, "dev", "--data", self.files / "data", "--nodes", str(nodes)], stdout=log, stderr=log,
                                        env={f"HOLDFAST_{name}": value for name, value in settings.items()})
         self.ending.callback(process.wait)
         self.ending.callback(process.kill)

@@ -351,13 +351,19 @@ async fn on_dev(script: &str, args: &[&str]) -> Test {
     in_a_browser(script, &[&["--binary", &*program.to_string_lossy()], args].concat(), None).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn people_find_what_they_need() {
+    on_dev("check.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn people_see_which_node_is_silent() {
     on_cluster(Options::untimed(), async |cluster| -> Test {
         let (console, s3) = (format!("http://{}", at(cluster, 0)), cluster.endpoint(0));
         let stopped = cluster.node(2);
         let stop = format!("{}={}", stopped.name, stopped.pid().expect("it runs"));
-        in_a_browser("check.py", &["--console", &console, "--s3", &s3, "--stop", &stop], Some(cluster.keys())).await
+        let args = ["--console", &console, "--s3", &s3, "--stop", &stop, "a_silent_node_is_named"];
+        in_a_browser("check.py", &args, Some(cluster.keys())).await
     })
     .await;
 }
