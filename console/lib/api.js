@@ -183,7 +183,7 @@ function fault(request) {
     return (found?.[1] ?? "").replace(/&(lt|gt|quot|apos|amp);/g, (c) => TEXT[/** @type {keyof typeof TEXT} */ (c)]);
   };
   const status = request.status;
-  const message = part("Message") || (status === 404 ? "There is no such object" : status === 403 ? "You may not do that" : `S3 answers ${status}`);
+  const message = part("Message") || (status === 404 ? "There is no such object" : status === 403 ? "You may not do that" : status === 503 ? "The cluster does not answer now: try again" : `S3 answers ${status}`);
   return new Failure(message, { status, code: part("Code"), request: request.getResponseHeader("x-amz-request-id") ?? "" });
 }
 

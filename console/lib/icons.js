@@ -18,7 +18,7 @@ const PATHS = {
   copy: "M9 9h11v11H9ZM5 15H4V4h11v1",
   search: "M10.5 4a6.5 6.5 0 1 1 0 13 6.5 6.5 0 0 1 0-13Zm5 11.5L20 20",
   down: "m6 9 6 6 6-6",
-  more: "M5 12h.01M12 12h.01M19 12h.01",
+  sliders: "M4 7h16M4 17h16M9 4v6m6 4v6",
 };
 
 /** @param {keyof typeof PATHS} name */

@@ -23,7 +23,7 @@ export async function browse(bucket, prefix, left) {
   const begun = el("section", { class: "card", hidden: true });
   const links = el("div", { class: "acts links" });
   const tools = el("div", { class: "tools" });
-  const find = el("input", { type: "search", placeholder: "Names that begin with…", "aria-label": "Names that begin with", oninput: () => {
+  const find = el("input", { type: "search", placeholder: "Begins with…", "aria-label": "Names that begin with", oninput: () => {
     clearTimeout(typing);
     typing = setTimeout(load, 250);
   } });
@@ -64,7 +64,7 @@ export async function browse(bucket, prefix, left) {
     if (typed) find.focus();
     replace(links, may?.read && may.list && el("button", { type: "button", class: "quiet", title: "Download this folder as a zip", onclick: () => zip(prefix) }, icon("download"), "Zip"),
       may?.versions && el("a", { class: "button quiet", href: to("deleted", bucket, prefix) }, icon("undo"), "Deleted files"),
-      !prefix && may?.configure && el("a", { class: "button quiet", href: to("settings", bucket) }, icon("more"), "Settings"));
+      !prefix && may?.configure && el("a", { class: "button quiet", href: to("settings", bucket) }, icon("sliders"), "Settings"));
   }
 
   function folder() {

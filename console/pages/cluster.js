@@ -72,8 +72,9 @@ function row({ name, alive, draining, not_ready, version, load }, leads) {
 
 /** @param {number[]} values */
 function plot(values) {
+  if (values.length === 1) values = [values[0], values[0]];
   const [width, height, top] = [96, 24, Math.max(1000, ...values)];
-  const points = values.map((value, at) => `${(width - (values.length - 1 - at) * (width / Math.max(1, values.length - 1))).toFixed(1)},${(height - 1 - (value / top) * (height - 2)).toFixed(1)}`);
+  const points = values.map((value, at) => `${(width - (values.length - 1 - at) * (width / (values.length - 1))).toFixed(1)},${(height - 1 - (value / top) * (height - 2)).toFixed(1)}`);
   return svg("svg", { viewBox: `0 0 ${width} ${height}`, class: "plot", "aria-hidden": "true" }, svg("polyline", { points: points.join(" ") }));
 }
 

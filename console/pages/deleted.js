@@ -68,9 +68,9 @@ export async function deleted(bucket, prefix, left) {
     replace(acts, may && free.length > 1 && el("button", { type: "button", class: "primary", onclick: () => back(free) }, icon("undo"), `Bring back ${several(free.length, "file")}`));
     const hint = versioned ? "In a bucket that keeps versions, deleted files stay until somebody removes their versions." : "Deleted and replaced files are kept for an hour, unless an operator has set another time.";
     replace(body, el("p", { class: "hint" }, hint), all.length || next
-      ? [el("table", { class: "files" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Name"), el("th", { scope: "col", class: "number" }, "Size"),
+      ? [el("table", { class: "files gone" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Name"), el("th", { scope: "col", class: "number" }, versioned ? el("span", { class: "unseen" }, "Size") : "Size"),
         el("th", { scope: "col", class: "minor" }, "Deleted"), el("td", {}))), rows), more]
-      : empty("check", "Nothing that was deleted can be brought back"));
+      : empty("check", "No deleted files"));
   };
   await load().catch((error) => left.aborted || replace(body, trouble(error)));
 }

@@ -107,7 +107,7 @@ async function past(into, bucket, key, there) {
     el("td", { class: "number" }, marker ? "deleted" : size(bytes)),
     el("td", {}, el("div", { class: "acts" },
       !marker && el("button", { type: "button", class: "quiet folds", title: "Download", "aria-label": "Download this version", onclick: () => attempt(wrong, () => download(bucket, key, id)) }, icon("download"), el("span", {}, "Download")),
-      !marker && !latest && there.may.write && there.may.read_version && el("button", { type: "button", class: "quiet", onclick: () => revive(id) }, icon("undo"), "Make current"),
+      !marker && !latest && there.may.write && there.may.read_version && el("button", { type: "button", class: "quiet folds", title: "Make current", onclick: () => revive(id) }, icon("undo"), el("span", {}, "Make current")),
       !latest && there.may.delete_version && el("button", { type: "button", class: "quiet icon-only", "aria-label": "Delete this version", title: "Delete this version", onclick: () => drop(id) }, icon("trash")))));
   replace(into, el("h2", {}, "Versions"), wrong, el("table", {},
     el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Written"), el("th", { scope: "col", class: "number" }, "Size"), el("td", {}))), el("tbody", {}, own.map(row))));

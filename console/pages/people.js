@@ -36,7 +36,7 @@ export async function people(kind, _, left) {
   const body = el("div", { class: "stack" }, waiting());
   const head = el("div", { class: "acts" });
   const tabs = el("nav", { class: "tabs", "aria-label": "Kinds" }, Object.entries(KINDS).map(([id, label]) => el("a", { href: to("people", id), "aria-current": id === shown && "page" }, label)));
-  page("people", KINDS[shown], el("div", { class: "head" }, el("h1", {}, "People and rights"), head), tabs, body);
+  page("people", KINDS[shown], el("div", { class: "head" }, el("h1", {}, "People"), head), tabs, body);
   const load = async () => {
     const [users, groups, roles, policies, keys] = await Promise.all(["users", "groups", "roles", "policies", "keys"].map((what) => call("GET", `v1/${what}`)));
     if (left.aborted) return;

@@ -15,10 +15,10 @@ import { grant } from "../parts/policy.js";
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = [versions, quota, lifecycle, policy].map((part) => ({ part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versions: versions, Space: quota, "Lifecycle rules": lifecycle, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
-  await Promise.all(parts.map(({ part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, trouble(error)))));
+  await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));
 }
 
 /** @param {HTMLElement} box @param {string} bucket */
@@ -78,7 +78,7 @@ function told(rule) {
 async function lifecycle(box, bucket, own) {
   const { rules } = /** @type {{rules: Rule[]}} */ (await call("GET", `${own}/lifecycle`));
   const wrong = el("div", {});
-  const [prefix, days] = [el("input", { placeholder: "whole bucket, or folder/", spellcheck: "false" }), el("input", { type: "number", min: 1, max: 36_500, value: "30", required: true })];
+  const [prefix, days] = [el("input", { placeholder: "all, or folder/", spellcheck: "false" }), el("input", { type: "number", min: 1, max: 36_500, value: "30", required: true })];
   const what = el("select", {}, el("option", { value: "objects" }, "Delete objects"), el("option", { value: "versions" }, "Delete older versions"), el("option", { value: "uploads" }, "End unfinished uploads"));
   // What is there stays as S3 has it: the page knows only some of what rules can say.
   const change = async (/** @type {(rule: Element) => boolean} */ stays, /** @type {string} */ more) => {

@@ -14,7 +14,7 @@ use crate::http::Content;
 /// Asked by POST, and changes nothing.
 const QUESTIONS: [&str; 1] = ["explain"];
 /// Fields of bodies that name what a request is about.
-const NAMES: [&str; 4] = ["node", "access_key", "bucket", "name"];
+const NAMES: [&str; 5] = ["node", "access_key", "bucket", "name", "user"];
 
 /// Who asks from where, on which request.
 #[derive(Clone, Debug)]

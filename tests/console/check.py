@@ -278,13 +278,17 @@ def everything_works_below_a_path(world):
 
 def pages_can_be_used_by_everybody(world):
     """By axe's rules, without a mouse, and on a narrow screen."""
-    places = [("buckets",), ("browse", "plain", ""), ("object", "plain", "one.txt"), ("deleted", "plain", ""), ("settings", "plain"), ("connect",),
+    places = [("buckets",), ("browse", "plain", ""), ("object", "versioned", "one.txt"),
+              ("deleted", "plain", ""), ("settings", "plain"), ("connect",),
               ("people", "users"), ("people", "policies"), ("activity",), ("why",), ("live",), ("cluster",)]
+    world.s3.put_object(Bucket="versioned", Key="one.txt", Body=b"a second version")
     wrong, page = [], world.page(viewport={"width": 360, "height": 740})
     page.evaluate(Axe().axe_script)
     for place in places:
         world.open(page, *place)
         settle(page)
+        if place[0] == "object":
+            expect(named(page, "heading", "Versions")).to_be_visible()
         for scheme, rules in [("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})]:
             page.emulate_media(color_scheme=scheme)
             for rule in page.evaluate("async (rules) => (await axe.run({ ...rules, resultTypes: ['violations'], preload: false })).violations", rules):

@@ -87,7 +87,7 @@ def everything(world, page, request):
     take("data-share")
     page.reload()
     settle(page)
-    failing = re.compile(r"/(s3\?|v1/|buckets$|activity)")
+    failing = re.compile(r"/(s3\?|v1/|buckets$|activity($|\?))")
     page.route(failing, lambda route: route.fulfill(status=503, json={"error": "the cluster does not answer now: try again"}))
     tour("error", places)
     named(page, "button", "Sign out").click()
