@@ -31,6 +31,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::access::activity::Activity;
 use crate::access::provision::Provision;
 use crate::access::remote::Outside;
 use crate::access::{Access, AccessError, audit};
@@ -133,6 +134,7 @@ pub struct Process {
     buckets: TaskTracker,
     stop: CancellationToken,
     cluster: Cluster,
+    activity: Arc<Activity>,
     ops: Arc<Ops>,
     servers: Vec<HttpServer>,
     tls: Arc<Tls>,
@@ -243,7 +245,7 @@ impl Process {
                 &config,
                 root,
                 (&router, elsewhere, cache),
-                (&seams, providers),
+                (&seams, providers.clone()),
                 counters.clone(),
                 faults.as_deref(),
                 audit.clone(),
@@ -262,7 +264,8 @@ impl Process {
             buckets.spawn(stop.clone().run_until_cancelled_owned(making));
             gateway = Some(S3 { server, tasks, router });
         }
-        let cluster = Cluster::new(membership.clone(), client, &seams).with_remotes(remotes);
+        let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
+        let activity = Arc::new(Activity::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as Waiting).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
@@ -292,6 +295,8 @@ impl Process {
                 keyring,
                 buckets: Arc::new(router.clone()),
                 api,
+                activity: activity.clone(),
+                oidc: gateway::relying_party(&config, providers),
                 secret: (!config.cluster_secret.reveal().is_empty()).then(|| secret(&config)),
                 stop: stop.clone(),
             });
@@ -305,7 +310,7 @@ impl Process {
             servers.push(HttpServer::start(listener, Arc::new(OpsHandler(ops.clone()))));
         }
         buckets.close();
-        Ok(Process { nodes, membership, gateway, buckets, stop, cluster, ops, servers, tls: certificates })
+        Ok(Process { nodes, membership, gateway, buckets, stop, cluster, activity, ops, servers, tls: certificates })
     }
 
     /// Waits until every group has a leader, every node of the process is ready, and the default buckets exist.
@@ -327,9 +332,9 @@ impl Process {
         self.buckets.wait().await;
     }
 
-    /// Takes over rotated certificates, and knows since when something is wrong with the cluster; for ever.
+    /// Takes over rotated certificates, passes audit records on, and knows since when something is wrong with the cluster; for ever.
     pub async fn keep_watch(&self) {
-        tokio::join!(self.tls.watch(), self.cluster.watch());
+        tokio::join!(self.tls.watch(), self.cluster.watch(), self.activity.watch());
     }
 
     /// Resolves with the reason once a replica cannot go on: the process must end at once.
@@ -357,6 +362,7 @@ impl Process {
         self.buckets.wait().await;
         if let Some(S3 { server, tasks, .. }) = self.gateway {
             server.stop().await;
+            self.activity.tell().await;
             tasks.close();
             if timeout(TASKS_WITHIN, tasks.wait()).await.is_err() {
                 tracing::warn!(tasks = tasks.len(), "work of clients that have left is cut off");

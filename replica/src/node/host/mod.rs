@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::router::Router;
+use holdfast_wire::audit::Recent;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -72,6 +73,8 @@ pub struct Host {
     staged: Staged,
     root_locks: RootLocks,
     tasks: Tasks,
+    /// The audit records that gateways have told.
+    activity: Mutex<Recent>,
     load: LoadMeter,
     /// Something that heartbeats tell has changed.
     news: watch::Sender<u64>,
@@ -120,6 +123,7 @@ impl Host {
             staged: Staged::default(),
             root_locks: RootLocks::default(),
             tasks,
+            activity: Mutex::default(),
             load: LoadMeter::default(),
             news: watch::channel(0).0,
             started: watch::channel(false).0,
@@ -199,6 +203,10 @@ impl Host {
     /// What is wanted of blobs.
     pub(crate) fn repair(&self) -> &Repair {
         &self.tasks.repair
+    }
+
+    pub(crate) fn activity(&self) -> &Mutex<Recent> {
+        &self.activity
     }
 
     pub(crate) fn engine(&self) -> &dyn Engine {
