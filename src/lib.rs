@@ -65,6 +65,7 @@ fn run(release: Release, cli: Cli) -> Done {
         Cli::Trace { query, json, flags } => command::trace::run(&query, json, flags),
         Cli::Backup { action, json, flags } => command::backup::run(action, json, flags),
         Cli::Import { asked, json, flags } => command::import::run(asked, json, flags),
+        Cli::Migrate(asked) => command::migrate::run(asked),
         Cli::Verify { json, flags } => command::verify::run(flags, json),
         Cli::Salvage { yes, json, flags } => command::salvage::run(flags, yes, json),
         Cli::Certs(action) => command::certs::run(&action, &sources()).map_err(misused).map(lines),

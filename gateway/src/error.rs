@@ -107,7 +107,11 @@ fn of_shard(refusal: Refusal) -> S3Error {
         Refusal::InvalidPartOrder => s3_error!(InvalidPartOrder),
         Refusal::PartTooSmall { .. } => s3_error!(EntityTooSmall),
         Refusal::QuotaExceeded => quota_exceeded(),
-        Refusal::SourceChanged | Refusal::WrongShard | Refusal::ShareUsedUp { .. } => slow_down(),
+        Refusal::SourceChanged
+        | Refusal::Elsewhere
+        | Refusal::NotAwaited
+        | Refusal::WrongShard
+        | Refusal::ShareUsedUp { .. } => slow_down(),
     }
 }
 
@@ -118,6 +122,7 @@ fn quota_exceeded() -> S3Error {
 fn of_read(reason: NotRead) -> S3Error {
     match reason {
         NotRead::NoSuchBucket => s3_error!(NoSuchBucket),
+        NotRead::Elsewhere => slow_down(),
         NotRead::NoSuchKey => s3_error!(NoSuchKey),
         NotRead::NoSuchVersion => s3_error!(NoSuchVersion, "The specified version does not exist."),
         NotRead::DeleteMarker { summary, named } => of_marker(&summary, named),

@@ -10,6 +10,7 @@ pub mod explain;
 pub mod grant;
 pub mod limits;
 pub mod minio;
+pub mod moving;
 pub mod print;
 pub mod provision;
 pub mod question;
@@ -139,6 +140,9 @@ pub enum AccessError {
         /// Why.
         why: String,
     },
+    /// A move cannot do that now.
+    #[error("bucket {0:?} {1}")]
+    Move(String, moving::NotNow),
     /// Others kept changing the identities.
     #[error("others keep changing the identities: try again")]
     Contention,

@@ -16,6 +16,7 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::{Elsewhere, KEYS, Remote, RemoteRefusal, Remotes, Setting};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketName, RequestId};
+use holdfast_wire::moving::Origin;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::seal::Seal;
@@ -158,7 +159,7 @@ impl Access {
     pub async fn show_remotes(&self) -> Result<Vec<RemoteView>, AccessError> {
         let (remotes, buckets) = (self.remotes().await?, self.buckets().await?);
         let there = |name: &str| {
-            let is_there = |bucket: &&Bucket| Elsewhere::of(bucket).is_some_and(|at| at.remote == name);
+            let is_there = |bucket: &&Bucket| Elsewhere::needed_by(bucket).is_some_and(|at| at.remote == name);
             buckets.iter().filter(is_there).map(|bucket| bucket.name.to_string()).collect()
         };
         let view = |(name, remote): (String, Remote)| RemoteView {
@@ -289,7 +290,7 @@ impl Access {
         let works = greeted.is_ok();
         let mut buckets = BTreeMap::new();
         for bucket in self.buckets().await?.into_iter().filter(|_| works) {
-            let Some(at) = Elsewhere::of(&bucket).filter(|at| at.remote == name) else { continue };
+            let Some(at) = Elsewhere::needed_by(&bucket).filter(|at| at.remote == name) else { continue };
             let state = match has(&store, &at.bucket).await {
                 Ok(true) => Ok(()),
                 Ok(false) => Err(format!("there is no bucket {:?}", at.bucket)),
@@ -315,6 +316,8 @@ impl Access {
         }
         match self.bucket(name).await {
             Ok(bucket) if Elsewhere::of(&bucket).as_ref() == Some(&at) => return Ok(bucket),
+            // A provision file may still say where it came from.
+            Ok(bucket) if Origin::of(&bucket).is_some_and(|origin| origin.at == at) => return Ok(bucket),
             Ok(_) => return Err(wrong(remote, format!("there is another bucket {name:?} here already"))),
             Err(AccessError::NoSuchBucket(_)) => {}
             Err(error) => return Err(error),

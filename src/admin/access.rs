@@ -411,6 +411,7 @@ fn status(problem: &AccessError) -> StatusCode {
         | AccessError::Refused(_)
         | AccessError::Blocked(_)
         | AccessError::NotElsewhere(_)
+        | AccessError::Move(..)
         | AccessError::NoPlace(_)
         | AccessError::Remote { .. }
         | AccessError::Root(_) => StatusCode::CONFLICT,

@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod fault;
 pub mod grant;
 pub mod limits;
+pub mod moving;
 pub mod openapi;
 pub mod remote;
 pub mod route;
@@ -43,6 +44,7 @@ pub fn routes() -> impl Iterator<Item = &'static Route> {
         grant::ROUTES,
         limits::ROUTES,
         remote::ROUTES,
+        moving::ROUTES,
         undelete::ROUTES,
         fault::ROUTES,
         scrub::ROUTES,

@@ -80,6 +80,14 @@ pub const EXAMPLES: &[(&str, &[&str])] = &[
             "holdfast import photos --from http://minio:9000   # again and again: only changes are copied",
         ],
     ),
+    (
+        "migrate",
+        &[
+            "holdfast migrate photos                           # a bucket elsewhere comes here",
+            "holdfast migrate photos --from old                # one that is not known here yet",
+            "holdfast migrate finish photos",
+        ],
+    ),
     ("backup", &["holdfast backup create s3://backups/holdfast", "holdfast backup list s3://backups/holdfast"]),
     ("lifecycle", &["holdfast lifecycle show reports", "holdfast lifecycle dry-run reports"]),
     ("trace", &["holdfast trace --failed", "holdfast trace --operation PutObject"]),

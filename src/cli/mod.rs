@@ -6,6 +6,7 @@ mod certs;
 mod cluster;
 mod examples;
 mod import;
+pub mod migrate;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -78,6 +79,8 @@ pub enum Cli {
         /// The flags given, by name.
         flags: Flags,
     },
+    /// Move a bucket here from another store.
+    Migrate(migrate::Migrate),
     /// Check a data directory that nobody uses.
     Verify {
         /// Whether to print JSON.
@@ -276,6 +279,7 @@ pub fn command() -> Command {
         )
         .subcommand(backup::command())
         .subcommand(import::command())
+        .subcommand(migrate::command())
         .subcommand(
             every_flag(Command::new("doctor").about("Look at disk, clock, names, ports and limits, changing nothing"))
                 .arg(role_arg())
@@ -416,6 +420,7 @@ impl Cli {
             },
             "backup" => backup::parse(matches),
             "import" => import::parse(matches),
+            "migrate" => migrate::parse(matches),
             "doctor" => Cli::Doctor { role: role(matches), json: json(matches), flags: given(matches) },
             "trace" => {
                 let operation = matches.get_one::<String>("operation").map(|name| format!("operation={name}"));

@@ -13,6 +13,7 @@ pub mod fit;
 pub mod health;
 pub mod import;
 pub mod manual;
+pub mod migrate;
 pub mod minio;
 pub mod remove;
 pub mod salvage;

@@ -254,7 +254,7 @@ impl Process {
                 sources.push(Box::new(move || {
                     metrics::cache(&counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
                 }));
-                let (server, tasks, keyring) = gateway::start(
+                let (server, service, keyring) = gateway::start(
                     &config,
                     root,
                     (&router, elsewhere, cache),
@@ -264,6 +264,8 @@ impl Process {
                     audit.clone(),
                 )
                 .await?;
+                let tasks = service.tasks().clone();
+                tasks.spawn(stop.clone().run_until_cancelled_owned(service.move_buckets(seams.clone())));
                 (watched, keys) = (Some(counters.clone()), Some(keyring));
                 sources.push(Box::new(move || gateway_metrics::render(&counters)));
                 let counters = router.metrics().clone();

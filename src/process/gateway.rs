@@ -8,12 +8,11 @@ use holdfast_gateway::auth::{Buckets, Keyring, RootKey, Secret};
 use holdfast_gateway::cache::Cache;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::remote::{Everywhere, Remotes};
+use holdfast_gateway::remote::Remotes;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::sts::oidc::Nets;
 use holdfast_replica::node::faults::Faults;
 use holdfast_wire::seam::{Net, Seams};
-use tokio_util::task::TaskTracker;
 
 use super::compose::{StartError, secret};
 use super::ops;
@@ -35,7 +34,7 @@ pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources
     Ok(Nets { plain, https })
 }
 
-/// Starts the gateway; what outlives its clients, and its keys.
+/// Starts the gateway; what carries its operations out, and its keys.
 pub async fn start(
     config: &Config,
     root: &crate::config::RootKey,
@@ -44,7 +43,7 @@ pub async fn start(
     metrics: Arc<GatewayMetrics>,
     faults: Option<&Faults>,
     audit: audit::Log,
-) -> Result<(Gateway, TaskTracker, Arc<Keyring>), StartError> {
+) -> Result<(Gateway, S3Service, Arc<Keyring>), StartError> {
     let key = RootKey::new(root.access.clone(), Secret::new(root.secret.reveal()))?;
     let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key.clone());
     gateway.domains = config.s3_domains.clone();
@@ -70,14 +69,13 @@ pub async fn start(
     s3.keys.clone_from(&config.encryption_keys);
     s3.customer_keys_over_http = config.customer_keys_over_http;
     let service = S3Service::new(router.clone(), seams.random.clone(), s3);
-    let service = service.with_remotes(remotes.clone()).with_cache(cache);
+    let service = service.with_remotes(remotes).with_cache(cache);
     let view = router.clone();
     let readiness: Readiness = Arc::new(move || {
         let reasons = ops::not_ready(view.view().as_deref(), &[], false);
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     });
-    let tasks = service.tasks().clone();
-    let buckets: Arc<dyn Buckets> = Arc::new(Everywhere { router: router.clone(), remotes: remotes.clone() });
-    let server = Gateway::start(gateway, seams.clone(), service, Some(buckets), readiness, metrics).await?;
-    Ok((server, tasks, keyring))
+    let buckets: Arc<dyn Buckets> = Arc::new(service.clone());
+    let server = Gateway::start(gateway, seams.clone(), service.clone(), Some(buckets), readiness, metrics).await?;
+    Ok((server, service, keyring))
 }

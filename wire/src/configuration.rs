@@ -52,6 +52,8 @@ pub enum Document {
     Acl,
     /// Where the objects are, if not here: [`Elsewhere`](crate::elsewhere::Elsewhere).
     Elsewhere,
+    /// Where the objects come from, or came from: [`Origin`](crate::moving::Origin).
+    Origin,
 }
 
 /// A change of one bucket.

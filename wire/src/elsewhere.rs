@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::configuration::Document;
+use crate::moving::Origin;
 
 /// The most stores that a cluster knows.
 pub const REMOTES_MAX: usize = 64;
@@ -81,7 +82,7 @@ pub enum RemoteRefusal {
 }
 
 /// Where a bucket's objects are.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Elsewhere {
     /// The store's name.
     pub remote: String,
@@ -96,6 +97,12 @@ impl Elsewhere {
         // Without a slash it names no store that there can be, so nothing is taken for being here.
         let (remote, bucket) = text.split_once('/').unwrap_or((text, ""));
         Some(Self { remote: remote.to_owned(), bucket: bucket.to_owned() })
+    }
+
+    /// The place in another store that a bucket depends on: its objects are there, or still come from there.
+    pub fn needed_by(bucket: &Bucket) -> Option<Self> {
+        Self::of(bucket)
+            .or_else(|| Origin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
     }
 }
 

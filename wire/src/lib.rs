@@ -26,6 +26,7 @@ pub mod id;
 pub mod identity;
 pub mod lifecycle;
 pub mod lock;
+pub mod moving;
 pub mod object;
 pub mod placement;
 pub mod planted;

@@ -38,11 +38,15 @@ pub enum Fault {
     SyncRetried,
     /// What the cache has of a key is served whatever its record says.
     StaleBlock,
+    /// What a client deletes in a moving bucket is brought all the same.
+    DropForgotten,
+    /// A version that is brought covers what a client has written.
+    BroughtNewest,
 }
 
 impl Fault {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 17] = [
+    pub const ALL: [(&'static str, Self); 19] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -60,6 +64,8 @@ impl Fault {
         ("trailer-unsigned", Self::TrailerUnsigned),
         ("sync-retried", Self::SyncRetried),
         ("stale-block", Self::StaleBlock),
+        ("drop-forgotten", Self::DropForgotten),
+        ("brought-newest", Self::BroughtNewest),
     ];
 
     /// Whether this process has the bug: `HOLDFAST_PLANTED` names it.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::elsewhere::{Elsewhere, Remotes};
 use holdfast_wire::id::{BucketId, BucketName, GroupId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
@@ -144,10 +144,19 @@ impl Core {
     /// The bucket that now has the name of one that a shard does not know.
     pub async fn resolve_again(self: &Arc<Self>, old: &Bucket, deadline: Instant) -> Result<Arc<Bucket>, RouteError> {
         self.buckets.forget(&old.name, Some(old.id));
-        self.resolve(&old.name, deadline).await
+        let new = self.resolve(&old.name, deadline).await?;
+        if new.id != old.id && Elsewhere::needed_by(&new).is_some() {
+            // Shards alone cannot answer for it.
+            return Err(RouteError::SlowDown("the bucket was made anew, with objects in another store".to_owned()));
+        }
+        Ok(new)
     }
 
-    async fn ask_root(self: &Arc<Self>, root: RootRequest, deadline: Instant) -> Result<Response, RouteError> {
+    pub(super) async fn ask_root(
+        self: &Arc<Self>,
+        root: RootRequest,
+        deadline: Instant,
+    ) -> Result<Response, RouteError> {
         let request = |_, _| Request::Root(root.clone());
         let ask = Ask { group: &|view| has_map(view), request: &request, pace: Pace::Root, avoid: &[], deadline };
         Ok(self.ask(ask).await?.response)
@@ -160,7 +169,7 @@ impl Core {
         Ok(self.lead(Lead { group: &|view| has_map(view), request: &request, attempt, deadline }).await?.response)
     }
 
-    async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
+    pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
         let removals = self.buckets.removals();
         match self.lead_root(root).await? {
             Response::Bucket(bucket) => {

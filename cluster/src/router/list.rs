@@ -90,7 +90,7 @@ impl Core {
 
     /// As [`ask_shards`](Self::ask_shards); where a shard does not know the bucket, once more, strongly, of the bucket
     /// that has the name now.
-    async fn ask_shards_again(
+    pub(super) async fn ask_shards_again(
         self: &Arc<Self>,
         bucket: &Bucket,
         prefix: &str,

@@ -11,6 +11,7 @@ mod lead;
 mod list;
 mod merge;
 mod metrics;
+mod moving;
 mod read;
 mod retry;
 mod upload;

@@ -64,7 +64,7 @@ impl Core {
 
     /// A read of one key's shard. Where the shard does not know the bucket, once more, strongly, of the bucket that
     /// has the name now.
-    async fn read_key(
+    pub(super) async fn read_key(
         self: &Arc<Self>,
         bucket: &Bucket,
         key: &ObjectKey,

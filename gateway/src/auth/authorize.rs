@@ -9,7 +9,8 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::Elsewhere;
 use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
-use holdfast_wire::request::{GetObject, RangeSpec};
+use holdfast_wire::object::Object;
+use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use parking_lot::Mutex;
 
 use super::facts::{RequestFacts, Tags};
@@ -53,6 +54,23 @@ pub struct Record {
     pub tags: Tags,
 }
 
+impl Record {
+    /// What a shard has answered; `None`: there is no such object.
+    pub fn of(answer: Result<Object, RouteError>) -> Result<Option<Self>, Unreadable> {
+        match answer {
+            Ok(Object { summary, detail }) => Ok(Some(Self {
+                basis: Basis::Write(summary.seq),
+                owner: summary.owner,
+                acl: detail.acl,
+                tags: detail.tags,
+            })),
+            Err(RouteError::NotRead(NotRead::Elsewhere)) => Err(Unreadable),
+            Err(RouteError::NotRead(_) | RouteError::Absent(_)) => Ok(None),
+            Err(_) => Err(Unreadable),
+        }
+    }
+}
+
 /// It cannot be read now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unreadable;
@@ -78,8 +96,8 @@ impl Buckets for Router {
     }
 
     async fn record(&self, bucket: &Bucket, key: &str, version: Option<&str>) -> Result<Option<Record>, Unreadable> {
-        // Nothing of it is here, which says nothing of its tags.
-        if Elsewhere::of(bucket).is_some() {
+        // It may not be here, which says nothing of its tags.
+        if Elsewhere::needed_by(bucket).is_some() {
             return Err(Unreadable);
         }
         // What can be no version and no key names nothing.
@@ -94,15 +112,7 @@ impl Buckets for Router {
             version,
             seq: None,
         };
-        match self.get(bucket, Modes::default(), get).await {
-            Ok(got) => {
-                let (summary, detail) = (got.object.summary, got.object.detail);
-                let basis = Basis::Write(summary.seq);
-                Ok(Some(Record { basis, owner: summary.owner, acl: detail.acl, tags: detail.tags }))
-            }
-            Err(RouteError::NotRead(_) | RouteError::Absent(_)) => Ok(None),
-            Err(_) => Err(Unreadable),
-        }
+        Record::of(self.get(bucket, Modes::default(), get).await.map(|got| got.object))
     }
 }
 

@@ -2,7 +2,7 @@
 //! goes there, and bodies stream through.
 //!
 //! ```text
-//!  s3s: signature, access ─▶ s3::elsewhere ─▶ request, upload ─▶ store ═▶ the other store
+//!  s3s: signature, access ─▶ s3::fork ──────▶ request, upload ─▶ store ═▶ the other store
 //!                                │ bucket is here               │ sign, limits, breaker, time-outs
 //!                                ▼                              ▼
 //!                          a handler of s3            answer, document, download ─▶ the client
@@ -18,7 +18,10 @@ mod connector;
 pub mod document;
 pub mod download;
 pub mod endpoint;
+pub mod history;
 pub mod known;
+pub mod listing;
+pub mod object;
 mod progress;
 mod record;
 pub mod request;

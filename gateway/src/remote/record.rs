@@ -57,7 +57,7 @@ impl Buckets for Everywhere {
 }
 
 /// The tags in a document; `None`: it is none of tags.
-fn tags(document: &str) -> Option<Vec<(String, String)>> {
+pub(super) fn tags(document: &str) -> Option<Vec<(String, String)>> {
     let parsed = Document::parse(document).ok()?;
     let root = parsed.root_element();
     let text = |node: &Node<'_, '_>, name: &str| {

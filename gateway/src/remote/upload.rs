@@ -103,7 +103,7 @@ fn checksum_len(algorithm: holdfast_wire::object::ChecksumAlgorithm) -> u64 {
 }
 
 /// The stream, with its last piece held back until it has ended well.
-fn stream_of(intake: Intake) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
+pub fn stream_of(intake: Intake) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
     let (stream, verdict) = intake.stream();
     let held = stream::unfold(Some((stream, None::<Bytes>)), |state| async {
         let (mut stream, mut last) = state?;

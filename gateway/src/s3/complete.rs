@@ -135,7 +135,7 @@ fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Op
 }
 
 /// All parts of an upload, ascending.
-async fn all_parts(
+pub(super) async fn all_parts(
     router: &Router,
     bucket: &Bucket,
     key: &ObjectKey,

@@ -9,6 +9,7 @@ use s3s::dto::{
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::written;
+use super::moving::Moving;
 use super::put::unexpected;
 use super::request::{Named, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
@@ -73,12 +74,17 @@ pub async fn objects(
     }
     let mut results: Vec<Option<S3Result<Deleted>>> = Vec::with_capacity(named.len());
     let mut asked = Vec::with_capacity(named.len());
+    let moving = Moving::of(s3, &bucket);
     for object in &named {
         if call.is_some_and(|call| call.forbids(&object.key, object.version_id.as_deref())) {
             results.push(Some(Err(S3Error::with_message(S3ErrorCode::AccessDenied, "Access Denied"))));
             continue;
         }
-        results.push(match plan(object) {
+        let planned = match &moving {
+            Some(moving) => Box::pin(plan_moving(moving, object)).await,
+            None => plan(object),
+        };
+        results.push(match planned {
             Ok(Some(one)) => {
                 asked.push(one);
                 None
@@ -135,6 +141,17 @@ fn plan(object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
         Named::Version(version) => Some(DeleteKey { key, version: Some(version), condition }),
         Named::Foreign => None,
     })
+}
+
+/// The same, after what it depends on was brought.
+async fn plan_moving(moving: &Moving, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
+    let Some(mut one) = plan(&ObjectIdentifier { version_id: None, ..object.clone() })? else { return Ok(None) };
+    one.version = match object.version_id.as_deref().filter(|id| !id.is_empty()) {
+        Some(id) => moving.need_all(&one.key, id).await?,
+        None if one.condition.is_none() => None,
+        None => moving.need(&one.key, None).await?,
+    };
+    Ok(Some(one))
 }
 
 fn outcome(answer: Option<Result<Deleted, RouteError>>) -> S3Result<Deleted> {

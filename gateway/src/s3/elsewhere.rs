@@ -1,28 +1,20 @@
 //! Operations on buckets whose objects are in [another store](crate::remote): made anew, sent there, and answered with what comes back.
 
-use std::any::Any;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use holdfast_cluster::router::RouteError;
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Elsewhere;
-use holdfast_wire::id::BucketName;
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::turns;
 use http::response::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
-use s3s::dto::{PostObjectInput, PutObjectInput, PutObjectOutput, UploadPartInput};
-use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::S3Service;
-use super::answer::etag;
 use super::complete::location;
+use super::fork::{Purpose, There};
 use super::read::ObjectBody;
-use super::request::not_implemented;
 use crate::body::Received;
 use crate::call::{BasedOn, Call};
 use crate::checksum;
@@ -32,105 +24,35 @@ use crate::remote::cached::Cached;
 use crate::remote::document::{self, Ours, Read};
 use crate::remote::download::{self, Span};
 use crate::remote::request::{self, Outgoing};
-use crate::remote::share::Share;
 use crate::remote::store::{LONG_PATIENCE, PATIENCE, Payload, Refused};
 use crate::remote::upload::{self, Arriving};
 use crate::remote::{Store, Trouble, answer, bulk};
 
-/// A bucket elsewhere that a request names.
-pub struct There {
-    bucket: Arc<Bucket>,
-    at: Elsewhere,
-    key: String,
-    /// Of a form, whose field for them is a document.
-    tags: Option<String>,
-}
-
-/// What a request brings besides its head and its document.
-pub fn arriving<T: 'static>(req: &mut S3Request<T>) -> Arriving {
-    let trailers = req.trailing_headers.take();
-    let input: &mut dyn Any = &mut req.input;
-    let (body, len) = if let Some(put) = input.downcast_mut::<PutObjectInput>() {
-        (put.body.take(), put.content_length)
-    } else if let Some(part) = input.downcast_mut::<UploadPartInput>() {
-        (part.body.take(), part.content_length)
-    } else {
-        (None, None)
-    };
-    Arriving { body, len, trailers }
-}
-
 impl S3Service {
-    /// Where a request is to be carried out, if not here.
-    pub(crate) async fn elsewhere(&self, call: &Call) -> S3Result<Option<There>> {
-        // The answer to a form is made here: its handler asks for the rest.
-        let share = if call.operation == Operation::PostObject { Share::Here } else { Share::of(call.operation) };
-        let Some((bucket, key)) = call.place().filter(|_| share != Share::Here) else { return Ok(None) };
-        let found = self.away(bucket).await?;
-        let source = match call.operation {
-            Operation::CopyObject | Operation::UploadPartCopy => request::copied_from(call),
-            _ => None,
-        };
-        if let Some((source, ..)) = source {
-            let from = self.away(&source).await?;
-            let store = |found: &Option<(Arc<Bucket>, Elsewhere)>| found.as_ref().map(|(_, at)| at.remote.clone());
-            if store(&from) != store(&found) {
-                return Err(not_implemented("Copying between stores"));
-            }
-        }
-        match found {
-            Some(_) if share == Share::Nobody => Err(not_implemented(call.operation.name())),
-            Some((bucket, at)) => Ok(Some(There { bucket, at, key: key.to_owned(), tags: None })),
-            None => Ok(None),
-        }
-    }
-
-    /// The bucket of this name, if its objects are not here. One that is not there is the handler's business.
-    async fn away(&self, name: &str) -> S3Result<Option<(Arc<Bucket>, Elsewhere)>> {
-        let Ok(name) = BucketName::from_str(name) else { return Ok(None) };
-        match self.router.bucket(&name).await {
-            Ok(bucket) => Ok(Elsewhere::of(&bucket).map(|at| (bucket, at))),
-            Err(RouteError::NoSuchBucket) => Ok(None),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Puts the file of a form where its bucket is, if that is elsewhere.
-    pub(super) async fn put_elsewhere(
+    /// Sends a request there, and makes its answer.
+    pub(super) async fn carried_out(
         &self,
-        req: &mut S3Request<PostObjectInput>,
-    ) -> S3Result<Option<S3Response<PutObjectOutput>>> {
-        let Some(call) = Call::of(&req.extensions).cloned() else { return Ok(None) };
-        let Some((bucket, at)) = self.away(&req.input.bucket).await? else { return Ok(None) };
-        let there = There { bucket, at, key: req.input.key.clone(), tags: req.input.tagging.clone() };
-        let arriving = Arriving { body: req.input.body.take(), len: req.input.content_length, trailers: None };
-        let answer = Box::pin(self.carried_out(&call, &there, arriving)).await?;
-        let text = |name: &str| answer.headers().get(name).and_then(|value| value.to_str().ok());
-        Ok(Some(S3Response::new(PutObjectOutput {
-            e_tag: text("etag").map(|tag| etag(tag.trim_matches('"'))),
-            version_id: text("x-amz-version-id").map(str::to_owned),
-            ..Default::default()
-        })))
-    }
-
-    /// Has another store carry out a request. s3s could not write its answer, so that is left with the call, and an error returned in any case.
-    pub(crate) async fn pass_on(&self, call: &Call, there: There, arriving: Arriving) -> S3Error {
-        match self.carried_out(call, &there, arriving).await {
-            Ok(answer) => {
-                call.answer(answer);
-                S3Error::with_message(S3ErrorCode::InternalError, "answered by another store")
-            }
-            Err(error) => error,
-        }
-    }
-
-    async fn carried_out(&self, call: &Call, there: &There, arriving: Arriving) -> S3Result<Response<s3s::Body>> {
+        call: &Call,
+        there: &There,
+        arriving: Arriving,
+    ) -> S3Result<Response<s3s::Body>> {
         let headers = &call.head.headers;
         let expected = headers.get("x-amz-expected-bucket-owner").and_then(|value| value.to_str().ok());
         self.known(Ok(there.bucket.clone()), expected)?;
         let remotes = self.remotes.as_ref().ok_or(Trouble::Unknown)?;
         let store = remotes.store(&there.at.remote).await?;
         let mut outgoing = request::of(call, &there.at, &there.key, store.is_secure())?;
+        match &there.purpose {
+            Purpose::ReadThrough { theirs, .. } => {
+                outgoing.query.retain(|(name, _)| name != "versionId");
+                outgoing.query.extend(theirs.clone().map(|id| ("versionId".to_owned(), id)));
+            }
+            // Its conditions are about the object here.
+            Purpose::Complete(_) => {
+                drop([header::IF_MATCH, header::IF_NONE_MATCH].map(|name| outgoing.headers.remove(name)))
+            }
+            Purpose::Plain | Purpose::Write(_) => {}
+        }
         if let Some(tags) = &there.tags {
             let tags = HeaderValue::try_from(tags).map_err(|_| s3_error!(InvalidTag))?;
             outgoing.headers.insert("x-amz-tagging", tags);
@@ -192,7 +114,7 @@ impl S3Service {
             _ => {
                 if let Some((bucket, key, version)) = request::copied_from(call) {
                     // It is in the same store: otherwise the request is not here.
-                    let (source, from) = self.away(&bucket).await?.ok_or_else(|| s3_error!(NoSuchBucket))?;
+                    let (source, from) = self.away(&bucket).await?.ok_or_else(slow_down)?;
                     let expected = headers.get("x-amz-source-expected-bucket-owner");
                     self.known(Ok(source), expected.and_then(|value| value.to_str().ok()))?;
                     let source = request::copy_source(&from.bucket, &key, version.as_deref());

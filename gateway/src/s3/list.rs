@@ -15,6 +15,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, timestamp};
+use super::moving::Moving;
 use super::request::modes;
 use crate::checksum;
 
@@ -197,7 +198,10 @@ impl S3Service {
             after: query.after,
             limit,
         };
-        Ok(self.router.list(&bucket, modes, list).await?)
+        match Moving::of(self, &bucket) {
+            Some(moving) => Ok(Box::pin(moving.list(modes, list)).await?),
+            None => Ok(self.router.list(&bucket, modes, list).await?),
+        }
     }
 }
 
@@ -244,7 +248,14 @@ pub async fn v2(s3: &S3Service, req: S3Request<ListObjectsV2Input>) -> S3Result<
     let after = match input.continuation_token.as_deref() {
         None | Some("") => from_marker(prefix, delimiter, input.start_after.as_deref()),
         Some(token) => {
-            untoken(token).ok_or_else(|| s3_error!(InvalidArgument, "The continuation token provided is incorrect"))?
+            let mut after = untoken(token);
+            if after.is_none()
+                && let Ok(bucket) = s3.bucket(&input.bucket, None).await
+                && let Some(moving) = Moving::of(s3, &bucket)
+            {
+                after = Box::pin(moving.continued(prefix, delimiter, token)).await?;
+            }
+            after.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token provided is incorrect"))?
         }
     };
     let query = Query {

@@ -110,7 +110,7 @@ fn hold_status(on: bool) -> ObjectLockLegalHoldStatus {
     })
 }
 
-fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3Result<BucketLock> {
+pub(super) fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3Result<BucketLock> {
     let malformed = || s3_error!(MalformedXML);
     let configuration = configuration.ok_or_else(malformed)?;
     if configuration.object_lock_enabled.as_ref().is_some_and(|enabled| enabled.as_str() != ObjectLockEnabled::ENABLED)

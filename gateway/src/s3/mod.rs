@@ -12,14 +12,16 @@ mod condition;
 pub(crate) mod copy;
 pub(crate) mod delete;
 pub(crate) mod document;
-pub(crate) mod elsewhere;
+mod elsewhere;
 mod encryption;
+pub(crate) mod fork;
 pub(crate) mod get;
 mod grants;
 pub(crate) mod inert;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod lock;
+mod moving;
 pub(crate) mod multipart;
 pub(crate) mod policy;
 pub(crate) mod post;
@@ -50,6 +52,7 @@ use tokio_util::task::TaskTracker;
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
 
+pub(crate) use self::moving::request::Parsed;
 use crate::cache::Cache;
 use crate::ownership::Ownership;
 use crate::remote::Remotes;
@@ -98,22 +101,32 @@ pub struct ResponseStatus(pub StatusCode);
 pub struct ResponseDocument(pub Bytes);
 
 /// S3 on top of a [`Router`].
+#[derive(Clone)]
 pub struct S3Service {
     router: Router,
     random: Arc<dyn Random>,
-    config: S3Config,
+    config: Arc<S3Config>,
     /// Where buckets can be whose objects are not here.
     remotes: Option<Arc<Remotes>>,
     /// Of large bodies.
     cache: Option<Arc<Cache>>,
     /// Work that outlives a client who leaves.
     tasks: TaskTracker,
+    moves: Arc<moving::Memory>,
 }
 
 impl S3Service {
     /// S3 on top of `router`; `random` names uploads.
     pub fn new(router: Router, random: Arc<dyn Random>, config: S3Config) -> Self {
-        Self { router, random, config, remotes: None, cache: None, tasks: TaskTracker::new() }
+        Self {
+            router,
+            random,
+            config: Arc::new(config),
+            moves: Arc::default(),
+            remotes: None,
+            cache: None,
+            tasks: TaskTracker::new(),
+        }
     }
 
     /// With other stores. Without them, buckets that are there cannot be used.

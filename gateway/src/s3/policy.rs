@@ -133,7 +133,7 @@ pub async fn put_ownership(
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let [rule] = &input.ownership_controls.rules[..] else { return Err(s3_error!(MalformedXML)) };
     let asked: Ownership = rule.object_ownership.as_str().parse().map_err(|_| s3_error!(MalformedXML))?;
-    if asked.lists_count() && Elsewhere::of(&bucket).is_some() {
+    if asked.lists_count() && Elsewhere::needed_by(&bucket).is_some() {
         return Err(s3_error!(InvalidRequest, "Access control lists cannot count in a bucket of another store"));
     }
     // Nobody is shut out silently.

@@ -11,11 +11,12 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, timestamp};
 use super::list::{Encoding, from_marker, page_size};
+use super::moving::Moving;
 use super::request::{Named, modes, named_version};
 use crate::checksum;
 
 /// Older than every version there can be: behind a marker that names none of ours, nothing of its key is left.
-const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
+pub(super) const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
 
 /// The version behind which to go on.
 fn version_marker(text: Option<&str>, key_marker: Option<&str>) -> S3Result<Option<VersionId>> {
@@ -83,8 +84,15 @@ pub async fn list(
     let limit = page_size(input.max_keys, "max-keys")?;
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let delimiter = input.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
-    let after_version = version_marker(input.version_id_marker.as_deref(), input.key_marker.as_deref())?;
-    let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
+    let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await;
+    let moving = bucket.as_ref().ok().and_then(|bucket| Moving::of(s3, bucket));
+    let after_version = match (&moving, input.version_id_marker.as_deref(), input.key_marker.as_deref()) {
+        (Some(moving), Some(id), Some(key)) if !id.is_empty() && !key.is_empty() => {
+            Box::pin(moving.version_marker(key, id)).await?
+        }
+        (_, id, key) => version_marker(id, key)?,
+    };
+    let bucket = bucket?;
     let after = from_marker(prefix, delimiter, input.key_marker.as_deref());
     let page = match u32::try_from(limit) {
         Ok(limit @ 1..) => {
@@ -96,7 +104,10 @@ pub async fn list(
                 after,
                 limit,
             };
-            s3.router.list_versions(&bucket, modes, list).await?
+            match moving {
+                Some(moving) => Box::pin(moving.list_versions(modes, list)).await?,
+                None => s3.router.list_versions(&bucket, modes, list).await?,
+            }
         }
         _ => VersionPage::default(),
     };

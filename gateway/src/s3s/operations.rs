@@ -6,8 +6,8 @@ use s3s::{S3, S3Error, S3Request, S3Response, S3Result};
 use crate::call::{BadArgument, Call};
 use crate::s3::unconfigured::{Absent, absent, removed};
 use crate::s3::{
-    S3Service, acl, attributes, bucket, complete, copy, delete, document, elsewhere, get, inert, lifecycle, list, lock,
-    multipart, policy, post, put, rename, tagging, unconfigured, uploads, version, versions,
+    Parsed, S3Service, acl, attributes, bucket, complete, copy, delete, document, fork, get, inert, lifecycle, list,
+    lock, multipart, policy, post, put, rename, tagging, unconfigured, uploads, version, versions,
 };
 
 /// Keeps of an error what its document cannot say, for the server.
@@ -28,9 +28,9 @@ macro_rules! operations {
                 async fn $name(&self, mut req: S3Request<$input>) -> S3Result<S3Response<$output>> {
                     let call = Call::of(&req.extensions).cloned();
                     if let Some(call) = &call
-                        && let Some(there) = self.elsewhere(call).await?
+                        && let Some(there) = self.elsewhere(call, Parsed { input: &mut req.input, headers: &mut req.headers }).await?
                     {
-                        let arriving = elsewhere::arriving(&mut req);
+                        let arriving = fork::arriving(&mut req);
                         return Err(Box::pin(self.pass_on(call, there, arriving)).await);
                     }
                     let answer = operations!(@ $how self req $what);

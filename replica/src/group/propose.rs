@@ -4,6 +4,7 @@ use holdfast_wire::bucket::{AckMode, BucketState};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, NodeId, RequestId, Seq};
+use holdfast_wire::moving::Standing;
 use holdfast_wire::placement;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -170,6 +171,7 @@ impl Group {
                 bucket.state == BucketState::Active
                     && bucket.versioning() == Versioning::Off
                     && bucket.configuration.quota.is_none()
+                    && Standing::of(&bucket) == Standing::Here
             })
     }
 

@@ -16,6 +16,7 @@ use holdfast_wire::elsewhere::Remote;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, RequestId};
 use holdfast_wire::identity::IdentityChange;
+use holdfast_wire::moving::MoveChange;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
@@ -155,6 +156,11 @@ pub enum Command {
         /// Rounds of quotas that began before this one are not heard any more.
         round: u64,
     },
+    /// Removes what a move that is over has left in the shard. Bounded per command; to be repeated.
+    ClearMove {
+        /// The bucket.
+        bucket: BucketId,
+    },
 }
 
 /// A step of sharing out a quota.
@@ -180,6 +186,8 @@ impl Command {
             Placement::Nested { .. } => 2,
         };
         match self {
+            Self::InstallBucket(bucket) if bucket.document(Document::Origin).is_some() => 2,
+            Self::Write(Write::Bring(_)) | Self::ClearMove { .. } | Self::Root(RootCommand::ChangeMove(_)) => 2,
             Self::InstallBucket(bucket) => newest(&bucket.placement, bucket.document(Document::Elsewhere).is_some()),
             Self::Root(RootCommand::CreateBucket { placement, documents, .. }) => {
                 newest(placement, documents.iter().any(|(kind, _)| *kind == Document::Elsewhere))
@@ -339,6 +347,8 @@ pub enum RootCommand {
         /// The new shard.
         child: GroupId,
     },
+    /// Changes the move of a bucket.
+    ChangeMove(MoveChange),
 }
 
 /// What lifecycle rules made go.

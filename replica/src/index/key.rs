@@ -38,6 +38,8 @@
 //! 31  Reindex      bucket u64                                      how far the rows of new rules are made
 //! 40  Bodies       number u64   (the other key space)              the bytes themselves: this id is their version
 //! 50  Remotes      –                                               other S3 stores (root)
+//! 51  Moves        bucket u64                                      the bucket's last move (root)
+//! 52  KeyStates    bucket u64 | key                                what was brought of a moving bucket's key, and what clients did to it
 //! ```
 //! Numbers are big-endian, so that byte order is their order. A key that ends a row key stands there as it is: byte order
 //! is S3's UTF-8 order. Where something follows it, it is escaped: `00` → `00 ff`, then `00 00` ends it, which keeps the
@@ -111,10 +113,14 @@ pub enum Table {
     Bodies = 0x40,
     /// Other S3 stores.
     Remotes = 0x50,
+    /// Moves of buckets.
+    Moves = 0x51,
+    /// Keys of moving buckets.
+    KeyStates = 0x52,
 }
 
 impl Table {
-    const ALL: [Self; 31] = [
+    const ALL: [Self; 33] = [
         Self::Applied,
         Self::Membership,
         Self::Shard,
@@ -146,6 +152,8 @@ impl Table {
         Self::Reindex,
         Self::Bodies,
         Self::Remotes,
+        Self::Moves,
+        Self::KeyStates,
     ];
 
     /// That of a key without group and generation.
@@ -212,6 +220,11 @@ pub fn object(bucket: BucketId, key: &[u8]) -> Suffix {
 /// A key of [`Table::Nulls`].
 pub fn null(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Nulls, &[&bucket.0.to_be_bytes(), key])
+}
+
+/// A key of [`Table::KeyStates`], or the beginning of the keys with a prefix.
+pub fn state(bucket: BucketId, key: &str) -> Suffix {
+    suffix(Table::KeyStates, &[&bucket.0.to_be_bytes(), key.as_bytes()])
 }
 
 /// A key of [`Table::Versions`].

@@ -13,6 +13,7 @@ mod due;
 pub mod engine;
 mod key;
 mod leftover;
+mod moving;
 mod page;
 mod reader;
 mod record;

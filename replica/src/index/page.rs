@@ -3,6 +3,7 @@
 //! A common prefix costs one step whatever it holds: the page looks at a few rows behind it and then seeks past it.
 
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
+use holdfast_wire::moving::STAGING;
 use holdfast_wire::object::{Part, Upload};
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListUploads};
 
@@ -73,11 +74,14 @@ pub fn uploads(rows: Rows<'_>, list: &ListUploads) -> Result<UploadPage, IndexEr
     let mut walk = Walk::new(rows, start, behind(&first));
     while let Some(row) = walk.next() {
         let (suffix, value) = row?;
+        let upload: Upload = read(&suffix, record::decode(&value))?;
+        if upload.owner == STAGING {
+            continue;
+        }
         if page.uploads.len() + page.prefixes.len() == list.limit as usize {
             page.more = true;
             break;
         }
-        let upload: Upload = read(&suffix, record::decode(&value))?;
         match common_prefix(upload.key.as_str(), &list.prefix, delimiter) {
             Some(common) => {
                 walk.skip(key::uploads(list.bucket, common.as_bytes()));

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::moving::Move;
 use holdfast_wire::placement::HashRange;
 
 use super::chunk::{self, Row};
@@ -100,6 +101,10 @@ impl Transplant {
                 let mut remotes: Remotes = read(&suffix, record::decode(&value))?;
                 remotes.stores.values_mut().for_each(|remote| remote.sealed.clear());
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&remotes));
+            } else if space == Space::Records && suffix[0] == Table::Moves as u8 {
+                let mut moving: Move = read(&suffix, record::decode(&value))?;
+                moving.start_over();
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&moving));
             } else if !is(Table::Membership) && !(space == Space::Records && suffix[0] == Table::Allowances as u8) {
                 chunk::put_row(&mut kept, space, &suffix, &value);
             }

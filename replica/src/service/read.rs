@@ -9,6 +9,7 @@ use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::due::DuePage;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, BucketId, Seq};
+use holdfast_wire::moving::{Keys, Stage, Standing};
 use holdfast_wire::object::{Object, Piece, Source};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response};
@@ -44,7 +45,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::List(list) => Some(list.bucket),
         Read::ListVersions(list) => Some(list.bucket),
         Read::ListUploads(list) => Some(list.bucket),
-        Read::ListParts { bucket, .. } | Read::Due { bucket, .. } => Some(*bucket),
+        Read::ListParts { bucket, .. } | Read::Due { bucket, .. } | Read::KeyStates { bucket, .. } => Some(*bucket),
         Read::Deleted(list) => Some(list.bucket),
         Read::Usage { bucket } => *bucket,
     }
@@ -89,7 +90,18 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
         return done(Response::NotRead(NotRead::NoSuchBucket));
     }
     let home = home.flatten();
+    let away = home.as_deref().is_some_and(|home| Standing::of(home) == Standing::Away);
     match read {
+        Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Elsewhere)),
+        Read::KeyStates { bucket, keys } => {
+            // Without a range it was sent to this shard alone.
+            if let (Keys::These(keys), Some(home), None) = (&keys, &home, asked)
+                && !keys.iter().all(|key| reader.holds(home, key))
+            {
+                return Err(CallError::NotHosted);
+            }
+            done(Response::KeyStates(reader.key_states(bucket, &keys).map_err(super::unavailable)?))
+        }
         Read::Get(get) => get_object(host, group, home.as_deref(), get).await,
         Read::List(list) => done(Response::Listed(reader.list(&list).map_err(super::unavailable)?)),
         Read::ListVersions(list) => {
@@ -142,6 +154,12 @@ async fn get_object(host: &Arc<Host>, group: &Arc<Group>, home: Option<&Bucket>,
         // Asked by an old map: whoever has the key now is to answer.
         if !home.is_some_and(|home| reader.holds(home, &get.key)) {
             return Err(CallError::NotHosted);
+        }
+        // This reader is newer than `home`: an abort may have begun to remove the copies.
+        if home.and_then(Stage::of).is_some_and(Stage::is_moving)
+            && reader.standing(get.bucket).map_err(super::unavailable)? == Standing::Away
+        {
+            return not_read(NotRead::Elsewhere);
         }
         let object = match reader.find(&get).map_err(super::unavailable)? {
             Ok(object) => object,

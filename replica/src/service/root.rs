@@ -9,6 +9,7 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteRefusal;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
+use holdfast_wire::moving::MoveChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::service::Body;
@@ -117,6 +118,18 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
             }
             let command = RootCommand::ChangeRemote { expect, name, remote };
             let outcome = propose(host, Some(request), command, deadline).await?;
+            respond(host, outcome)
+        }
+        RootRequest::Moves(bucket) => {
+            fresh(host, deadline).await?;
+            host.group(GroupId::ROOT)?.index().reader().moves(bucket).map(Response::Moves).map_err(super::unavailable)
+        }
+        RootRequest::ChangeMove(change) => {
+            let concerns_shards = matches!(change, MoveChange::Save(_));
+            let outcome = propose(host, None, RootCommand::ChangeMove(change), deadline).await?;
+            if let (Outcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
+                install_everywhere(host, bucket, deadline).await?;
+            }
             respond(host, outcome)
         }
         RootRequest::RemoveNode { request, node } => {

@@ -38,6 +38,11 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
     match &write {
         Write::Put(put) => check_body(host, &group, &put.body, deadline).await?,
         Write::PutPart(part) => check_body(host, &group, &part.body, deadline).await?,
+        Write::Bring(bring) => {
+            if let Some(body) = bring.body() {
+                check_body(host, &group, body, deadline).await?;
+            }
+        }
         Write::CreateUpload { .. }
         | Write::Delete { .. }
         | Write::Copy(_)

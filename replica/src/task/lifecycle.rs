@@ -25,6 +25,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const EXPIRE_AT_ONCE: u32 = 100;
 /// Rows that one command makes anew after the rules have changed.
 const REINDEX_AT_ONCE: u32 = 500;
+/// Commands of one look that clear away what moves have left: rules do not wait for all of that.
+const CLEARINGS: usize = 20;
 const WITHIN: Duration = Duration::from_secs(5);
 
 /// What was done since the start, and when last.
@@ -78,6 +80,11 @@ pub async fn run(host: Arc<Host>) {
 
 async fn look(host: &Host, group: &Group) -> Result<(), CallError> {
     let failed = |error: crate::index::IndexError| CallError::Unavailable { reason: error.to_string() };
+    for _ in 0..CLEARINGS {
+        let Some(bucket) = group.index().reader().uncleared().map_err(failed)? else { break };
+        propose(group, Command::ClearMove { bucket }).await?;
+        sleep(PAUSE).await;
+    }
     while let Some(bucket) = group.index().reader().unindexed().map_err(failed)? {
         propose(group, Command::Reindex { bucket, limit: REINDEX_AT_ONCE }).await?;
         sleep(PAUSE).await;

@@ -57,6 +57,9 @@ pub fn finder(fault: Fault) -> Finder {
             Finder::Test("router::tests::bucket::a_deleted_bucket_is_forgotten_even_by_an_answer_under_way")
         }
         Fault::StaleBlock => Finder::Test("s3::tests::cached::a_replaced_object_is_never_served_old"),
+        Fault::DropForgotten | Fault::BroughtNewest => {
+            Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
+        }
         Fault::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
 }

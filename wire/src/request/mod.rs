@@ -14,6 +14,7 @@ use crate::elsewhere::Remotes;
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
+use crate::moving::{KeyStates, Move};
 use crate::object::{Object, Part, Upload};
 use crate::usage::BucketUsage;
 
@@ -158,4 +159,8 @@ pub enum Response {
     Deleted(Box<DeletedPage>),
     /// To [`RootRequest::Remotes`]; `None`: there are no newer ones.
     Remotes(Option<Box<Remotes>>),
+    /// To [`RootRequest::Moves`].
+    Moves(Vec<Move>),
+    /// To [`Read::KeyStates`].
+    KeyStates(KeyStates),
 }

@@ -6,6 +6,7 @@ use crate::bucket::ReadMode;
 use crate::condition::{ReadCondition, ReadRefusal};
 use crate::deleted::ListDeleted;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
+use crate::moving::Keys;
 use crate::object::{Object, Summary};
 use crate::placement::HashRange;
 
@@ -95,6 +96,13 @@ pub enum Read {
     },
     /// Objects that are gone and kept.
     Deleted(ListDeleted),
+    /// How far keys of a moving bucket are.
+    KeyStates {
+        /// The bucket.
+        bucket: BucketId,
+        /// Which.
+        keys: Keys,
+    },
 }
 
 /// Reads an object.
@@ -275,6 +283,8 @@ pub enum NotRead {
         /// How many it has.
         parts: u16,
     },
+    /// The bucket's objects are in another store: the gateway's record of it is old.
+    Elsewhere,
 }
 
 /// A page of a listing.

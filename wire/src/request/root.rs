@@ -8,6 +8,7 @@ use crate::elsewhere::{Remote, RemoteRefusal};
 use crate::heartbeat::NodeInfo;
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
+use crate::moving::MoveChange;
 use crate::placement::Placement;
 use crate::split::SplitRefusal;
 use crate::usage::Share;
@@ -137,6 +138,10 @@ pub enum RootRequest {
         /// What it is to be; `None` removes it.
         remote: Option<Remote>,
     },
+    /// The last move of a bucket, or all moves that are not over (linearizable).
+    Moves(Option<BucketId>),
+    /// Changes a move; [`RootRefusal::Changed`] if it is not as the change expects.
+    ChangeMove(MoveChange),
 }
 
 /// Why root refuses.
@@ -195,4 +200,7 @@ pub enum StateConflict {
     /// Its objects are in another store.
     #[error("the bucket's objects are in another store, which decides that")]
     Elsewhere,
+    /// Its objects still arrive.
+    #[error("the bucket is moving here: finish the move first")]
+    Moving,
 }

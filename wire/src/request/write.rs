@@ -8,6 +8,7 @@ use crate::condition::{ReadCondition, Unmet, WriteCondition};
 use crate::deleted::Undelete;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
+use crate::moving::Bring;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::sealed::Salt;
 use crate::usage::Share;
@@ -71,6 +72,8 @@ pub enum Write {
     },
     /// Brings an object back that is gone and kept.
     Undelete(Undelete),
+    /// Adds a version from the store that the bucket moves in from.
+    Bring(Box<Bring>),
 }
 
 impl Write {
@@ -88,6 +91,7 @@ impl Write {
             Self::PutPart(part) => part.bucket,
             Self::CompleteUpload(complete) => complete.bucket,
             Self::Undelete(undelete) => undelete.bucket,
+            Self::Bring(bring) => bring.bucket,
         }
     }
 
@@ -98,7 +102,7 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
-            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) => true,
+            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Bring(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
     }
@@ -382,4 +386,10 @@ pub enum Refusal {
     /// The key has an object, which bringing another back would replace.
     #[error("the key has an object now")]
     InTheWay,
+    /// The bucket's objects are in another store, or its move is being aborted.
+    #[error("the bucket takes no writes here now")]
+    Elsewhere,
+    /// What is brought has come already, is not the next of its key, or belongs to a move that is over.
+    #[error("that version is not awaited")]
+    NotAwaited,
 }

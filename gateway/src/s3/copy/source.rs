@@ -6,6 +6,7 @@ use holdfast_cluster::router::{Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::id::{ObjectKey, VersionId};
+use holdfast_wire::moving::Stage;
 use holdfast_wire::object::{ChecksumAlgorithm, Object};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use holdfast_wire::sealed::spans;
@@ -16,6 +17,7 @@ use crate::body::Intake;
 use crate::checksum::claim::Claim;
 use crate::guard::copied;
 use crate::s3::S3Service;
+use crate::s3::moving::{Moving, STRONG};
 use crate::s3::request::{key, not_implemented, version};
 use crate::seal;
 
@@ -29,6 +31,13 @@ pub struct Origin {
     pub version: Option<VersionId>,
 }
 
+impl Origin {
+    /// What has just been brought may not have reached every replica.
+    fn modes(&self, asked: Modes) -> Modes {
+        if Stage::of(&self.bucket).is_some_and(Stage::is_moving) { STRONG } else { asked }
+    }
+}
+
 impl S3Service {
     pub(super) async fn source(&self, headers: &http::HeaderMap, expected_owner: Option<&str>) -> S3Result<Origin> {
         let source = copied::source(headers);
@@ -36,9 +45,13 @@ impl S3Service {
             .ok_or_else(|| s3_error!(InvalidArgument, "The x-amz-copy-source header is not an object's path"))?
         {
             CopySource::Bucket { bucket, key: name, version_id } => {
-                let version = version(version_id.as_deref())?;
                 let key = key(name.to_string())?;
-                Ok(Origin { bucket: self.bucket(&bucket, expected_owner).await?, key, version })
+                let bucket = self.bucket(&bucket, expected_owner).await;
+                let version = match bucket.as_ref().ok().and_then(|bucket| Moving::of(self, bucket)) {
+                    Some(moving) => Box::pin(moving.need(&key, version_id.as_deref())).await?,
+                    None => version(version_id.as_deref())?,
+                };
+                Ok(Origin { bucket: bucket?, key, version })
             }
             CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => {
                 Err(not_implemented("Copying from access points"))
@@ -62,7 +75,7 @@ impl S3Service {
             version: from.version,
             seq: None,
         };
-        match self.router.get(&from.bucket, modes, get).await {
+        match self.router.get(&from.bucket, from.modes(modes), get).await {
             Ok(got) => Ok(got.object),
             // A copy is no read of a cache: what was not modified fails like any other condition.
             Err(RouteError::NotRead(NotRead::Condition { refusal: ReadRefusal::NotModified, .. })) => {
@@ -94,7 +107,7 @@ impl S3Service {
             version: from.version,
             seq: Some(object.summary.seq),
         };
-        match self.router.get(&from.bucket, modes, get).await {
+        match self.router.get(&from.bucket, from.modes(modes), get).await {
             Ok(got) => {
                 let body = match key {
                     Some(key) => seal::open(key, spans(&got.object, got.range), got.body),

@@ -257,6 +257,7 @@ impl Tables {
                 let gone = self.uploads.remove(&upload).map(|_| Deleted::default()).ok_or(Refusal::NoSuchUpload);
                 Ok(WriteOutcome::Deleted { seq, keys: vec![gone] })
             }
+            Write::Bring(_) => unreachable!("no bucket moves here"),
             Write::Undelete(_) => unreachable!("no gateway asks this"),
         }
     }
@@ -345,6 +346,7 @@ impl Tables {
                 parts.truncate(limit as usize);
                 Ok((Response::Parts { upload: Box::new(upload.clone()), parts, more }, Bytes::new()))
             }
+            Read::KeyStates { .. } => unreachable!("no bucket moves here"),
             Read::Usage { .. } | Read::Due { .. } | Read::Deleted(_) => unreachable!("no gateway asks this"),
         }
     }

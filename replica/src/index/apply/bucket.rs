@@ -18,7 +18,7 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<Outcome, IndexEr
     let newer = draft.bucket(id).is_none_or(|known| known.revision < bucket.revision);
     // A copy that was sent before the bucket went, and comes after, must not bring it back.
     if newer && !draft.has(&key::bucket(Table::Gone, id))? {
-        let rules = |bucket: &Bucket| bucket.configuration.lifecycle.clone();
+        let rules = |bucket: &Bucket| lifecycle::in_force(bucket).cloned();
         let changed = draft.bucket(id).and_then(|known| rules(&known)) != rules(&bucket);
         if changed {
             lifecycle::rules_changed(draft, &bucket);

@@ -11,6 +11,7 @@ use holdfast_wire::deleted::Why;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
+use holdfast_wire::moving::Standing;
 use holdfast_wire::object::{Object, Upload};
 
 use super::draft::Draft;
@@ -30,7 +31,12 @@ const LATER_MS: u64 = 60_000;
 const TABLES: [Table; 3] = [Table::Objects, Table::Versions, Table::Uploads];
 
 fn rules(draft: &Draft<'_>, bucket: BucketId) -> Option<std::sync::Arc<Bucket>> {
-    draft.bucket(bucket).filter(|bucket| bucket.configuration.lifecycle.is_some())
+    draft.bucket(bucket).filter(|bucket| in_force(bucket).is_some())
+}
+
+/// Rules rest while a bucket moves: a delete marker that is alone here may have versions that are still to come.
+pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
+    bucket.configuration.lifecycle.as_ref().filter(|_| Standing::of(bucket) == Standing::Here)
 }
 
 /// When a version is to be looked at.
@@ -237,7 +243,7 @@ fn expire_upload(draft: &mut Draft<'_>, home: &Bucket, id: UploadId, done: &mut 
 /// The rules of a bucket are others now.
 pub fn rules_changed(draft: &mut Draft<'_>, bucket: &Bucket) {
     let progress = key::bucket(Table::Reindex, bucket.id);
-    match bucket.configuration.lifecycle {
+    match in_force(bucket) {
         Some(_) => draft.put(progress, &Reindex::default()),
         None => draft.remove(progress),
     }

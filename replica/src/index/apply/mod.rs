@@ -1,12 +1,14 @@
 //! The pure state machine: an entry's command and the state it meets give outcome, changes and effects. No clock, no
 //! randomness, no I/O but reads of the state, no order that differs between members; every command has an outcome.
 
+mod bring;
 mod bucket;
 mod collect;
 mod copy;
 mod draft;
 mod lifecycle;
 mod lock;
+mod moves;
 mod multipart;
 mod object;
 mod quota;
@@ -20,6 +22,7 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
+use holdfast_wire::moving::{Stage, Standing};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::Fault;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
@@ -54,7 +57,8 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<Outcome, IndexEr
         Command::InstallBucket(bucket) => bucket::install(draft, bucket),
         Command::RemoveBucket { bucket } => bucket::remove(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
-        Command::Root(command) => Ok(root::apply(draft, command)),
+        Command::Root(command) => root::apply(draft, command),
+        Command::ClearMove { bucket } => bring::clear(draft, bucket),
         Command::Expire { limit } => lifecycle::expire(draft, limit),
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
         Command::Collect { before_ms } => collect::collect(draft, before_ms),
@@ -79,6 +83,7 @@ fn brought(write: &Write) -> Option<(BlobId, u64)> {
     let body = match write {
         Write::Put(put) => &put.body,
         Write::PutPart(part) => &part.body,
+        Write::Bring(bring) => bring.body()?,
         _ => return None,
     };
     match body {
@@ -108,12 +113,12 @@ impl From<IndexError> for Stop {
 fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
     let bucket = writable(draft, write.bucket())?;
     let before = draft.usage(bucket.id).weight();
+    let touched = bring::touched(&bucket, &write);
+    // Quotas stand in nobody's way who removes something, though it leave a delete marker.
+    let removes = matches!(write, Write::Delete { .. });
     let outcome = match write {
         Write::Put(put) => object::put(draft, &bucket, put),
-        // Quotas stand in nobody's way who removes something, though it leave a delete marker.
-        Write::Delete { keys, bypass_governance, .. } => {
-            return object::delete(draft, &bucket, keys, bypass_governance);
-        }
+        Write::Delete { keys, bypass_governance, .. } => object::delete(draft, &bucket, keys, bypass_governance),
         Write::Copy(copy) => copy::object(draft, &bucket, copy),
         Write::CopyPart(part) => copy::part(draft, &bucket, part),
         Write::Rename(rename) => copy::rename(draft, &bucket, rename),
@@ -123,14 +128,21 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
+        Write::Bring(version) => bring::bring(draft, &bucket, *version),
     }?;
-    quota::judge(draft, &bucket, before)??;
+    if !removes {
+        quota::judge(draft, &bucket, before)??;
+    }
+    bring::note(draft, &bucket, touched, &outcome)?;
     Ok(outcome)
 }
 
 /// The bucket, if it takes writes.
 fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
+    if Standing::of(&bucket) == Standing::Away || Stage::of(&bucket) == Some(Stage::Frozen) {
+        return Err(Refusal::Elsewhere);
+    }
     match bucket.state {
         BucketState::Deleting => Err(Refusal::BucketFrozen),
         // A gateway sees a bucket once every shard has it and root calls it active; the copy here may be older.

@@ -163,6 +163,29 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
     Ok(stored(bucket, object))
 }
 
+/// Ends an upload by making all its parts the bytes of `object`, whose size they must have.
+pub fn hand_over(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    upload: UploadId,
+    object: &mut Object,
+) -> Result<(), Stop> {
+    let place = open(draft, bucket, key, upload)?;
+    let parts = parts(draft, upload)?;
+    if parts.values().map(|part| part.size).sum::<u64>() != object.summary.size {
+        return Err(Refusal::NoSuchUpload.into());
+    }
+    object.detail.seal = drop_upload(draft, upload, &place)?.attributes.seal;
+    draft.recount(bucket.id, |usage| usage.part_bytes -= object.summary.size);
+    for Part { number, size, checksum, salt, pieces, .. } in parts.into_values() {
+        draft.remove(key::part(upload, number));
+        object.detail.parts.push(ObjectPart { number, size, checksum, salt });
+        object.detail.pieces.extend(pieces);
+    }
+    Ok(())
+}
+
 /// What protects the new version. What Create asked for was judged then; a retention that is over since protects from
 /// nothing.
 fn lock_of(bucket: &Bucket, upload: &Upload, now_ms: u64) -> ObjectLock {

@@ -27,7 +27,7 @@ pub fn change(
         }
         None => {
             if let Some(bucket) =
-                draft.buckets().find(|bucket| Elsewhere::of(bucket).is_some_and(|at| at.remote == name))
+                draft.buckets().find(|bucket| Elsewhere::needed_by(bucket).is_some_and(|at| at.remote == name))
             {
                 let bucket = bucket.name.to_string();
                 return Err(RootRefusal::Remote(RemoteRefusal::InUse { bucket }));

@@ -8,15 +8,18 @@ use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
+use holdfast_wire::moving::Stage;
 use holdfast_wire::placement::{GroupPlace, Placement, ShardMap};
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
-use super::{remote, split};
+use super::{moves, remote, split};
+use crate::index::IndexError;
 use crate::index::command::{Outcome, RootCommand};
+use crate::index::key::{self, Table};
 use crate::index::record::Root;
 
-pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Outcome {
+pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<Outcome, IndexError> {
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
@@ -39,6 +42,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Outcome {
         RootCommand::ChangeBucket { name, change } => change_bucket(draft, &name, change),
         RootCommand::BeginDeleteBucket { name } => match draft.bucket_named(&name) {
             None => Err(RootRefusal::NoSuchBucket),
+            Some(bucket) if Stage::of(&bucket).is_some_and(|stage| !stage.has_ended()) => {
+                Err(RootRefusal::BucketNotEmpty)
+            }
             Some(bucket) => by_id(draft, bucket.id, |state| match state {
                 BucketState::Active | BucketState::Deleting => Ok(BucketState::Deleting),
                 BucketState::Creating => Err(RootRefusal::BucketBusy),
@@ -61,8 +67,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Outcome {
         RootCommand::CutSplit { child } => Ok(split::cut(draft, child)),
         RootCommand::DropSplit { child } => Ok(split::give_up(draft, child)),
         RootCommand::EndSplit { child } => Ok(split::end(draft, child)),
+        RootCommand::ChangeMove(change) => Ok(moves::change(draft, change)?),
     };
-    result.unwrap_or_else(Outcome::RootRefused)
+    Ok(result.unwrap_or_else(Outcome::RootRefused))
 }
 
 fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: u8) -> Outcome {
@@ -150,6 +157,7 @@ fn change_bucket(draft: &mut Draft<'_>, name: &BucketName, change: BucketChange)
 
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
     let elsewhere = bucket.document(Document::Elsewhere).is_some();
+    let moving = Stage::of(bucket).is_some_and(Stage::is_moving);
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
@@ -158,8 +166,10 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         {
             return Err(StateConflict::Elsewhere);
         }
-        // A bucket stays where it was made.
-        BucketChange::Document(Document::Elsewhere, _) => return Err(StateConflict::Elsewhere),
+        // What is still to come must not run against it.
+        BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Moving),
+        // Only a move changes where a bucket is.
+        BucketChange::Document(Document::Elsewhere | Document::Origin, _) => return Err(StateConflict::Elsewhere),
         BucketChange::Versioning(Versioning::Off) if configuration.versioning != Versioning::Off => {
             return Err(StateConflict::VersioningOff);
         }
@@ -182,7 +192,13 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
 fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, RootRefusal> {
     match draft.bucket(id).map(|bucket| bucket.state) {
         None => {}
-        Some(BucketState::Deleting | BucketState::Creating) => draft.remove_bucket(id),
+        Some(BucketState::Deleting | BucketState::Creating) => {
+            // Members of a release that knows no moves must come to the same changes.
+            if draft.form() > 1 {
+                draft.remove(key::bucket(Table::Moves, id));
+            }
+            draft.remove_bucket(id);
+        }
         Some(BucketState::Active) => return Err(RootRefusal::BucketBusy),
     }
     Ok(Outcome::Done)

@@ -81,6 +81,15 @@ pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<Outcome, IndexErr
     Ok(Outcome::Done)
 }
 
+/// Lets go of the newest that is kept of a key; says whether there was one.
+pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<bool, IndexError> {
+    let newest = draft.under(&key::deleted_of(bucket, key.as_str().as_bytes())).next().transpose()?;
+    let Some((suffix, value)) = newest else { return Ok(false) };
+    let (leaving, object) = read(&suffix, record::decode_deleted(&value))?;
+    remove(draft, bucket, key, leaving, &object);
+    draft.release(&object.detail.pieces).map(|()| true)
+}
+
 /// The inverse of [`keep`].
 fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: Leaving, object: &Object) {
     let (bytes, seq) = (key.as_str().as_bytes(), object.summary.seq);

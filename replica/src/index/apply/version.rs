@@ -63,6 +63,19 @@ pub fn put(
     Ok(object)
 }
 
+/// Adds a version whose number is lower than those of all that the key has.
+pub fn put_behind(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    mut object: Object,
+) -> Result<Object, IndexError> {
+    let alone = draft.object(bucket, key)?.is_none() && newest_behind(draft, bucket, key)?.is_none();
+    object.detail.noncurrent_ms = (!alone).then(|| object.detail.noncurrent_ms.unwrap_or(draft.place.now_ms));
+    insert(draft, bucket, key, &object, alone && !object.summary.marker);
+    Ok(object)
+}
+
 /// Puts a delete marker in the place of the newest version.
 pub fn cover(
     draft: &mut Draft<'_>,

@@ -54,8 +54,10 @@ impl Placements {
             | Table::Reindex
             | Table::FinishedAt
             | Table::Bodies => Ok(Home::Both),
-            Table::Trash | Table::Root | Table::Identities | Table::Remotes | Table::Splits => Ok(Home::Parent),
-            Table::Objects | Table::Nulls => {
+            Table::Trash | Table::Root | Table::Identities | Table::Remotes | Table::Splits | Table::Moves => {
+                Ok(Home::Parent)
+            }
+            Table::Objects | Table::Nulls | Table::KeyStates => {
                 let name = suffix.get(key::BEFORE_KEY..).ok_or_else(corrupt)?;
                 self.point(rows, bucket()?, name.to_vec())
             }

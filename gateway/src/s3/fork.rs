@@ -1,0 +1,204 @@
+//! Who carries a request out: a handler here, or [another store](super::elsewhere). A [moving](super::moving) bucket needs both.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::condition::WriteCondition;
+use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::id::VersionId;
+use holdfast_wire::moving::Stage;
+use holdfast_wire::seam::turns;
+use http::Response;
+use s3s::dto::{PostObjectInput, PutObjectInput, PutObjectOutput, UploadPartInput};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result};
+
+use super::answer::etag;
+use super::moving::request::read_through;
+use super::moving::switch::Registered;
+use super::moving::{Moving, Setback};
+use super::request::{key, not_implemented};
+use super::{Parsed, S3Service};
+use crate::call::Call;
+use crate::error::slow_down;
+use crate::operation::Operation;
+use crate::remote::request;
+use crate::remote::share::Share;
+use crate::remote::upload::Arriving;
+
+/// The place in another store that a request goes to.
+pub struct There {
+    pub(super) bucket: Arc<Bucket>,
+    pub(super) at: Elsewhere,
+    pub(super) key: String,
+    /// Of a form, whose field for them is a document.
+    pub(super) tags: Option<String>,
+    pub(super) purpose: Purpose,
+}
+
+/// What a request to another store means for a move of its bucket.
+pub(super) enum Purpose {
+    /// Nothing.
+    Plain,
+    /// It changes what a move would bring.
+    Write(Option<Registered>),
+    /// It reads a version that is still to come, with these ids.
+    ReadThrough { theirs: Option<String>, ours: VersionId },
+    /// It completes an upload that was begun before the move.
+    Complete(WriteCondition),
+}
+
+/// What a request brings besides its head and its document.
+pub fn arriving<T: 'static>(req: &mut S3Request<T>) -> Arriving {
+    let trailers = req.trailing_headers.take();
+    let input: &mut dyn Any = &mut req.input;
+    let (body, len) = if let Some(put) = input.downcast_mut::<PutObjectInput>() {
+        (put.body.take(), put.content_length)
+    } else if let Some(part) = input.downcast_mut::<UploadPartInput>() {
+        (part.body.take(), part.content_length)
+    } else {
+        (None, None)
+    };
+    Arriving { body, len, trailers }
+}
+
+impl S3Service {
+    /// Where a request is to be carried out, if not here.
+    pub(crate) async fn elsewhere(&self, call: &Call, mut parsed: Parsed<'_>) -> S3Result<Option<There>> {
+        // The answer to a form is made here: its handler asks for the rest.
+        let concerned = call.operation != Operation::PostObject && Share::of(call.operation) != Share::Here;
+        let Some((name, key)) = call.place().filter(|_| concerned) else { return Ok(None) };
+        let Some(bucket) = self.named(name).await? else { return Ok(None) };
+        if Elsewhere::of(&bucket).is_none() && Stage::of(&bucket).is_none() {
+            return self.in_one_store(call, None).await.map(|()| None);
+        }
+        async {
+            match self.fork(call, bucket.clone(), key, &mut parsed).await {
+                Err(Setback::Stale) => {
+                    Ok(self.fork(call, self.router.bucket_now(&bucket.name).await?, key, &mut parsed).await?)
+                }
+                forked => Ok(forked?),
+            }
+        }
+        .boxed()
+        .await
+    }
+
+    async fn fork(
+        &self,
+        call: &Call,
+        bucket: Arc<Bucket>,
+        key: &str,
+        parsed: &mut Parsed<'_>,
+    ) -> Result<Option<There>, Setback> {
+        // Parts are not waited for: their upload ends where it began.
+        let (bucket, purpose) = match call.head.method.is_safe() || call.operation == Operation::UploadPart {
+            true => (bucket, Purpose::Plain),
+            false => self.writable(bucket).await.map(|(bucket, registered)| (bucket, Purpose::Write(registered)))?,
+        };
+        let at = Elsewhere::of(&bucket);
+        self.in_one_store(call, at.as_ref()).await?;
+        match (at, Moving::of(self, &bucket)) {
+            (Some(_), _) if Share::of(call.operation) == Share::Nobody => {
+                Err(not_implemented(call.operation.name()).into())
+            }
+            (Some(at), _) => Ok(Some(There { bucket, at, key: key.to_owned(), tags: None, purpose })),
+            (None, Some(moving)) => moving.prepare(call, key, parsed).await,
+            (None, None) => Ok(None),
+        }
+    }
+
+    /// Refuses a copy whose source is not in the store of its target.
+    async fn in_one_store(&self, call: &Call, target: Option<&Elsewhere>) -> S3Result<()> {
+        if matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy)
+            && let Some((source, ..)) = request::copied_from(call)
+            && self.away(&source).await?.as_ref().map(|(_, at)| &at.remote) != target.map(|at| &at.remote)
+        {
+            return Err(not_implemented("Copying between stores"));
+        }
+        Ok(())
+    }
+
+    /// The bucket of this name. One that is not there is the handler's business.
+    async fn named(&self, name: &str) -> S3Result<Option<Arc<Bucket>>> {
+        let Ok(name) = name.parse() else { return Ok(None) };
+        match self.confirmed(&name).await {
+            Err(RouteError::NoSuchBucket) => Ok(None),
+            bucket => Ok(Some(bucket?)),
+        }
+    }
+
+    /// The same, if its objects are not here.
+    pub(super) async fn away(&self, name: &str) -> S3Result<Option<(Arc<Bucket>, Elsewhere)>> {
+        Ok(self.named(name).await?.and_then(|bucket| Elsewhere::of(&bucket).map(|at| (bucket, at))))
+    }
+
+    /// Puts the file of a form where its bucket is, if that is elsewhere.
+    pub(super) async fn put_elsewhere(
+        &self,
+        req: &mut S3Request<PostObjectInput>,
+    ) -> S3Result<Option<S3Response<PutObjectOutput>>> {
+        let Some(call) = Call::of(&req.extensions).cloned() else { return Ok(None) };
+        let input = &mut req.input;
+        let Some(bucket) = self.named(&input.bucket).await? else { return Ok(None) };
+        let (bucket, registered) = self.writable(bucket).await?;
+        let Some(at) = Elsewhere::of(&bucket) else {
+            if let Some(moving) =
+                Moving::of(self, &bucket).filter(|_| input.if_match.is_some() || input.if_none_match.is_some())
+            {
+                Box::pin(moving.need(&key(input.key.clone())?, None)).await?;
+            }
+            return Ok(None);
+        };
+        let there = There {
+            bucket,
+            at,
+            key: input.key.clone(),
+            tags: input.tagging.clone(),
+            purpose: Purpose::Write(registered),
+        };
+        let arriving = Arriving { body: input.body.take(), len: input.content_length, trailers: None };
+        let answer = Box::pin(self.answered_there(&call, there, arriving)).await?;
+        let text = |name: &str| answer.headers().get(name).and_then(|value| value.to_str().ok());
+        Ok(Some(S3Response::new(PutObjectOutput {
+            e_tag: text("etag").map(|tag| etag(tag.trim_matches('"'))),
+            version_id: text("x-amz-version-id").map(str::to_owned),
+            ..Default::default()
+        })))
+    }
+
+    /// Has another store carry out a request. s3s could not write its answer, so that is left with the call, and an error returned in any case.
+    pub(crate) async fn pass_on(&self, call: &Arc<Call>, there: There, arriving: Arriving) -> S3Error {
+        match self.answered_there(call, there, arriving).await {
+            Ok(answer) => {
+                call.answer(answer);
+                S3Error::with_message(S3ErrorCode::InternalError, "answered by another store")
+            }
+            Err(error) => error,
+        }
+    }
+
+    async fn answered_there(
+        &self,
+        call: &Arc<Call>,
+        there: There,
+        arriving: Arriving,
+    ) -> S3Result<Response<s3s::Body>> {
+        if let (Purpose::Complete(condition), Some(moving)) = (&there.purpose, Moving::of(self, &there.bucket)) {
+            // A client that leaves must not stop this half way.
+            let condition = condition.clone();
+            let completed = self.tasks.spawn(turns::beside(moving.complete(call.clone(), there, condition)));
+            return Ok(completed.await.map_err(|_| slow_down())??);
+        }
+        let answer = self.carried_out(call, &there, arriving).boxed();
+        match &there.purpose {
+            Purpose::Write(registered) if call.operation != Operation::DeleteBucket => {
+                self.written_there(&there.bucket, registered.as_ref(), answer).await
+            }
+            Purpose::ReadThrough { ours, .. } => read_through(call, answer.await?, *ours),
+            Purpose::Plain | Purpose::Write(_) | Purpose::Complete(_) => answer.await,
+        }
+    }
+}

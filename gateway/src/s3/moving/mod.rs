@@ -1,0 +1,154 @@
+//! Buckets that move here from another store while clients use them. The other store no longer changes, so what is not here yet can be fetched
+//! at any time, by anybody, and twice: the shard decides what counts.
+//!
+//! ```text
+//!  a client ─▶ switch ─▶ request, list ─┐                    ┌─▶ the other store
+//!                                       ├─▶ key ─▶ fetch ────┤
+//!  worker ─▶ settings, pass, review ────┘                    └─▶ Write::Bring
+//! ```
+//!
+//! [`switch`] hands writes over from there to here. [`request`] brings what an ordinary handler needs, [`list`] shows both sides as one, and
+//! [`upload`] ends what was begun there. [`worker`] takes a move through its [stages](holdfast_wire::moving::Stage).
+
+mod fetch;
+mod key;
+mod list;
+mod pass;
+mod record;
+pub(super) mod request;
+mod review;
+mod settings;
+pub(super) mod switch;
+mod upload;
+mod worker;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_cluster::router::{Modes, RouteError};
+use holdfast_wire::bucket::{Bucket, ReadMode};
+use holdfast_wire::id::{BucketId, ObjectKey};
+use holdfast_wire::moving::{Cursor, KeyState, Keys, Origin, Stage, Standing};
+use http::StatusCode;
+use parking_lot::Mutex;
+use s3s::S3Error;
+use tokio::time::Instant;
+
+use super::S3Service;
+use crate::error::{custom, slow_down};
+use crate::remote::history::Lister;
+use crate::remote::store::Refused;
+use crate::remote::{Store, Trouble};
+
+/// A replica that lags could lack what no longer is looked for in the other store.
+pub(super) const STRONG: Modes = Modes { ack: None, read: Some(ReadMode::Strong), seq: None };
+
+/// What a gateway remembers for moves.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// When root was last asked and said that a bucket elsewhere is not about to move.
+    leases: Mutex<BTreeMap<BucketId, Instant>>,
+    /// How far moves have copied, by their ids.
+    cursors: Mutex<BTreeMap<u64, Cursor>>,
+    /// Keys that are being brought because somebody has read them.
+    fetching: Mutex<BTreeSet<(BucketId, ObjectKey)>>,
+}
+
+/// Why something of a move was not done.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Setback {
+    /// The other store cannot be asked, or is not believed.
+    #[error("the other store: {0}")]
+    Remote(#[from] Trouble),
+    /// It refuses.
+    #[error("the other store answers {}", .0.code().as_str())]
+    Refused(Box<S3Error>),
+    /// This cluster does not do it.
+    #[error("this cluster answers {}: {}", .0.code().as_str(), .0.message().unwrap_or_default())]
+    Here(#[from] S3Error),
+    /// Somebody writes there.
+    #[error("it was changed in the other store after the move began")]
+    Changed,
+    /// See [`leads_out`](crate::remote::request::leads_out).
+    #[error("keys with . or .. between slashes cannot be fetched")]
+    LeadsOut,
+    /// The gateway's record of the bucket is old.
+    #[error("the move is over")]
+    Stale,
+}
+
+impl From<Refused> for Setback {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::Said(error) => Self::Refused(error),
+            Refused::Trouble(trouble) => Self::Remote(trouble),
+        }
+    }
+}
+
+impl From<RouteError> for Setback {
+    fn from(error: RouteError) -> Self {
+        Self::Here(error.into())
+    }
+}
+
+/// Never a 404: the object may be there.
+impl From<Setback> for S3Error {
+    fn from(setback: Setback) -> Self {
+        match setback {
+            Setback::Remote(trouble) => trouble.into(),
+            Setback::Here(error) => error,
+            Setback::Stale => slow_down(),
+            Setback::Refused(_) | Setback::Changed | Setback::LeadsOut => {
+                let message = format!("The bucket is moving here, and this cannot be fetched: {setback}.");
+                custom("ServiceUnavailable", StatusCode::SERVICE_UNAVAILABLE, message)
+            }
+        }
+    }
+}
+
+/// A bucket that moves here, or has.
+#[derive(Clone)]
+pub(super) struct Moving {
+    s3: S3Service,
+    bucket: Arc<Bucket>,
+    origin: Origin,
+}
+
+impl Moving {
+    /// `None` for all other buckets.
+    pub fn of(s3: &S3Service, bucket: &Arc<Bucket>) -> Option<Box<Self>> {
+        Origin::of(bucket).map(|origin| Box::new(Self { s3: s3.clone(), bucket: bucket.clone(), origin }))
+    }
+
+    async fn store(&self) -> Result<Arc<Store>, Trouble> {
+        self.s3.remotes.as_ref().ok_or(Trouble::Unknown)?.store(&self.origin.at.remote).await
+    }
+
+    /// Lists the other store; `versions`: all that it has, rather than current objects.
+    async fn lister(&self, versions: bool) -> Result<Lister, Trouble> {
+        let (bucket, versions) = (self.origin.at.bucket.clone(), versions && self.origin.versioned);
+        Ok(Lister { store: self.store().await?, bucket, versions })
+    }
+
+    /// Up to where the other store need not be asked.
+    fn copied(&self) -> Cursor {
+        match self.origin.stage {
+            Stage::Finished => Cursor::End,
+            _ => self.s3.moves.cursors.lock().get(&self.origin.id).cloned().unwrap_or(Cursor::Start),
+        }
+    }
+
+    /// States of keys; `None`: the move is finished.
+    async fn states(&self, keys: Keys) -> Result<Option<BTreeMap<ObjectKey, KeyState>>, Setback> {
+        if self.origin.stage == Stage::Finished {
+            return Ok(None);
+        }
+        let found = self.s3.router.key_states(&self.bucket, keys).await?;
+        match found.standing {
+            Standing::Here => Ok(None),
+            Standing::Moving(id) if id == self.origin.id => Ok(Some(found.states.into_iter().collect())),
+            Standing::Moving(_) | Standing::Away => Err(Setback::Stale),
+        }
+    }
+}

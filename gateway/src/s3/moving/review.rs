@@ -1,0 +1,59 @@
+//! What an abort would lose: the changes that clients have made here.
+
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
+use holdfast_wire::moving::{Findings, KeyState, Keys, Move};
+use holdfast_wire::request::NotRead;
+
+use super::pass::ROWS;
+use super::{Moving, Setback};
+
+impl Moving {
+    /// Puts the changes into the record; says why the abort cannot go on, if it cannot.
+    pub(super) async fn review(&self, record: &mut Move, now_ms: u64) -> Result<Option<String>, Setback> {
+        record.changes = Findings::default();
+        let (mut after, mut locked) = (Some(String::new()), None);
+        while let Some(from) = after {
+            let states = self
+                .states(Keys::Page { prefix: String::new(), after: from, limit: ROWS })
+                .await?
+                .ok_or(Setback::Stale)?;
+            after = states.keys().next_back().map(ObjectKey::to_string);
+            for (key, state) in states {
+                if !state.changed {
+                    continue;
+                }
+                let what = if state.covered { "written or deleted here" } else { "a version was changed here" };
+                tracing::info!(bucket = %self.bucket.name, %key, what, "an abort of the move would lose a change");
+                record.changes.add(key.as_str(), what);
+                if locked.is_none() && self.is_locked(&key, state, now_ms).await? {
+                    locked = Some(key);
+                }
+            }
+        }
+        Ok(match (locked, record.changes.count) {
+            (Some(key), _) => Some(format!("a version of {:?} is protected by Object Lock only here", key.as_str())),
+            (None, count @ 1..) if !record.discard => {
+                Some(format!("clients have changed {count} keys here: --accept gives that up"))
+            }
+            (None, _) => None,
+        })
+    }
+
+    async fn is_locked(&self, key: &ObjectKey, state: KeyState, now_ms: u64) -> Result<bool, Setback> {
+        if self.bucket.configuration.lock.is_none() {
+            return Ok(false);
+        }
+        let before_all = VersionId::Of(Seq { group: GroupId(u32::MAX), index: u64::MAX });
+        for summary in self.versions_here(key, before_all).await? {
+            if !summary.marker && (state.relocked || summary.seq.group != GroupId::ROOT) {
+                match self.record_here(key, Some(summary.version())).await {
+                    Ok(object) if object.detail.lock.holds(now_ms, false) => return Ok(true),
+                    Ok(_) | Err(RouteError::NotRead(NotRead::NoSuchVersion)) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        }
+        Ok(false)
+    }
+}

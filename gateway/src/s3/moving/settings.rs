@@ -1,0 +1,113 @@
+//! How the bucket is set up in the other store: what is taken over, what is not, and what stands in the way of a move.
+
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::moving::{Keys, Settings};
+use http::{Method, StatusCode};
+use roxmltree::Document;
+use s3s::S3ErrorCode;
+
+use super::{Moving, Setback};
+use crate::remote::Trouble;
+use crate::remote::request::Outgoing;
+use crate::remote::store::Refused;
+use crate::s3::{document, lock};
+
+/// Whatever key the other store encrypts with by default, here it is one of the key ring.
+const ENCRYPTED: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256\
+    </SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+
+/// Why a move does not begin.
+#[derive(Debug, thiserror::Error)]
+pub enum Obstacle {
+    #[error(
+        "lifecycle rules are on in the other store, where nothing may change during the move: turn them off, and set them here afterwards"
+    )]
+    Lifecycle,
+    #[error("the bucket is encrypted in the other store, and this cluster has no encryption-keys")]
+    NoKeys,
+    #[error("the copies of an aborted move are still being removed: try again shortly")]
+    Leftovers,
+    #[error("{0} writes to the other store did not end in time: try again")]
+    Writes(usize),
+    #[error("the bucket's {0} cannot be read: {1}")]
+    Unreadable(&'static str, Setback),
+    #[error(transparent)]
+    Setback(#[from] Setback),
+}
+
+impl Moving {
+    /// What the bucket takes over.
+    pub(super) async fn settings(&self) -> Result<Settings, Obstacle> {
+        if self.said("lifecycle", "Status").await?.iter().any(|status| status == "Enabled") {
+            return Err(Obstacle::Lifecycle);
+        }
+        let versioning = match self.said("versioning", "Status").await?.first().map(String::as_str) {
+            Some("Enabled") => Versioning::Enabled,
+            Some("Suspended") => Versioning::Suspended,
+            Some(_) | None => Versioning::Off,
+        };
+        let encrypted = !self.said("encryption", "SSEAlgorithm").await?.is_empty();
+        if encrypted && self.s3.config.keys.is_none() {
+            return Err(Obstacle::NoKeys);
+        }
+        let lock = self.configuration("object-lock").await?.filter(|text| text.contains(">Enabled<"));
+        let lock = lock.map(|text| lock::bucket_lock(Some(document::read(&text)?))).transpose();
+        let lock = lock.map_err(|_| unreadable("object-lock"))?;
+        Ok(Settings { versioning, lock, encryption: encrypted.then(|| ENCRYPTED.to_owned()) })
+    }
+
+    /// Whether the move can begin, and what the operator has to see to.
+    pub(super) async fn examine(&self) -> Result<Vec<String>, Obstacle> {
+        let any = Keys::Page { prefix: String::new(), after: String::new(), limit: 1 };
+        if !self.s3.router.key_states(&self.bucket, any).await.map_err(Setback::from)?.states.is_empty() {
+            return Err(Obstacle::Leftovers);
+        }
+        let mut lister = self.lister(true).await.map_err(Setback::from)?;
+        lister.versions = self.settings().await?.versioning != Versioning::Off;
+        lister.page("", None, "", 1).await.map_err(|refused| Obstacle::Unreadable("listing", refused.into()))?;
+        let uploads = lister.uploads().await.map_err(|refused| Obstacle::Unreadable("uploads", refused.into()))?;
+        let mut notes = Vec::new();
+        if let Some(first) = uploads.first() {
+            notes.push(format!(
+                "{} keys had open uploads in the other store when the move began, such as {first:?}",
+                uploads.len()
+            ));
+        }
+        for (what, name) in [("policy", "policy"), ("cors", "CORS rules"), ("tagging", "bucket tags")] {
+            // A key that may not read them can still move the objects.
+            if let Ok(Some(_)) = self.configuration(what).await {
+                notes.push(format!("not taken over from the other store: {name}"));
+            }
+        }
+        Ok(notes)
+    }
+
+    /// The texts of all elements of one name in a configuration.
+    async fn said(&self, what: &'static str, element: &str) -> Result<Vec<String>, Obstacle> {
+        let Some(text) = self.configuration(what).await? else { return Ok(Vec::new()) };
+        let parsed = Document::parse(&text).ok();
+        let parsed =
+            parsed.filter(|parsed| !matches!(parsed.root_element().tag_name().name(), "html" | "HTML" | "Error"));
+        let parsed = parsed.ok_or_else(|| unreadable(what))?;
+        let found = parsed.descendants().filter(|node| node.tag_name().name() == element);
+        Ok(found.filter_map(|node| node.text()).map(str::to_owned).collect())
+    }
+
+    async fn configuration(&self, what: &'static str) -> Result<Option<String>, Obstacle> {
+        let outgoing = Outgoing::new(Method::GET, &self.origin.at.bucket, "").with(what, "");
+        match self.store().await.map_err(Setback::from)?.text(&outgoing).await {
+            Ok(text) => Ok(Some(text)),
+            Err(Refused::Said(error))
+                if *error.code() != S3ErrorCode::NoSuchBucket
+                    && matches!(error.status_code(), Some(StatusCode::NOT_FOUND | StatusCode::NOT_IMPLEMENTED)) =>
+            {
+                Ok(None)
+            }
+            Err(refused) => Err(Obstacle::Unreadable(what, refused.into())),
+        }
+    }
+}
+
+fn unreadable(what: &'static str) -> Obstacle {
+    Obstacle::Unreadable(what, Trouble::nonsense("another document than was asked for").into())
+}

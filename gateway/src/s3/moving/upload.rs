@@ -1,0 +1,108 @@
+//! Uploads that were begun while the bucket was elsewhere end there. The result is then written here as a client's, before Complete is answered.
+
+use std::sync::Arc;
+
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::condition::WriteCondition;
+use holdfast_wire::id::ObjectKey;
+use holdfast_wire::moving::{Rank, Stage};
+use holdfast_wire::request::{NotRead, Refusal, WriteOutcome};
+use http::{Method, Response};
+use s3s::S3ErrorCode;
+use s3s::dto::CompleteMultipartUploadInput;
+
+use super::request::{Parsed, name_version};
+use super::{Moving, Setback};
+use crate::call::Call;
+use crate::guard::query;
+use crate::operation::Operation;
+use crate::remote::object::Described;
+use crate::remote::request::{Outgoing, leads_out};
+use crate::remote::store::Refused;
+use crate::remote::upload::Arriving;
+use crate::s3::condition;
+use crate::s3::fork::{Purpose, There};
+use crate::s3::request::not_implemented;
+
+impl Moving {
+    /// Where a request goes that names an upload of the other store.
+    pub(super) async fn begun_there(
+        &self,
+        call: &Call,
+        key: &ObjectKey,
+        parsed: &mut Parsed<'_>,
+    ) -> Result<Option<There>, Setback> {
+        let id = query::pairs(call.head.uri.query().unwrap_or_default()).find(|pair| pair.name == "uploadId");
+        let Some(id) =
+            id.map(|pair| pair.value).filter(|_| self.origin.stage != Stage::Finished && !leads_out(key.as_str()))
+        else {
+            return Ok(None);
+        };
+        // Those of another Holdfast look like ours.
+        if let Ok(ours) = id.parse() {
+            match self.s3.open_upload(&self.bucket, key, ours).await {
+                Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {}
+                open => return Ok(open.map(|_| None)?),
+            }
+        }
+        let parts = Outgoing::new(Method::GET, &self.origin.at.bucket, key.as_str())
+            .with("uploadId", &id)
+            .with("max-parts", "1");
+        match self.store().await?.text(&parts).await {
+            Err(Refused::Said(error))
+                if matches!(error.code(), S3ErrorCode::NoSuchUpload | S3ErrorCode::InvalidArgument) =>
+            {
+                return Ok(None);
+            }
+            open => drop(open?),
+        }
+        if call.operation == Operation::UploadPartCopy {
+            return Err(not_implemented("Copying into an upload that was begun before the bucket moved").into());
+        }
+        let purpose = match parsed.input.downcast_ref::<CompleteMultipartUploadInput>() {
+            Some(input) => {
+                Purpose::Complete(condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref()))
+            }
+            None => Purpose::Plain,
+        };
+        Ok(Some(self.there(key, purpose)))
+    }
+
+    /// Completes it there, and writes the object here. If that breaks off in between, the client gets an error and the report names the key.
+    pub async fn complete(
+        self,
+        call: Arc<Call>,
+        there: There,
+        condition: WriteCondition,
+    ) -> Result<Response<s3s::Body>, Setback> {
+        let key = crate::s3::request::key(there.key.clone())?;
+        // Afterwards the places of its versions there are others.
+        self.bring_all(&self.history(&key).await?, self.state(&key).await?).await?;
+        self.judge(&key, &condition).await?;
+        let mut answer = self.s3.carried_out(&call, &there, Arriving { body: None, len: None, trailers: None }).await?;
+        let id = Described(answer.headers()).text("x-amz-version-id").filter(|_| self.origin.versioned);
+        let document = String::from_utf8_lossy(&answer.body().bytes().unwrap_or_default()).into_owned();
+        let history = self.history(&key).await?;
+        let place = history.versions.iter().position(|entry| {
+            !entry.summary.marker
+                && id.as_ref().is_none_or(|id| *id == entry.id)
+                && document.contains(&entry.summary.etag)
+        });
+        let version = self.fetch(&history, place.ok_or(Setback::Changed)?, &self.customer(&call).await?).await?;
+        let outcome = self.commit(&key, history.fingerprint(), Rank::Newest(condition), Some(version)).await?;
+        if let WriteOutcome::Stored { version: Some(version), .. } = outcome {
+            name_version(&mut answer, version);
+        }
+        Ok(answer)
+    }
+
+    /// Refuses what the shard would, while the upload is still open.
+    async fn judge(&self, key: &ObjectKey, condition: &WriteCondition) -> Result<(), RouteError> {
+        let current = match self.record_here(key, None).await {
+            Ok(object) => Some(object.summary),
+            Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::DeleteMarker { .. })) => None,
+            Err(error) => return Err(error),
+        };
+        condition.judge(current.as_ref()).map_err(|unmet| RouteError::Refused(Refusal::Condition(unmet)))
+    }
+}
