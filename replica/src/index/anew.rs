@@ -105,10 +105,14 @@ impl Index {
             batch.push(Mutation::Remove(Space::Records, whole(&row?.0)));
         }
         for mut moving in self.reader().moves(None)? {
-moving.start_over();
-batch.push(Mutation::Put(Space::Records, whole(&key::bucket(Table::Moves, moving.bucket)), record::encode(&moving)));
-}
-Ok(self.0.engine.write(batch, Durability::Synced)?)
+            moving.start_over();
+            batch.push(Mutation::Put(
+                Space::Records,
+                whole(&key::bucket(Table::Moves, moving.bucket)),
+                record::encode(&moving),
+            ));
+        }
+        Ok(self.0.engine.write(batch, Durability::Synced)?)
     }
 
     /// Begins a group of which nothing is left: without rows, as if everything up to `position` had been applied.

@@ -16,6 +16,7 @@ mod lifecycle;
 mod listing;
 mod locks;
 mod model;
+mod moving;
 mod objects;
 mod quotas;
 mod root;

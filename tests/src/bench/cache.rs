@@ -32,6 +32,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
     proxy.serve(there.gateways());
     proxy.set_both(GATEWAY, "n1", Weather { latency: AWAY, ..Weather::FINE });
     buckets(&here, &there, &proxy.dialled()[0]).await?;
+    overhead(&here, &there).await?;
 
     let (redis, folder) = (RedisServer::start_with(&[]), here.dir().join("cache"));
     let caches = [
@@ -52,7 +53,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
         started(&mut gateway).await?;
         let measures = BUCKETS.iter().flat_map(|(bucket, _)| SIZES.map(|size| (*bucket, size)));
         for ((bucket, size), group) in measures.zip(&mut groups) {
-            let median = median(&here, &gateway, bucket, size).await?;
+            let median = median(&here, gateway.at(gateway.ports.s3), bucket, size).await?;
             println!("{:40} {name:8} {median:9.2}", group.title);
             group.bars.push((name.to_owned(), median));
         }
@@ -64,17 +65,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
 
 /// A bucket here and one that is there, behind `endpoint`, with an object of each size.
 async fn buckets(here: &Cluster, there: &Cluster, endpoint: &str) -> Result<(), Box<dyn Error>> {
-    let secret = here.dir().join("secret");
-    std::fs::write(&secret, &there.keys().secret)?;
-    let (endpoint, secret) = (format!("http://{endpoint}"), secret.display().to_string());
-    let key = &there.keys().access;
-    let add = ["remote", "add", "there", "--endpoint", &endpoint, "--access-key", key, "--secret-key-file", &secret];
-    for arguments in [&add[..], &["bucket", "create", "far", "--on", "there"]] {
-        let (code, said) = here.holdfast(0, arguments).await?;
-        if code != Some(0) {
-            return Err(format!("holdfast {arguments:?}: {said}").into());
-        }
-    }
+    elsewhere(here, there, endpoint, "far", &[]).await?;
     let mut client = Raw::new(&here.gateways()[0], here.keys().clone(), READY_WITHIN);
     client.call(Call::bucket(Method::PUT, "near")).await?;
     for (bucket, _) in BUCKETS {
@@ -82,6 +73,46 @@ async fn buckets(here: &Cluster, there: &Cluster, endpoint: &str) -> Result<(), 
             let target = Target::new(here.gateways()[..1].to_vec(), here.keys().clone(), bucket, size);
             sound(&load::fill(&target, size, 1).await)?;
         }
+    }
+    Ok(())
+}
+
+/// A remote at `endpoint` and a bucket on it, both of this name.
+async fn elsewhere(
+    here: &Cluster,
+    there: &Cluster,
+    endpoint: &str,
+    name: &str,
+    flags: &[&str],
+) -> Result<(), Box<dyn Error>> {
+    let secret = here.dir().join("secret");
+    std::fs::write(&secret, &there.keys().secret)?;
+    let (endpoint, secret) = (format!("http://{endpoint}"), secret.display().to_string());
+    let key = &there.keys().access;
+    let add = ["remote", "add", name, "--endpoint", &endpoint, "--access-key", key, "--secret-key-file", &secret];
+    for arguments in [&add[..], &[&["bucket", "create", name, "--on", name], flags].concat()] {
+        let (code, said) = here.holdfast(0, arguments).await?;
+        if code != Some(0) {
+            return Err(format!("holdfast {arguments:?}: {said}").into());
+        }
+    }
+    Ok(())
+}
+
+/// Prints what a gateway without a cache costs: the same objects from the other store directly and through it, with no delay between them.
+async fn overhead(here: &Cluster, there: &Cluster) -> Result<(), Box<dyn Error>> {
+    elsewhere(here, there, &there.gateways()[0], "beside", &["--existing", "far"]).await?;
+    for (size, warm, measured) in SIZES {
+        let reads = (size, warm, 4 * measured);
+        let direct = median(there, there.gateways().remove(0), "far", reads).await?;
+        let through = median(here, here.gateways().remove(0), "beside", reads).await?;
+        let title = format!("{}, a store on this machine, ms", size_name(size));
+        println!("{title:40} direct   {direct:9.2}");
+        println!(
+            "{title:40} through  {through:9.2}  {:+.2} ms, {:.0} % of the throughput",
+            through - direct,
+            100.0 * direct / through
+        );
     }
     Ok(())
 }
@@ -98,12 +129,12 @@ async fn started(gateway: &mut Node) -> Result<(), Box<dyn Error>> {
 
 /// Of what the reads of one object take, ms.
 async fn median(
-    here: &Cluster,
-    gateway: &Node,
+    cluster: &Cluster,
+    address: String,
     bucket: &str,
     (size, warm, measured): (u64, u64, u64),
 ) -> Result<f64, Box<dyn Error>> {
-    let target = Target::new(vec![gateway.at(gateway.ports.s3)], here.keys().clone(), bucket, size);
+    let target = Target::new(vec![address], cluster.keys().clone(), bucket, size);
     let reads = |operations| Case {
         kind: Kind::Get,
         size,

@@ -17,7 +17,7 @@ type Test = Result<(), Failure>;
 type Objects = BTreeMap<(&'static str, String), Bytes>;
 
 /// Runs `holdfast` with the environment of node number `at`.
-async fn holdfast(cluster: &mut Cluster, at: usize, args: &[&str]) -> Result<serde_json::Value, Failure> {
+pub async fn holdfast(cluster: &mut Cluster, at: usize, args: &[&str]) -> Result<serde_json::Value, Failure> {
     let binary = cluster.binary().to_owned();
     let (keys, endpoint) = (cluster.keys().clone(), cluster.endpoint(at));
     let node = cluster.node(at);

@@ -154,10 +154,10 @@ async fn a_node_with_a_corrupt_log_refuses_to_start_and_the_others_go_on() {
 }
 
 /// A file system in memory, unmounted when dropped.
-struct Small(tempfile::TempDir);
+pub struct Small(pub tempfile::TempDir);
 
 impl Small {
-    fn mount(mib: u32) -> std::io::Result<Option<Self>> {
+    pub fn mount(mib: u32) -> std::io::Result<Option<Self>> {
         let dir = tempfile::TempDir::with_prefix("holdfast-small-")?;
         let size = format!("size={mib}m");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(dir.path()).output()?;
@@ -286,7 +286,7 @@ async fn led(cluster: &Cluster, what: &str, right: impl Fn(usize) -> bool) -> Te
 }
 
 /// Writes until nothing more fits; how many bytes that were.
-fn fill(path: &Path) -> std::io::Result<u64> {
+pub fn fill(path: &Path) -> std::io::Result<u64> {
     let mut file = std::fs::File::create(path)?;
     for size in [1 << 20, 4096] {
         while std::io::Write::write_all(&mut file, &vec![1; size]).is_ok() {}

@@ -18,31 +18,31 @@ use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
-type Test = Result<(), Failure>;
+pub type Test = Result<(), Failure>;
 
-const MIB: usize = 1 << 20;
+pub const MIB: usize = 1 << 20;
 const SECRET: &str = "a-secret-of-the-other-store";
 
-fn must(holds: bool, what: impl Into<String>) -> Test {
+pub fn must(holds: bool, what: impl Into<String>) -> Test {
     if holds { Ok(()) } else { Err(Failure::new(what)) }
 }
 
-fn one() -> Options {
+pub fn one() -> Options {
     Options { nodes: 1, shards: 2, ..Options::untimed() }
 }
 
-fn client(cluster: &Cluster) -> Raw {
+pub fn client(cluster: &Cluster) -> Raw {
     Raw::new(cluster.gateways()[0].clone(), cluster.keys().clone(), Duration::from_secs(60))
 }
 
-async fn done(client: &mut Raw, call: Call) -> Result<Reply, Failure> {
+pub async fn done(client: &mut Raw, call: Call) -> Result<Reply, Failure> {
     let what = format!("{} {}", call.method, call.path);
     let reply = client.call(call).await?;
     must(reply.status.is_success(), format!("{what}: {} {}", reply.status, reply.text()))?;
     Ok(reply)
 }
 
-async fn refused(client: &mut Raw, call: Call, status: u16, code: &str) -> Test {
+pub async fn refused(client: &mut Raw, call: Call, status: u16, code: &str) -> Test {
     let what = format!("{} {}", call.method, call.path);
     let reply = client.call(call).await?;
     let found = xml::text(&reply.text(), "Code").unwrap_or_default();
@@ -50,7 +50,11 @@ async fn refused(client: &mut Raw, call: Call, status: u16, code: &str) -> Test 
 }
 
 /// Runs `holdfast` against the cluster's admin API; its output, or what it complained of.
-async fn holdfast(cluster: &mut Cluster, arguments: &[&str], input: &str) -> Result<Result<Value, String>, Failure> {
+pub async fn holdfast(
+    cluster: &mut Cluster,
+    arguments: &[&str],
+    input: &str,
+) -> Result<Result<Value, String>, Failure> {
     let admin = cluster.node(0).ports.admin;
     let mut child = Command::new(cluster.binary())
         .args(arguments)
@@ -71,19 +75,19 @@ async fn holdfast(cluster: &mut Cluster, arguments: &[&str], input: &str) -> Res
     })
 }
 
-async fn works(cluster: &mut Cluster, arguments: &[&str], input: &str) -> Result<Value, Failure> {
+pub async fn works(cluster: &mut Cluster, arguments: &[&str], input: &str) -> Result<Value, Failure> {
     holdfast(cluster, arguments, input).await?.map_err(|said| Failure::new(format!("{arguments:?}: {said}")))
 }
 
 /// Names the store at `endpoint` with these keys.
-async fn add(cluster: &mut Cluster, endpoint: &str, keys: &Keys) -> Test {
+pub async fn add(cluster: &mut Cluster, endpoint: &str, keys: &Keys) -> Test {
     let arguments =
         ["remote", "add", "old", "--endpoint", endpoint, "--access-key", &keys.access, "--secret-key-file", "-"];
     works(cluster, &arguments, &keys.secret).await.map(drop)
 }
 
 /// In parts of these lengths; the bytes.
-async fn put_in_parts(client: &mut Raw, bucket: &str, key: &str, lengths: &[usize]) -> Result<Bytes, Failure> {
+pub async fn put_in_parts(client: &mut Raw, bucket: &str, key: &str, lengths: &[usize]) -> Result<Bytes, Failure> {
     let (mut rng, mut whole) = (Rng::new(3), Vec::new());
     let begin = done(client, Call::object(Method::POST, bucket, key).query("uploads", "")).await?.text();
     must(xml::text(&begin, "Bucket").as_deref() == Some(bucket), &begin)?;
@@ -294,7 +298,7 @@ async fn a_store_that_is_gone_concerns_its_buckets_alone() {
 }
 
 /// moto's server on a free port.
-async fn moto() -> Result<(Child, String), Failure> {
+pub async fn moto() -> Result<(Child, String), Failure> {
     let tools = std::env::var_os("TOOLS").map(PathBuf::from);
     let tools = tools.or_else(|| std::env::home_dir().map(|home| home.join(".cache/holdfast-tools")));
     let program = tools.ok_or_else(|| Failure::harness("no home directory"))?.join("moto/bin/moto_server");

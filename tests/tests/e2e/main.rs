@@ -25,6 +25,7 @@ mod lifecycle;
 mod limits;
 mod lists;
 mod members;
+mod migrate;
 mod network;
 mod object_store;
 mod observe;

@@ -1,0 +1,194 @@
+//! A moving bucket in a shard. Its model is a shard that had all versions from the beginning, and gets the same writes.
+
+use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::id::Epoch;
+use holdfast_wire::moving::{Bring, Content, KeyState, Keys, Origin, Rank, Stage, seq_of};
+use holdfast_wire::object::Summary;
+use holdfast_wire::request::{DeleteKey, Refusal, Write, WriteOutcome};
+use holdfast_wire::split::Split;
+use proptest::prelude::*;
+
+use super::*;
+
+const NAMES: [&str; 2] = ["a", "b"];
+
+struct Side {
+    index: Index,
+    log: Log,
+    bucket: Bucket,
+}
+
+impl Side {
+    fn new() -> Self {
+        let mut side = Self { index: shard(Arc::new(Memory::new())), log: Log::default(), bucket: bucket(1) };
+        side.install();
+        side
+    }
+
+    fn apply(&mut self, command: Command) -> Outcome {
+        self.log.apply(&self.index, 5, command)
+    }
+
+    fn install(&mut self) {
+        self.bucket.revision += 1;
+        self.apply(Command::InstallBucket(self.bucket.clone()));
+    }
+
+    fn enter(&mut self, stage: Stage, id: u64) {
+        let origin = Origin { stage, id, versioned: true, at: Elsewhere { remote: "old".into(), bucket: "b".into() } };
+        let away = stage.is_elsewhere().then(|| (Document::Elsewhere, origin.at.to_string()));
+        self.bucket.configuration.documents =
+            away.into_iter().chain([(Document::Origin, origin.to_string())]).collect();
+        self.install();
+        assert_eq!(Origin::of(&self.bucket), Some(origin));
+    }
+
+    fn versions(&self, name: &str) -> Vec<Summary> {
+        let page = self.index.list_versions(&ListVersions { prefix: name.to_owned(), ..list_versions() }).unwrap();
+        page.versions.into_iter().map(|listed| listed.summary).collect()
+    }
+
+    fn current(&self, name: &str) -> Option<u64> {
+        self.index.object(BucketId(1), &key(name)).unwrap().map(|object| object.summary.size)
+    }
+
+    /// Objects are told apart by their `size`.
+    fn take(&mut self, (step, name): (Step, usize), size: usize) {
+        let name = NAMES[name];
+        match step {
+            Step::Put => drop(self.apply(put(name, inline(&"x".repeat(size))))),
+            Step::Delete => drop(self.apply(delete(&[name]))),
+            Step::DeleteVersion(place) => {
+                let Some(version) = self.versions(name).get(place).map(Summary::version) else { return };
+                let keys = vec![DeleteKey { key: key(name), version: Some(version), condition: Default::default() }];
+                self.apply(Command::Write(Write::Delete { bucket: BucketId(1), keys, bypass_governance: false }));
+            }
+            Step::Set(versioning) => {
+                self.bucket.configuration.versioning = versioning;
+                self.install();
+            }
+            Step::Bring(_) => {}
+        }
+    }
+
+    fn bring(&mut self, name: &str, history: &[Summary], place: usize) -> Outcome {
+        let version = history.get(place).map(|summary| {
+            let summary = Summary { seq: seq_of(place as u32, "id"), ..summary.clone() };
+            let body = inline(&"x".repeat(summary.size as usize));
+            (Object { summary, ..Object::default() }, Content::Body(body))
+        });
+        let rank = Rank::Behind { place: place as u32, of: history.len() as u32 };
+        let bring = Bring { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
+        self.apply(Command::Write(Write::Bring(Box::new(bring))))
+    }
+
+    fn bring_all(&mut self, name: &str, history: &[Summary]) {
+        (0..=history.len()).for_each(|place| drop(self.bring(name, history, place)));
+    }
+
+    fn clear(&mut self) {
+        while let Some(bucket) = self.index.reader().uncleared().unwrap() {
+            self.apply(Command::ClearMove { bucket });
+        }
+        assert_eq!(self.index.reader().unsound().unwrap(), Vec::<String>::new());
+    }
+}
+
+fn state(index: &Index, name: &str) -> Option<KeyState> {
+    index.reader().key_states(BucketId(1), &Keys::These(vec![key(name)])).unwrap().states.pop().map(|(_, state)| state)
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Put,
+    Delete,
+    DeleteVersion(usize),
+    Set(Versioning),
+    /// By somebody who may be late, early, or the second.
+    Bring(usize),
+}
+
+fn steps() -> impl Strategy<Value = Vec<(Step, usize)>> {
+    let step = prop_oneof![
+        5 => Just(Step::Put),
+        3 => Just(Step::Delete),
+        1 => (0..3usize).prop_map(Step::DeleteVersion),
+        1 => Just(Step::Set(Versioning::Enabled)),
+        1 => Just(Step::Set(Versioning::Suspended)),
+        4 => (0..3usize).prop_map(Step::Bring),
+    ];
+    proptest::collection::vec((step, 0..NAMES.len()), 0..20)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, cases: 400, ..ProptestConfig::default() })]
+    #[test]
+    fn clients_and_the_copy_meet_on_the_same_keys(before in steps(), during in steps(), aborted in any::<bool>()) {
+        let (mut model, mut moving) = (Side::new(), Side::new());
+        before.into_iter().zip(1..).for_each(|(step, size)| model.take(step, size));
+        let histories = NAMES.map(|name| model.versions(name));
+        moving.bucket = model.bucket.clone();
+        moving.enter(Stage::Copying, 1);
+        for (step, size) in during.into_iter().zip(100..) {
+            let (name, history) = (NAMES[step.1], &histories[step.1]);
+            match step.0 {
+                Step::Bring(place) => drop(moving.bring(name, history, place)),
+                Step::DeleteVersion(_) => moving.bring_all(name, history),
+                Step::Put | Step::Delete | Step::Set(_) => {}
+            }
+            model.take(step, size);
+            moving.take(step, size);
+            let read = match state(&moving.index, name).is_some_and(|state| state.knows_current()) {
+                true => moving.current(name),
+                false => history.first().filter(|newest| !newest.marker).map(|newest| newest.size),
+            };
+            prop_assert_eq!(read, model.current(name));
+        }
+        for (name, history) in NAMES.into_iter().zip(&histories) {
+            moving.bring_all(name, history);
+            let facts = |summary: Summary| (summary.size, summary.marker, summary.versioned);
+            let all = |side: &Side| (side.current(name), Vec::from_iter(side.versions(name).into_iter().map(facts)));
+            prop_assert_eq!(all(&moving), all(&model));
+        }
+        moving.enter(if aborted { Stage::Closing } else { Stage::Finished }, 1);
+        moving.clear();
+        // Whoever comes now is too late.
+        moving.bring_all(NAMES[0], &histories[0]);
+        let left = if aborted { Usage::default() } else { model.index.usage(BucketId(1)) };
+        prop_assert_eq!(moving.index.usage(BucketId(1)), left);
+        prop_assert!(!(aborted && moving.index.reader().is_forgettable(u64::MAX).unwrap()));
+    }
+}
+
+#[test]
+fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
+    let (mut side, refused) = (Side::new(), |refusal| Outcome::Written(WriteOutcome::Refused(refusal)));
+    side.enter(Stage::Copying, 1);
+    side.apply(create_upload("a", 1));
+    side.apply(put_part("a", 1, 1, blob(1, 9)));
+    for stage in [Stage::Frozen, Stage::Closing] {
+        side.enter(stage, 1);
+        assert_eq!(side.apply(put("a", inline("lost"))), refused(Refusal::Elsewhere));
+    }
+    side.clear();
+    assert_eq!(side.index.usage(BucketId(1)), Usage::default());
+    side.enter(Stage::Copying, 2);
+    assert_eq!(side.bring("a", &[Summary::default()], 0), refused(Refusal::NotAwaited));
+}
+
+#[test]
+fn a_state_goes_with_its_key_when_the_shard_splits() {
+    let (mut side, child) = (Side::new(), GroupId(9));
+    side.apply(Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
+    side.enter(Stage::Copying, 1);
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    side.apply(delete(&names));
+    side.apply(Command::PlanSplit(Split { parent: SHARD, child, at: 1 << 63 }));
+    side.apply(Command::Split { child, round: 40 });
+    for half in [&side.index.newborn().unwrap().index, &side.index] {
+        let held = names.map(|name| half.reader().holds(&side.bucket, &key(name)));
+        assert!(held.contains(&true));
+        assert_eq!(names.map(|name| state(half, name).is_some_and(|state| state.null_dropped)), held);
+    }
+}
