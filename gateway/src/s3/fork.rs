@@ -22,7 +22,7 @@ use super::moving::{Moving, Setback};
 use super::request::{key, not_implemented};
 use super::{Parsed, S3Service};
 use crate::call::Call;
-use crate::error::slow_down;
+use crate::error::{of_route, slow_down};
 use crate::operation::Operation;
 use crate::remote::request;
 use crate::remote::share::Share;
@@ -76,9 +76,9 @@ impl S3Service {
         }
         async {
             match self.fork(call, bucket.clone(), key, &mut parsed).await {
-                Err(Setback::Stale) => {
-                    Ok(self.fork(call, self.router.bucket_now(&bucket.name).await?, key, &mut parsed).await?)
-                }
+                Err(Setback::Stale) => Ok(self
+                    .fork(call, self.router.bucket_now(&bucket.name).await.map_err(of_route)?, key, &mut parsed)
+                    .await?),
                 forked => Ok(forked?),
             }
         }
@@ -126,7 +126,7 @@ impl S3Service {
         let Ok(name) = name.parse() else { return Ok(None) };
         match self.confirmed(&name).await {
             Err(RouteError::NoSuchBucket) => Ok(None),
-            bucket => Ok(Some(bucket?)),
+            bucket => bucket.map(Some).map_err(of_route),
         }
     }
 

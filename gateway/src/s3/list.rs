@@ -18,6 +18,7 @@ use super::answer::{etag, int, kind, listing, owner, timestamp};
 use super::moving::Moving;
 use super::request::modes;
 use crate::checksum;
+use crate::error::of_route;
 
 /// Keys and common prefixes of one page.
 pub const PAGE_MAX: i32 = 1000;
@@ -200,7 +201,7 @@ impl S3Service {
         };
         match Moving::of(self, &bucket) {
             Some(moving) => Ok(Box::pin(moving.list(modes, list)).await?),
-            None => Ok(self.router.list(&bucket, modes, list).await?),
+            None => self.router.list(&bucket, modes, list).await.map_err(of_route),
         }
     }
 }

@@ -14,6 +14,7 @@ use super::list::{Encoding, from_marker, page_size};
 use super::moving::Moving;
 use super::request::{Named, modes, named_version};
 use crate::checksum;
+use crate::error::of_route;
 
 /// Older than every version there can be: behind a marker that names none of ours, nothing of its key is left.
 pub(super) const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
@@ -106,7 +107,7 @@ pub async fn list(
             };
             match moving {
                 Some(moving) => Box::pin(moving.list_versions(modes, list)).await?,
-                None => s3.router.list_versions(&bucket, modes, list).await?,
+                None => s3.router.list_versions(&bucket, modes, list).await.map_err(of_route)?,
             }
         }
         _ => VersionPage::default(),

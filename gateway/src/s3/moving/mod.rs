@@ -35,7 +35,7 @@ use s3s::S3Error;
 use tokio::time::Instant;
 
 use super::S3Service;
-use crate::error::{custom, slow_down};
+use crate::error::{custom, of_route, slow_down};
 use crate::remote::history::Lister;
 use crate::remote::store::Refused;
 use crate::remote::{Store, Trouble};
@@ -88,7 +88,7 @@ impl From<Refused> for Setback {
 
 impl From<RouteError> for Setback {
     fn from(error: RouteError) -> Self {
-        Self::Here(error.into())
+        Self::Here(of_route(error))
     }
 }
 

@@ -17,7 +17,7 @@ use s3s::S3Result;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-use crate::error::slow_down;
+use crate::error::{of_route, slow_down};
 use crate::s3::S3Service;
 
 /// How long a gateway goes on without root's word that a bucket is elsewhere.
@@ -86,12 +86,12 @@ impl S3Service {
             match Stage::of(&bucket) {
                 Some(Stage::Announced) => match self.register(&bucket).await {
                     Err(RouteError::Root(RootRefusal::Changed)) => {}
-                    registered => return Ok((bucket, Some(registered?))),
+                    registered => return Ok((bucket, Some(registered.map_err(of_route)?))),
                 },
                 Some(Stage::Draining | Stage::Opening | Stage::Closing) => sleep(LOOK_EVERY).await,
                 _ => return Ok((bucket, None)),
             }
-            bucket = self.renew(&bucket.name).await?;
+            bucket = self.renew(&bucket.name).await.map_err(of_route)?;
         }
         Err(slow_down())
     }
@@ -131,11 +131,11 @@ impl S3Service {
             answer = write => answer?,
             never = watch => never,
         };
-        match Stage::of(&*self.renew(&bucket.name).await?) {
+        match Stage::of(&*self.renew(&bucket.name).await.map_err(of_route)?) {
             None | Some(Stage::Announced | Stage::Draining) => Ok(answer),
-            Some(_) => {
-                Err(RouteError::Unknown("the bucket began to move during a write to the other store".to_owned()).into())
-            }
+            Some(_) => Err(of_route(RouteError::Unknown(
+                "the bucket began to move during a write to the other store".to_owned(),
+            ))),
         }
     }
 }
