@@ -16,6 +16,8 @@ use crate::cli::migrate::{Action, Migrate};
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Between lines of progress within one stage.
 const TELL_EVERY: Duration = Duration::from_secs(5);
+/// A move takes hours: the watching outlasts an election, or a restart of the node that is asked.
+const SILENT_FOR: Duration = Duration::from_secs(30);
 /// The longest file of exceptions; the admin API takes 64 KiB.
 const ACCEPT_MAX: usize = 32 << 10;
 
@@ -56,15 +58,19 @@ fn exceptions(path: &Path) -> Result<Vec<String>, Stop> {
 }
 
 async fn watch(client: &AdminClient, path: &str, action: &Action, mut view: MoveView) -> Result<MoveView, ClientError> {
-    let (mut stage, mut told) = (String::new(), Instant::now());
+    let (mut stage, mut told, mut heard) = (String::new(), Instant::now(), Instant::now());
     // After an abort that was refused the copy goes on.
     while view.working && !(matches!(action, Action::Abort(_)) && view.refusal.is_some()) {
         if view.stage != stage || told.elapsed() > TELL_EVERY {
             eprintln!("{}", progress(&view));
-            (stage, told) = (view.stage, Instant::now());
+            (stage, told) = (view.stage.clone(), Instant::now());
         }
         sleep(LOOK_EVERY).await;
-        view = client.get(path).await?;
+        match client.get(path).await {
+            Ok(now) => (view, heard) = (now, Instant::now()),
+            Err(error) if heard.elapsed() > SILENT_FOR => return Err(error),
+            Err(_) => {}
+        }
     }
     Ok(view)
 }

@@ -184,6 +184,7 @@ impl Lister {
     }
 
     async fn ordered(&self, key: String, entries: Vec<Entry>) -> Result<History, Refused> {
+        let listed = entries.len();
         let mut versions = match newest_first(entries) {
             Some(versions) => versions,
             None => self.entries(&key, 1, 1).await?,
@@ -192,8 +193,8 @@ impl Lister {
             return Err(Trouble::Unusable(format!("{key:?} has more than {VERSIONS_MAX} versions")).into());
         }
         let ids: BTreeSet<_> = versions.iter().map(|entry| &entry.id).collect();
-        if ids.len() < versions.len() || versions.first().is_some_and(|newest| !newest.latest) {
-            return Err(Trouble::nonsense("a listing with a version twice, or without the newest").into());
+        if ids.len() < versions.len().max(listed) || versions.first().is_some_and(|newest| !newest.latest) {
+            return Err(Trouble::nonsense("a listing that repeats or leaves out a version").into());
         }
         for (place, entry) in (0..).zip(&mut versions) {
             entry.summary.seq = seq_of(place, &entry.id);

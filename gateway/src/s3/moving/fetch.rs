@@ -4,7 +4,7 @@
 use holdfast_cluster::router::Modes;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::moving::{Content, STAGING};
-use holdfast_wire::object::{Attributes, Checksum, ChecksumKind, NewBody, Object, Summary, Upload};
+use holdfast_wire::object::{Attributes, Checksum, ChecksumKind, NewBody, Object, ObjectPart, Part, Summary, Upload};
 use holdfast_wire::request::{PutPart, Write};
 use http::{HeaderMap, HeaderValue, Method, header};
 use s3s::{S3Error, S3ErrorCode};
@@ -108,7 +108,11 @@ impl Moving {
                 Err(Setback::Here(error)) if *error.code() == S3ErrorCode::NoSuchUpload => {
                     return Err(slow_down().into());
                 }
-                staged => staged?,
+                staged => {
+                    let (id, parts, checksum) = staged?;
+                    detail.parts = parts;
+                    (Content::Parts(id), checksum)
+                }
             }
         } else {
             let new = self.s3.new_key(&self.bucket, &wanted)?;
@@ -132,7 +136,8 @@ impl Moving {
         })
     }
 
-    async fn stage(&self, fetching: &Fetching<'_>) -> Result<(Content, Option<Checksum>), Setback> {
+    /// The upload, its parts as they were verified, and the checksum of the whole.
+    async fn stage(&self, fetching: &Fetching<'_>) -> Result<(UploadId, Vec<ObjectPart>, Option<Checksum>), Setback> {
         let Fetching { key, get, described, summary, wanted } = *fetching;
         let (s3, bucket, modes) = (&self.s3, &*self.bucket, Modes::default());
         let theirs = self.part_sizes(fetching).await?;
@@ -181,7 +186,8 @@ impl Moving {
                 .await?;
             return Err(damaged());
         }
-        Ok((Content::Parts(id), checksum))
+        let verified = |Part { number, size, checksum, salt, .. }| ObjectPart { number, size, checksum, salt };
+        Ok((id, parts.into_iter().map(verified).collect(), checksum))
     }
 
     /// Bytes of each part, if the other store tells them.

@@ -163,7 +163,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
     Ok(stored(bucket, object))
 }
 
-/// Ends an upload by making all its parts the bytes of `object`, whose size they must have.
+/// Ends an upload by making all its parts the bytes of `object`, whose size and checksums they must have.
 pub fn hand_over(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -173,7 +173,10 @@ pub fn hand_over(
 ) -> Result<(), Stop> {
     let place = open(draft, bucket, key, upload)?;
     let parts = parts(draft, upload)?;
-    if parts.values().map(|part| part.size).sum::<u64>() != object.summary.size {
+    // Somebody who fetches the same may have replaced one since.
+    let verified = std::mem::take(&mut object.detail.parts);
+    let same = parts.values().map(|part| &part.checksum).eq(verified.iter().map(|part| &part.checksum));
+    if !same || parts.values().map(|part| part.size).sum::<u64>() != object.summary.size {
         return Err(Refusal::NoSuchUpload.into());
     }
     object.detail.seal = drop_upload(draft, upload, &place)?.attributes.seal;

@@ -3,13 +3,15 @@
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::elsewhere::Elsewhere;
 use holdfast_wire::id::Epoch;
-use holdfast_wire::moving::{Bring, Content, KeyState, Keys, Origin, Rank, Stage, seq_of};
+use holdfast_wire::lifecycle::Lifecycle;
+use holdfast_wire::moving::{Bring, Content, Cursor, KeyState, Keys, Move, MoveChange, Origin, Rank, Stage, seq_of};
 use holdfast_wire::object::Summary;
-use holdfast_wire::request::{DeleteKey, Refusal, Write, WriteOutcome};
+use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use proptest::prelude::*;
 
 use super::*;
+use crate::index::command::RootCommand;
 
 const NAMES: [&str; 2] = ["a", "b"];
 
@@ -191,4 +193,31 @@ fn a_state_goes_with_its_key_when_the_shard_splits() {
         assert!(held.contains(&true));
         assert_eq!(names.map(|name| state(half, name).is_some_and(|state| state.null_dropped)), held);
     }
+}
+
+#[test]
+fn lifecycle_rules_rest_until_the_move_is_finished() {
+    let mut side = Side::new();
+    side.bucket.configuration.lifecycle = Some(Lifecycle { rules: Vec::new(), day_ms: 1, size_varies: false });
+    for (stage, looks) in [(Stage::Copying, false), (Stage::Finished, true)] {
+        side.enter(stage, 1);
+        assert_eq!(side.index.reader().indexing(BucketId(1)).unwrap(), looks);
+    }
+}
+
+#[test]
+fn of_two_workers_one_saves_and_a_salvage_forgets_how_far_it_was() {
+    let mut side = Side::new();
+    let mut first = Move::new(&side.bucket, Elsewhere { remote: "old".into(), bucket: "b".into() }, 1);
+    (first.revision, first.origin.stage, first.copied) = (1, Stage::Compared, Cursor::End);
+    let save = |worker| MoveChange::Save(Box::new(Move { worker: Some(worker), ..first.clone() }));
+    for (change, refused) in
+        [(save(1), false), (save(2), true), (save(1), false), (MoveChange::BeginWrite(BucketId(1), 9), true)]
+    {
+        let outcome = side.apply(Command::Root(RootCommand::ChangeMove(change)));
+        assert_eq!(outcome == Outcome::RootRefused(RootRefusal::Changed), refused);
+    }
+    side.index.take_over(&[], |_| ()).unwrap();
+    let after = side.index.reader().moves(None).unwrap().remove(0);
+    assert_eq!((after.origin.stage, after.copied), (Stage::Copying, Cursor::Start));
 }

@@ -147,9 +147,10 @@ async fn a_move_goes_on_from_a_backup() {
         )
         .await?;
         here.node(0).start()?;
-        here.ready().await?;
         front.play(&[]);
         let mut ours = client(here);
+        let deleted = async || refused(&mut ours, get("deleted"), 404, "NoSuchKey").await.map_err(|e| e.to_string());
+        wait::until("the restored node", WITHIN, deleted).await?;
         refused(&mut ours, get("waits"), 503, "ServiceUnavailable").await?;
         add(here, &front.endpoint, there.keys()).await?;
         finish(here, B).await?;

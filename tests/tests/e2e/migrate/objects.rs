@@ -27,8 +27,7 @@ async fn facts(client: &mut Raw, call: &Call) -> Result<(String, Bytes), Failure
 
 async fn everything_arrives(here: &mut Cluster, endpoint: &str) -> Test {
     let (front, keys) = (Front::before(endpoint).await?, here.keys().clone());
-    add(here, &front.endpoint, &keys).await?;
-    let (mut ours, mut theirs) = (client(here), Raw::new(endpoint.trim_start_matches("http://"), keys, WITHIN));
+    let (mut ours, mut theirs) = (client(here), Raw::new(endpoint.trim_start_matches("http://"), keys.clone(), WITHIN));
     done(&mut theirs, Call::bucket(Method::PUT, B).header("x-amz-bucket-object-lock-enabled", "true")).await?;
     // Some stores want a checksum with a lock; this is that of "x".
     let locked = |key| put(key, "x").header("content-md5", "ndTkYSaMgDT1yFZOFVxnpg==");
@@ -58,7 +57,13 @@ async fn everything_arrives(here: &mut Cluster, endpoint: &str) -> Test {
     let whole = put_in_parts(&mut theirs, B, "parts", &[5 * MIB, 17]).await?;
     let etag = done(&mut theirs, Call::object(Method::HEAD, B, "parts")).await?.headers["etag"].clone();
 
+    let token =
+        xml::texts(&done(&mut theirs, list().query("max-keys", 3)).await?.text(), "NextContinuationToken").concat();
+
+    add(here, &front.endpoint, &keys).await?;
     begin(here).await?;
+    let rest = done(&mut ours, list().query("continuation-token", token)).await?.text();
+    must(xml::texts(&rest, "Key") == ["kept", "parts"], rest)?;
     let listed = xml::texts(&pages(&mut ours, list().query("max-keys", 2)).await?, "Key");
     must(listed == [ODD, "empty", "held", "kept", "parts"], format!("{listed:?}"))?;
     reads(&mut ours, known[0].1.clone(), "first").await?;
