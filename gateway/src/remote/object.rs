@@ -28,6 +28,12 @@ impl Described<'_> {
         self.text("etag").unwrap_or_default().trim_matches('"').to_owned()
     }
 
+    /// When it was written, Unix milliseconds.
+    pub fn modified_ms(self) -> Option<u64> {
+        let time = httpdate::parse_http_date(&self.text("last-modified")?).ok()?;
+        Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs() * 1000)
+    }
+
     /// How many parts the entity tag speaks of.
     pub fn parts(self) -> Option<u16> {
         self.etag().split_once('-')?.1.parse().ok().filter(|count| (1..=10_000).contains(count))

@@ -128,11 +128,17 @@ pub fn leads_out(key: &str) -> bool {
     key.split('/').any(|part| matches!(part, "." | ".."))
 }
 
-/// The request of a client for `key` (empty: the bucket itself), as it goes to where the bucket is; `secure`: whether that speaks TLS.
-pub fn of(call: &Call, at: &Elsewhere, key: &str, secure: bool) -> S3Result<Outgoing> {
+/// Refuses such a key.
+pub fn check_key(key: &str) -> S3Result<()> {
     if leads_out(key) {
         return Err(s3_error!(InvalidArgument, "Keys with . or .. between slashes cannot be used in this bucket"));
     }
+    Ok(())
+}
+
+/// The request of a client for `key` (empty: the bucket itself), as it goes to where the bucket is; `secure`: whether that speaks TLS.
+pub fn of(call: &Call, at: &Elsewhere, key: &str, secure: bool) -> S3Result<Outgoing> {
+    check_key(key)?;
     let (operation, head) = (call.operation, &call.head);
     let mut outgoing = Outgoing::new(head.method.clone(), &at.bucket, key);
     outgoing.query = parameters(operation, head.method.as_str(), head.uri.query().unwrap_or_default(), key);

@@ -91,6 +91,11 @@ impl Common {
         &*self.reach
     }
 
+    /// Unix milliseconds.
+    pub fn now_ms(&self) -> u64 {
+        self.clock.unix_millis()
+    }
+
     /// The limits of this gateway.
     pub fn limits(&self) -> &Limits {
         &self.limits

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use futures::FutureExt;
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::turns;
 use http::response::Parts;
@@ -53,6 +54,9 @@ impl S3Service {
             }
             Purpose::Plain | Purpose::Write(_) => {}
         }
+        if let Some(across) = &there.across {
+            return across.copy(self, call, &store, outgoing).boxed().await;
+        }
         if let Some(tags) = &there.tags {
             let tags = HeaderValue::try_from(tags).map_err(|_| s3_error!(InvalidTag))?;
             outgoing.headers.insert("x-amz-tagging", tags);
@@ -78,26 +82,7 @@ impl S3Service {
             }
             Operation::PutObject | Operation::UploadPart | Operation::PostObject => {
                 let said = if call.operation == Operation::PostObject { &outgoing.headers.clone() } else { headers };
-                let (payload, sent) = upload::payload(arriving, said, &mut outgoing).await?;
-                if matches!(payload, Payload::Streamed { .. }) {
-                    turns::heavy();
-                }
-                let answered = store.ask(&outgoing, payload, PATIENCE).await;
-                match (answered, sent.verdict()) {
-                    // What the client did to its body explains more than what came of it.
-                    (_, Some(Err(error))) => Err(error.into()),
-                    (Err(refused), _) => Err(refused.into()),
-                    (Ok(_), None) => {
-                        let early = Trouble::nonsense("a success before the end of a body");
-                        store.complain(&early);
-                        Err(early.into())
-                    }
-                    (Ok(answer), Some(Ok(received))) => {
-                        let (head, _) = answer.document().await?;
-                        as_sent(&store, &head.headers, &received)?;
-                        Ok(bare(&head))
-                    }
-                }
+                put(&store, outgoing, arriving, said).await
             }
             Operation::DeleteObjects => self.delete_many(call, there, &store, outgoing).await,
             Operation::DeleteBucket => {
@@ -117,6 +102,7 @@ impl S3Service {
                     let (source, from) = self.away(&bucket).await?.ok_or_else(slow_down)?;
                     let expected = headers.get("x-amz-source-expected-bucket-owner");
                     self.known(Ok(source), expected.and_then(|value| value.to_str().ok()))?;
+                    request::check_key(&key)?;
                     let source = request::copy_source(&from.bucket, &key, version.as_deref());
                     outgoing.headers.insert("x-amz-copy-source", source);
                     if let Some(judged) = call.judged() {
@@ -229,6 +215,35 @@ impl S3Service {
         let mut merged = Response::new(s3s::Body::from(bulk::merge(text.as_deref(), &judged.refused)));
         merged.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/xml"));
         Ok(merged)
+    }
+}
+
+/// Sends a body, of which the headers `said` must hold.
+pub(super) async fn put(
+    store: &Store,
+    mut outgoing: Outgoing,
+    arriving: Arriving,
+    said: &HeaderMap,
+) -> S3Result<Response<s3s::Body>> {
+    let (payload, sent) = upload::payload(arriving, said, &mut outgoing).await?;
+    if matches!(payload, Payload::Streamed { .. }) {
+        turns::heavy();
+    }
+    let answered = store.ask(&outgoing, payload, PATIENCE).await;
+    match (answered, sent.verdict()) {
+        // What the client did to its body explains more than what came of it.
+        (_, Some(Err(error))) => Err(error.into()),
+        (Err(refused), _) => Err(refused.into()),
+        (Ok(_), None) => {
+            let early = Trouble::nonsense("a success before the end of a body");
+            store.complain(&early);
+            Err(early.into())
+        }
+        (Ok(answer), Some(Ok(received))) => {
+            let (head, _) = answer.document().await?;
+            as_sent(store, &head.headers, &received)?;
+            Ok(bare(&head))
+        }
     }
 }
 

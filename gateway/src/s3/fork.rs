@@ -16,6 +16,7 @@ use s3s::dto::{PostObjectInput, PutObjectInput, PutObjectOutput, UploadPartInput
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result};
 
 use super::answer::etag;
+use super::copy::across::Across;
 use super::moving::request::read_through;
 use super::moving::switch::Registered;
 use super::moving::{Moving, Setback};
@@ -36,6 +37,8 @@ pub struct There {
     /// Of a form, whose field for them is a document.
     pub(super) tags: Option<String>,
     pub(super) purpose: Purpose,
+    /// Of a copy whose source that store does not have.
+    pub(super) across: Option<Box<Across>>,
 }
 
 /// What a request to another store means for a move of its bucket.
@@ -72,7 +75,7 @@ impl S3Service {
         let Some((name, key)) = call.place().filter(|_| concerned) else { return Ok(None) };
         let Some(bucket) = self.named(name).await? else { return Ok(None) };
         if Elsewhere::of(&bucket).is_none() && Stage::of(&bucket).is_none() {
-            return self.in_one_store(call, None).await.map(|()| None);
+            return self.crosses(call, None).await.map(|_| None);
         }
         async {
             match self.fork(call, bucket.clone(), key, &mut parsed).await {
@@ -99,26 +102,32 @@ impl S3Service {
             false => self.writable(bucket).await.map(|(bucket, registered)| (bucket, Purpose::Write(registered)))?,
         };
         let at = Elsewhere::of(&bucket);
-        self.in_one_store(call, at.as_ref()).await?;
+        let crosses = self.crosses(call, at.as_ref()).await?;
         match (at, Moving::of(self, &bucket)) {
             (Some(_), _) if Share::of(call.operation) == Share::Nobody => {
                 Err(not_implemented(call.operation.name()).into())
             }
-            (Some(at), _) => Ok(Some(There { bucket, at, key: key.to_owned(), tags: None, purpose })),
+            (Some(at), _) => {
+                let across = if crosses { Across::of(parsed.input)? } else { None };
+                Ok(Some(There { bucket, at, key: key.to_owned(), tags: None, purpose, across }))
+            }
             (None, Some(moving)) => moving.prepare(call, key, parsed).await,
             (None, None) => Ok(None),
         }
     }
 
-    /// Refuses a copy whose source is not in the store of its target.
-    async fn in_one_store(&self, call: &Call, target: Option<&Elsewhere>) -> S3Result<()> {
+    /// Whether it is a copy whose source is not in the store of its target.
+    async fn crosses(&self, call: &Call, target: Option<&Elsewhere>) -> S3Result<bool> {
         if matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy)
             && let Some((source, ..)) = request::copied_from(call)
             && self.away(&source).await?.as_ref().map(|(_, at)| &at.remote) != target.map(|at| &at.remote)
         {
-            return Err(not_implemented("Copying between stores"));
+            return match call.head.headers.contains_key("x-amz-copy-source-server-side-encryption-customer-key") {
+                true => Err(not_implemented("Copying an object with a customer's key between stores")),
+                false => Ok(true),
+            };
         }
-        Ok(())
+        Ok(false)
     }
 
     /// The bucket of this name. One that is not there is the handler's business.
@@ -157,6 +166,7 @@ impl S3Service {
             at,
             key: input.key.clone(),
             tags: input.tagging.clone(),
+            across: None,
             purpose: Purpose::Write(registered),
         };
         let arriving = Arriving { body: input.body.take(), len: input.content_length, trailers: None };

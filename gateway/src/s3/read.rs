@@ -11,7 +11,7 @@ use holdfast_cluster::router::{Got, Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::VersionId;
+use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::object::{Headers, Object};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use http::{HeaderMap, HeaderValue, header};
@@ -27,7 +27,17 @@ use crate::error::{of_route, slow_down};
 /// Whether an object is the one whose access control list let the request in. Otherwise it was replaced meanwhile, and the
 /// client is to ask again.
 pub fn as_judged(extensions: &http::Extensions, object: &Object) -> S3Result<()> {
-    match Call::of(extensions).and_then(|call| call.judged()) {
+    Call::of(extensions).map_or(Ok(()), |call| judged_by(call, object))
+}
+
+/// The same by the request's record. An object of another store has no number.
+pub fn judged_by(call: &Call, object: &Object) -> S3Result<()> {
+    match call.judged() {
+        Some(BasedOn(Some(Basis::Etag(etag))))
+            if object.summary.seq == Seq::default() && etag.trim_matches('"') == object.summary.etag =>
+        {
+            Ok(())
+        }
         Some(BasedOn(basis)) if basis != Some(Basis::Write(object.summary.seq)) => Err(slow_down()),
         _ => Ok(()),
     }

@@ -386,3 +386,74 @@ async fn a_provision_file_names_other_stores() {
     })
     .await;
 }
+
+/// From here to one remote, on to another, and back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_are_copied_between_stores() {
+    on_cluster(one(), async |here: &mut Cluster| -> Test {
+        let there = here.beside(one()).await?;
+        let (endpoint, keys, mut ours) = (there.endpoint(0), there.keys(), client(here));
+        for name in ["first", "second"] {
+            works(
+                here,
+                &[
+                    "remote",
+                    "add",
+                    name,
+                    "--endpoint",
+                    &endpoint,
+                    "--access-key",
+                    &keys.access,
+                    "--secret-key-file",
+                    "-",
+                ],
+                &keys.secret,
+            )
+            .await?;
+            works(here, &["bucket", "create", name, "--on", name], "").await?;
+        }
+        for name in ["home", "back"] {
+            done(&mut ours, Call::bucket(Method::PUT, name)).await?;
+        }
+        let ways = [("home", "first"), ("first", "second"), ("second", "back")];
+        let copy = |from, to| Call::object(Method::PUT, to, "k").header("x-amz-copy-source", format!("{from}/k"));
+        let body = Rng::new(1).bytes(200_000);
+        for body in [&[][..], &body] {
+            let put = Call::object(Method::PUT, "home", "k")
+                .header("x-amz-meta-owner", "ann")
+                .header("x-amz-tagging", "team=a%2Bb");
+            done(&mut ours, put.body(body.to_vec())).await?;
+            for (from, to) in ways {
+                refused(
+                    &mut ours,
+                    copy(from, to).header("x-amz-copy-source-if-match", "\"other\""),
+                    412,
+                    "PreconditionFailed",
+                )
+                .await?;
+                let told = xml::text(&done(&mut ours, copy(from, to)).await?.text(), "ETag");
+                let got = done(&mut ours, Call::object(Method::GET, to, "k")).await?;
+                must(
+                    got.body == body
+                        && got.header("etag") == told.as_deref()
+                        && got.header("x-amz-meta-owner") == Some("ann"),
+                    to,
+                )?;
+                let tags = done(&mut ours, Call::object(Method::GET, to, "k").query("tagging", "")).await?.text();
+                must(tags.contains("<Value>a+b</Value>"), tags)?;
+            }
+        }
+        let wanted = done(&mut ours, Call::object(Method::PUT, "home", "part").body(body[5..10].to_vec())).await?;
+        for (from, to) in ways {
+            let begun = done(&mut ours, Call::object(Method::POST, to, "k").query("uploads", "")).await?.text();
+            let part = copy(from, to).query("uploadId", xml::texts(&begun, "UploadId").concat()).query("partNumber", 1);
+            let told = done(&mut ours, part.header("x-amz-copy-source-range", "bytes=5-9")).await?.text();
+            must(xml::text(&told, "ETag").as_deref() == wanted.header("etag"), told)?;
+        }
+        for to in ["first", "home"] {
+            refused(&mut ours, copy("first/../second", to), 400, "InvalidArgument").await?;
+        }
+        Ok(())
+    })
+    .await;
+}

@@ -3,6 +3,7 @@
 //! Within a shard a copy is a change of metadata; otherwise bytes flow from a replica of the source to the leader of
 //! the target, with memory for a few chunks.
 
+pub(super) mod across;
 mod directives;
 pub mod part;
 mod source;
@@ -103,7 +104,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         let kept = source.summary.checksum.map(|(algorithm, _)| algorithm);
         let stays = algorithm.is_none_or(|algorithm| kept == Some(algorithm));
         let expires = Expires::of(&bucket, source.summary.size, &attributes.tags);
-        let same_shard = s3.router.same_shard((&from.bucket, &from.key), (&bucket, &key));
+        let same_shard = from.remote.is_none() && s3.router.same_shard((&from.bucket, &from.key), (&bucket, &key));
         let answer = if let (true, true, Ok(seal)) = (stays, same_shard, again) {
             attributes.seal.clone_from(&seal);
             told = seal;

@@ -21,7 +21,7 @@ use crate::s3::read::as_judged;
 use crate::s3::request::{key, modes, part_number, upload_id};
 
 /// `x-amz-copy-source-range`: `bytes=first-last`, both there and in order.
-fn source_range(text: &str) -> S3Result<(u64, u64)> {
+pub(super) fn source_range(text: &str) -> S3Result<(u64, u64)> {
     let number = |text: &str| text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse::<u64>().ok()).flatten();
     let range = text.strip_prefix("bytes=").and_then(|range| range.split_once('-'));
     match range.and_then(|(first, last)| Some((number(first)?, number(last)?))) {
@@ -126,7 +126,8 @@ fn whole_and_near(
     algorithm: Option<ChecksumAlgorithm>,
 ) -> bool {
     let checksum = source.checksum().filter(|checksum| checksum.kind == ChecksumKind::FullObject);
-    bytes == source.summary.size
+    from.remote.is_none()
+        && bytes == source.summary.size
         && source.detail.parts.is_empty()
         && checksum.is_some_and(|checksum| algorithm.is_none_or(|algorithm| algorithm == checksum.algorithm))
         && s3.router.same_shard((&from.bucket, &from.key), target)

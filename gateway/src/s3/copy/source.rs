@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use holdfast_cluster::router::{Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
@@ -13,6 +14,7 @@ use holdfast_wire::sealed::spans;
 use s3s::dto::CopySource;
 use s3s::{S3Result, s3_error};
 
+use super::across::RemoteSource;
 use crate::body::Intake;
 use crate::checksum::claim::Claim;
 use crate::error::of_route;
@@ -30,6 +32,8 @@ pub struct Origin {
     pub key: ObjectKey,
     /// `None`: the current object.
     pub version: Option<VersionId>,
+    /// Where it is read, if its bucket is elsewhere.
+    pub remote: Option<Box<RemoteSource>>,
 }
 
 impl Origin {
@@ -47,12 +51,17 @@ impl S3Service {
         {
             CopySource::Bucket { bucket, key: name, version_id } => {
                 let key = key(name.to_string())?;
+                if let Some((bucket, at)) = self.away(&bucket).await? {
+                    let bucket = self.known(Ok(bucket), expected_owner)?;
+                    let remote = Some(RemoteSource::new(self, &at, key.as_str(), version_id.as_deref()).await?);
+                    return Ok(Origin { bucket, key, version: None, remote });
+                }
                 let bucket = self.bucket(&bucket, expected_owner).await;
                 let version = match bucket.as_ref().ok().and_then(|bucket| Moving::of(self, bucket)) {
                     Some(moving) => Box::pin(moving.need(&key, version_id.as_deref())).await?,
                     None => version(version_id.as_deref())?,
                 };
-                Ok(Origin { bucket: bucket?, key, version })
+                Ok(Origin { bucket: bucket?, key, version, remote: None })
             }
             CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => {
                 Err(not_implemented("Copying from access points"))
@@ -67,6 +76,9 @@ impl S3Service {
         modes: Modes,
         condition: &ReadCondition,
     ) -> S3Result<Object> {
+        if let Some(remote) = &from.remote {
+            return remote.record(condition).boxed().await;
+        }
         let get = GetObject {
             bucket: from.bucket.id,
             key: from.key.clone(),
@@ -99,6 +111,9 @@ impl S3Service {
         (range, key): (RangeSpec, Option<&seal::DataKey>),
         algorithm: ChecksumAlgorithm,
     ) -> S3Result<Option<Intake>> {
+        if let Some(remote) = &from.remote {
+            return remote.body(object, range, algorithm).boxed().await.map(Some);
+        }
         let get = GetObject {
             bucket: from.bucket.id,
             key: from.key.clone(),

@@ -170,7 +170,14 @@ impl Moving {
 
     /// The key in the other store.
     pub(super) fn there(&self, key: &ObjectKey, purpose: Purpose) -> There {
-        There { bucket: self.bucket.clone(), at: self.origin.at.clone(), key: key.to_string(), tags: None, purpose }
+        There {
+            bucket: self.bucket.clone(),
+            at: self.origin.at.clone(),
+            key: key.to_string(),
+            tags: None,
+            purpose,
+            across: None,
+        }
     }
 }
 

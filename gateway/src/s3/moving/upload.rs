@@ -15,14 +15,13 @@ use super::request::{Parsed, name_version};
 use super::{Moving, Setback};
 use crate::call::Call;
 use crate::guard::query;
-use crate::operation::Operation;
 use crate::remote::object::Described;
 use crate::remote::request::{Outgoing, leads_out};
 use crate::remote::store::Refused;
 use crate::remote::upload::Arriving;
 use crate::s3::condition;
+use crate::s3::copy::across::Across;
 use crate::s3::fork::{Purpose, There};
-use crate::s3::request::not_implemented;
 
 impl Moving {
     /// Where a request goes that names an upload of the other store.
@@ -56,16 +55,14 @@ impl Moving {
             }
             open => drop(open?),
         }
-        if call.operation == Operation::UploadPartCopy {
-            return Err(not_implemented("Copying into an upload that was begun before the bucket moved").into());
-        }
         let purpose = match parsed.input.downcast_ref::<CompleteMultipartUploadInput>() {
             Some(input) => {
                 Purpose::Complete(condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref()))
             }
             None => Purpose::Plain,
         };
-        Ok(Some(self.there(key, purpose)))
+        // The source of a part is what clients see here, which the other store may not have.
+        Ok(Some(There { across: Across::of(parsed.input)?, ..self.there(key, purpose) }))
     }
 
     /// Completes it there, and writes the object here. If that breaks off in between, the client gets an error and the report names the key.

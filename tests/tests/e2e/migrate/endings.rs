@@ -37,9 +37,16 @@ async fn what_is_under_way_at_the_switch_goes_on() {
         reads(&mut theirs, get("upload"), "oldest").await?;
         is_refused(here, &["migrate", B], "1 keys are missing").await?;
 
-        let part = done(&mut ours, put("upload", "newest").query("uploadId", &id).query("partNumber", 1)).await?;
-        let part =
-            format!("<Part><PartNumber>1</PartNumber><ETag>{}</ETag></Part>", part.header("etag").unwrap_or_default());
+        done(&mut ours, put("source", "newest")).await?;
+        let part = done(
+            &mut ours,
+            put("upload", "").header("x-amz-copy-source", "moved/source").query("uploadId", &id).query("partNumber", 1),
+        )
+        .await?;
+        let part = format!(
+            "<Part><PartNumber>1</PartNumber><ETag>{}</ETag></Part>",
+            xml::texts(&part.text(), "ETag").concat()
+        );
         let complete = Call::object(Method::POST, B, "upload")
             .query("uploadId", &id)
             .body(format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>"));
