@@ -241,7 +241,7 @@ impl Process {
             sources.push(Box::new(move || {
                 metrics::cache(&counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
             }));
-            let (server, tasks, keyring) = gateway::start(
+            let (server, service, keyring) = gateway::start(
                 &config,
                 root,
                 (&router, elsewhere, cache),
@@ -251,7 +251,9 @@ impl Process {
                 audit.clone(),
             )
             .await?;
-            (watched, keys) = (Some(counters.clone()), Some(keyring));
+            let tasks = service.tasks().clone();
+            tasks.spawn(stop.clone().run_until_cancelled_owned(service.clone().move_buckets(seams.clone())));
+            (watched, keys) = (Some(counters.clone()), Some((keyring, service)));
             sources.push(Box::new(move || gateway_metrics::render(&counters)));
             let counters = router.metrics().clone();
             sources.push(Box::new(move || metrics::router(&counters)));
@@ -284,7 +286,7 @@ impl Process {
         }
         let api = Api::new(cluster.clone(), access, watched);
         let admin = Admin::new(api.clone(), config.admin_token.clone());
-        if let (Some(S3 { server, router, .. }), Some(keyring)) = (&gateway, keys)
+        if let (Some(S3 { server, .. }), Some((keyring, service))) = (&gateway, keys)
             && let Some(listener) = sockets.take(&config.console.listen)
         {
             let console = Console::new(Parted {
@@ -293,7 +295,7 @@ impl Process {
                 region: config.region.clone(),
                 version: config.release.version,
                 keyring,
-                buckets: Arc::new(router.clone()),
+                buckets: Arc::new(service),
                 api,
                 activity: activity.clone(),
                 oidc: gateway::relying_party(&config, providers),

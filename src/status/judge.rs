@@ -138,7 +138,7 @@ impl Status {
         };
         let what = match 2 * full.iter().filter(crammed).count() > full.len() {
             true => "full: no writes",
-            false => "nearly full: small objects are refused, large ones find room,",
+            false => "nearly full: small objects are refused, large ones may be,",
         };
         let (health, text) = match &stuck[..] {
             [] if narrow => {

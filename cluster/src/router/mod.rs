@@ -12,6 +12,7 @@ mod lead;
 mod list;
 mod merge;
 mod metrics;
+mod moving;
 mod read;
 mod retry;
 mod upload;

@@ -8,6 +8,7 @@ use crate::condition::{ReadCondition, Unmet, WriteCondition};
 use crate::deleted::Undelete;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
+use crate::moving::Bring;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::sealed::Salt;
 use crate::split::Split;
@@ -72,6 +73,8 @@ pub enum Write {
     },
     /// Brings an object back that is gone and kept.
     Undelete(Undelete),
+    /// Adds a version from the store that the bucket moves in from.
+    Bring(Box<Bring>),
 }
 
 impl Write {
@@ -89,6 +92,7 @@ impl Write {
             Self::PutPart(part) => part.bucket,
             Self::CompleteUpload(complete) => complete.bucket,
             Self::Undelete(undelete) => undelete.bucket,
+            Self::Bring(bring) => bring.bucket,
         }
     }
 
@@ -99,7 +103,7 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
-            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) => true,
+            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Bring(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
     }
@@ -386,6 +390,12 @@ pub enum Refusal {
     /// [`WrongShard`](Self::WrongShard), from a leader that can name the shard's last split. Never stored.
     #[error("the key has moved to shard {}", .0.child)]
     Moved(Split),
+    /// The bucket's objects are in another store, or its move is being aborted.
+    #[error("the bucket takes no writes here now")]
+    Elsewhere,
+    /// What is brought has come already, is not the next of its key, or belongs to a move that is over.
+    #[error("that version is not awaited")]
+    NotAwaited,
 }
 
 impl WriteOutcome {

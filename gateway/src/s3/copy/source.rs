@@ -2,21 +2,25 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use holdfast_cluster::router::{Modes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::id::{ObjectKey, VersionId};
+use holdfast_wire::moving::Stage;
 use holdfast_wire::object::{ChecksumAlgorithm, Object};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use holdfast_wire::sealed::spans;
 use s3s::dto::CopySource;
 use s3s::{S3Result, s3_error};
 
+use super::across::RemoteSource;
 use crate::body::Intake;
 use crate::checksum::claim::Claim;
 use crate::error::of_route;
 use crate::guard::copied;
 use crate::s3::S3Service;
+use crate::s3::moving::{Moving, STRONG};
 use crate::s3::request::{key, not_implemented, version};
 use crate::seal;
 
@@ -28,6 +32,15 @@ pub struct Origin {
     pub key: ObjectKey,
     /// `None`: the current object.
     pub version: Option<VersionId>,
+    /// Where it is read, if its bucket is elsewhere.
+    pub remote: Option<Box<RemoteSource>>,
+}
+
+impl Origin {
+    /// What has just been brought may not have reached every replica.
+    fn modes(&self, asked: Modes) -> Modes {
+        if Stage::of(&self.bucket).is_some_and(Stage::is_moving) { STRONG } else { asked }
+    }
 }
 
 impl S3Service {
@@ -37,9 +50,18 @@ impl S3Service {
             .ok_or_else(|| s3_error!(InvalidArgument, "The x-amz-copy-source header is not an object's path"))?
         {
             CopySource::Bucket { bucket, key: name, version_id } => {
-                let version = version(version_id.as_deref())?;
                 let key = key(name.to_string())?;
-                Ok(Origin { bucket: self.bucket(&bucket, expected_owner).await?, key, version })
+                if let Some((bucket, at)) = self.away(&bucket).await? {
+                    let bucket = self.known(Ok(bucket), expected_owner)?;
+                    let remote = Some(RemoteSource::new(self, &at, key.as_str(), version_id.as_deref()).await?);
+                    return Ok(Origin { bucket, key, version: None, remote });
+                }
+                let bucket = self.bucket(&bucket, expected_owner).await;
+                let version = match bucket.as_ref().ok().and_then(|bucket| Moving::of(self, bucket)) {
+                    Some(moving) => Box::pin(moving.need(&key, version_id.as_deref())).await?,
+                    None => version(version_id.as_deref())?,
+                };
+                Ok(Origin { bucket: bucket?, key, version, remote: None })
             }
             CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => {
                 Err(not_implemented("Copying from access points"))
@@ -54,6 +76,9 @@ impl S3Service {
         modes: Modes,
         condition: &ReadCondition,
     ) -> S3Result<Object> {
+        if let Some(remote) = &from.remote {
+            return remote.record(condition).boxed().await;
+        }
         let get = GetObject {
             bucket: from.bucket.id,
             key: from.key.clone(),
@@ -63,7 +88,7 @@ impl S3Service {
             version: from.version,
             seq: None,
         };
-        match self.router.get(&from.bucket, modes, get).await {
+        match self.router.get(&from.bucket, from.modes(modes), get).await {
             Ok(got) => Ok(got.object),
             // A copy is no read of a cache: what was not modified fails like any other condition.
             Err(RouteError::NotRead(NotRead::Condition { refusal: ReadRefusal::NotModified, .. })) => {
@@ -86,6 +111,9 @@ impl S3Service {
         (range, key): (RangeSpec, Option<&seal::DataKey>),
         algorithm: ChecksumAlgorithm,
     ) -> S3Result<Option<Intake>> {
+        if let Some(remote) = &from.remote {
+            return remote.body(object, range, algorithm).boxed().await.map(Some);
+        }
         let get = GetObject {
             bucket: from.bucket.id,
             key: from.key.clone(),
@@ -95,7 +123,7 @@ impl S3Service {
             version: from.version,
             seq: Some(object.summary.seq),
         };
-        match self.router.get(&from.bucket, modes, get).await {
+        match self.router.get(&from.bucket, from.modes(modes), get).await {
             Ok(got) => {
                 let body = match key {
                     Some(key) => seal::open(key, spans(&got.object, got.range), got.body),
