@@ -166,7 +166,7 @@ impl Call {
     }
 
     /// The object on which the permission depended, if it did.
-    pub fn judged(&self) -> Option<BasedOn> {
+    pub fn based_on(&self) -> Option<BasedOn> {
         self.admitted.get().cloned().flatten()
     }
 

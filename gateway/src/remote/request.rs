@@ -189,7 +189,7 @@ fn parameters(operation: Operation, method: &str, query: &str, key: &str) -> Vec
 }
 
 /// Asks for the object that a decision was made about, and no other. Says whether only that is why it could fail.
-pub fn as_judged(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<bool> {
+pub fn as_authorized(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<bool> {
     let BasedOn(Some(Basis::Etag(etag))) = judged else { return Ok(false) };
     let etag = HeaderValue::from_str(etag).map_err(|_| s3_error!(PreconditionFailed))?;
     let asked = outgoing.headers.insert(header::IF_MATCH, etag.clone());
@@ -203,11 +203,11 @@ pub fn as_judged(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<bool> {
 }
 
 /// The same for the source of a copy.
-pub fn copied_as_judged(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<()> {
+pub fn copied_as_authorized(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<()> {
     const IF_MATCH: HeaderName = HeaderName::from_static("x-amz-copy-source-if-match");
     let mut source = Outgoing::new(Method::GET, "", "");
     source.headers.extend(outgoing.headers.remove(IF_MATCH).map(|asked| (header::IF_MATCH, asked)));
-    as_judged(judged, &mut source)?;
+    as_authorized(judged, &mut source)?;
     outgoing.headers.extend(source.headers.remove(header::IF_MATCH).map(|asked| (IF_MATCH, asked)));
     Ok(())
 }
@@ -325,14 +325,14 @@ mod tests {
         let asked = |value: Option<&str>| {
             let mut outgoing = Outgoing::new(Method::GET, "b", "k");
             outgoing.headers.extend(value.map(|value| (header::IF_MATCH, HeaderValue::from_str(value).unwrap())));
-            as_judged(&judged, &mut outgoing).map(|ours| (ours, outgoing.headers[header::IF_MATCH].clone())).ok()
+            as_authorized(&judged, &mut outgoing).map(|ours| (ours, outgoing.headers[header::IF_MATCH].clone())).ok()
         };
         for value in [None, Some("*"), Some("\"e\""), Some("\"d\", \"e\"")] {
             assert_eq!(asked(value), Some((true, HeaderValue::from_static("\"e\""))), "{value:?}");
         }
         assert_eq!(asked(Some("\"d\"")), None);
         let mut copy = Outgoing::new(Method::PUT, "b", "k");
-        copied_as_judged(&judged, &mut copy).unwrap();
+        copied_as_authorized(&judged, &mut copy).unwrap();
         assert_eq!(copy.headers["x-amz-copy-source-if-match"], "\"e\"");
     }
 

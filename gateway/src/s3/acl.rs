@@ -14,7 +14,7 @@ use super::S3Service;
 use super::answer::owner;
 use super::grants::{self, Parties, acl_request, shown};
 use super::lock::Subject;
-use super::read::as_judged;
+use super::read::as_authorized;
 use super::request::version;
 use crate::error::of_route;
 use crate::ownership::{self, Ownership};
@@ -36,7 +36,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectAclInput>) -> S3
     let name = std::mem::take(&mut input.key);
     let owner_expected = input.expected_bucket_owner.as_deref();
     let (bucket, object) = s3.record(&req.headers, &input.bucket, owner_expected, name, version).await?;
-    as_judged(&req.extensions, &object)?;
+    as_authorized(&req.extensions, &object)?;
     let (id, list) = match Ownership::of(&bucket).lists_count() {
         true => (&object.summary.owner, object.detail.acl),
         false => (&bucket.owner, None),
@@ -79,7 +79,7 @@ pub async fn put_object(
     let name = std::mem::take(&mut input.key);
     let expected = input.expected_bucket_owner.as_deref();
     let (bucket, object) = s3.record(&req.headers, &input.bucket, expected, name.clone(), version).await?;
-    as_judged(&req.extensions, &object)?;
+    as_authorized(&req.extensions, &object)?;
     let said = acl_request!(bucket input, input.access_control_policy.as_ref());
     if !Ownership::of(&bucket).lists_count() {
         said.changes_nothing(&bucket.owner)?;

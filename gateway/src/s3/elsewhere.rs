@@ -63,8 +63,8 @@ impl S3Service {
         }
         match call.operation {
             Operation::GetObject | Operation::HeadObject => {
-                let judged = call.judged();
-                let ours = judged.as_ref().map_or(Ok(false), |judged| request::as_judged(judged, &mut outgoing))?;
+                let judged = call.based_on();
+                let ours = judged.as_ref().map_or(Ok(false), |judged| request::as_authorized(judged, &mut outgoing))?;
                 let answer = match call.operation {
                     Operation::GetObject => {
                         let (cached, large) =
@@ -105,12 +105,12 @@ impl S3Service {
                     request::check_key(&key)?;
                     let source = request::copy_source(&from.bucket, &key, version.as_deref());
                     outgoing.headers.insert("x-amz-copy-source", source);
-                    if let Some(judged) = call.judged() {
-                        request::copied_as_judged(&judged, &mut outgoing)?;
+                    if let Some(judged) = call.based_on() {
+                        request::copied_as_authorized(&judged, &mut outgoing)?;
                     }
                     return self.ask_document(call, there, &store, outgoing, None).await;
                 }
-                let judged = call.judged().filter(|_| outgoing.method == Method::GET);
+                let judged = call.based_on().filter(|_| outgoing.method == Method::GET);
                 let again = judged.map(|judged| (judged, outgoing.clone()));
                 let answer = self.ask_document(call, there, &store, outgoing, call.document()).await?;
                 if let Some((judged, mut again)) = again {
@@ -118,7 +118,7 @@ impl S3Service {
                     again.method = Method::HEAD;
                     again.query.retain(|(name, _)| name == "versionId");
                     again.headers.clear();
-                    request::as_judged(&judged, &mut again)?;
+                    request::as_authorized(&judged, &mut again)?;
                     store.read(&again).await.map_err(|_| slow_down())?;
                 }
                 Ok(answer)

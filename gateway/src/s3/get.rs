@@ -13,7 +13,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::{etag, int, kind, read, set_checksum, set_checksum_and_kind, timestamp, version_id};
 use super::encryption::{customer, encryption_headers};
-use super::read::{ObjectBody, as_judged};
+use super::read::{ObjectBody, as_authorized};
 use super::request::{key, modes, part_number, version};
 use super::{ResponseStatus, S3Service, condition, lifecycle, lock};
 use crate::call::{Call, Who};
@@ -182,7 +182,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     if got.range.1 > s3.config.inline_max {
         turns::heavy();
     }
-    as_judged(&req.extensions, &got.object)?;
+    as_authorized(&req.extensions, &got.object)?;
     let opened = s3.key_of(&got.object, customer.as_ref())?;
     let mut output = object_output!(GetObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     add_checksum!(output, &got.object, range, input.checksum_mode);
@@ -216,7 +216,7 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let name = key.clone();
     let get = GetObject { bucket: bucket.id, key, head: true, range, condition, version, seq: None };
     let (range, got) = s3.read(&req.headers, &bucket, modes, get).await.map_err(|error| error.told(&overrides))?;
-    as_judged(&req.extensions, &got.object)?;
+    as_authorized(&req.extensions, &got.object)?;
     s3.key_of(&got.object, customer.as_ref())?;
     let mut output = object_output!(HeadObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     add_checksum!(output, &got.object, range, input.checksum_mode);

@@ -26,13 +26,13 @@ use crate::error::{of_route, slow_down};
 
 /// Whether an object is the one whose access control list let the request in. Otherwise it was replaced meanwhile, and the
 /// client is to ask again.
-pub fn as_judged(extensions: &http::Extensions, object: &Object) -> S3Result<()> {
-    Call::of(extensions).map_or(Ok(()), |call| judged_by(call, object))
+pub fn as_authorized(extensions: &http::Extensions, object: &Object) -> S3Result<()> {
+    Call::of(extensions).map_or(Ok(()), |call| authorized_for(call, object))
 }
 
 /// The same by the request's record. An object of another store has no number.
-pub fn judged_by(call: &Call, object: &Object) -> S3Result<()> {
-    match call.judged() {
+pub fn authorized_for(call: &Call, object: &Object) -> S3Result<()> {
+    match call.based_on() {
         Some(BasedOn(Some(Basis::Etag(etag))))
             if object.summary.seq == Seq::default() && etag.trim_matches('"') == object.summary.etag =>
         {

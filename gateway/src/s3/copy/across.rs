@@ -28,7 +28,7 @@ use crate::remote::upload::Arriving;
 use crate::remote::{Store, Trouble};
 use crate::s3::answer::{etag, int, timestamp};
 use crate::s3::elsewhere::put;
-use crate::s3::read::{ObjectBody, judged_by};
+use crate::s3::read::{ObjectBody, authorized_for};
 use crate::s3::request::{modes, raw_attributes};
 use crate::s3::{S3Service, condition, document};
 
@@ -122,7 +122,7 @@ impl Across {
         let owner = headers.get("x-amz-source-expected-bucket-owner").and_then(|owner| owner.to_str().ok());
         let from = s3.source(headers, owner).await?;
         let source = s3.source_record(&from, modes, &self.condition).await?;
-        judged_by(call, &source)?;
+        authorized_for(call, &source)?;
         let range = match self.range {
             Some((_, last)) if last >= source.summary.size => return Err(s3_error!(InvalidRange)),
             Some((first, last)) => RangeSpec::FromTo { first, last },

@@ -23,7 +23,7 @@ use super::encryption::{NewKey, Wrapping, encryption_headers, new_object, source
 use super::grants::acl_request;
 use super::lifecycle::Expires;
 use super::put::{BYTES_MAX, Taken, unexpected};
-use super::read::as_judged;
+use super::read::as_authorized;
 use super::request::{key, modes, raw_attributes, requester};
 use crate::body::BodyError;
 use crate::checksum::claim::Mismatch;
@@ -82,7 +82,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
     let mut told;
     for _ in 0..ATTEMPTS {
         let source = s3.source_record(&from, modes, &source_condition).await?;
-        as_judged(&req.extensions, &source)?;
+        as_authorized(&req.extensions, &source)?;
         if source.summary.size > BYTES_MAX {
             return Err(s3_error!(
                 InvalidRequest,

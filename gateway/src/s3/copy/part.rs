@@ -17,7 +17,7 @@ use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::condition;
 use crate::s3::encryption::{PartKey, customer, encryption_headers, source_customer};
 use crate::s3::put::{BYTES_MAX, Taken, unexpected};
-use crate::s3::read::as_judged;
+use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
 
 /// `x-amz-copy-source-range`: `bytes=first-last`, both there and in order.
@@ -60,7 +60,7 @@ pub async fn object(
     let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
     for _ in 0..ATTEMPTS {
         let source = s3.source_record(&from, modes, &source_condition).await?;
-        as_judged(&req.extensions, &source)?;
+        as_authorized(&req.extensions, &source)?;
         let spec = match range {
             Some((_, last)) if last >= source.summary.size => {
                 let size = source.summary.size;

@@ -160,7 +160,7 @@ impl Moving {
     fn read_there(&self, call: &Call, awaited: &Awaited, named: bool) -> Result<There, Setback> {
         let entry = &awaited.history.versions[awaited.place as usize];
         if !entry.summary.marker
-            && call.judged().is_some_and(|judged| judged != BasedOn(Some(Basis::Write(entry.summary.seq))))
+            && call.based_on().is_some_and(|judged| judged != BasedOn(Some(Basis::Write(entry.summary.seq))))
         {
             return Err(slow_down().into());
         }
