@@ -64,7 +64,7 @@ pub use page::UploadPage;
 pub use reader::Reader;
 pub use record::{Kept, Lineage, Root, SplitUnderWay, Usage};
 pub use snapshot::{IndexSnapshot, Installer};
-pub use split::{Newborn, is_in_force, middle};
+pub use split::{is_in_force, middle};
 
 /// Why the index cannot go on. The node must stop: its state is rebuilt from log and peers, never guessed.
 #[derive(Debug, thiserror::Error)]
@@ -133,7 +133,7 @@ struct Inner {
     leftovers: Leftovers,
     /// The halves that are being made of it. Locked behind `writer`.
     halving: Mutex<Option<Halving>>,
-    newborn: Mutex<Option<Newborn>>,
+    newborn: Mutex<Option<Index>>,
 }
 
 struct Writer {

@@ -59,14 +59,6 @@ pub(super) struct Halving {
     torn: bool,
 }
 
-/// A shard that has just come to be on this node.
-pub struct Newborn {
-    /// Its state.
-    pub index: Index,
-    /// What it names and may have no bytes of under its own name yet.
-    pub blobs: Vec<BlobId>,
-}
-
 /// One row as it was and as it is.
 struct Turn {
     suffix: Suffix,
@@ -294,7 +286,7 @@ impl Index {
     }
 
     /// The shard that this one has become besides, if that has just happened.
-    pub fn newborn(&self) -> Option<Newborn> {
+    pub fn newborn(&self) -> Option<Index> {
         self.0.newborn.lock().take()
     }
 
@@ -334,7 +326,7 @@ impl Index {
             }
             halving.renew(self.reader(), touched);
         }
-        let Halving { halves: [parent, child], blobs, .. } = halving;
+        let Halving { halves: [parent, child], .. } = halving;
         let state = inner.state.read().clone();
         let rows = Rows::new(&*inner.engine, key::generation(inner.group, state.generation));
         let mut batch = Vec::new();
@@ -360,7 +352,7 @@ impl Index {
             batch.push(pointer(split.child, state.generation));
             let requests = if Fault::IdsForgotten.is_planted() { Default::default() } else { writer.requests.clone() };
             let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
-            newborn = Some(Newborn { index, blobs });
+            newborn = Some(index);
         }
         for (suffix, value) in changes.records {
             batch.push(parent.mutation(Space::Records, &suffix, value));

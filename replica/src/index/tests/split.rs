@@ -134,7 +134,7 @@ impl Member {
     fn split(&mut self) -> Index {
         let outcome = self.apply(Command::Split { child: CHILD, round: 40 });
         assert_eq!((outcome, self.log.effects.born), (Outcome::Done, Some(CHILD)));
-        self.index.newborn().unwrap().index
+        self.index.newborn().unwrap()
     }
 }
 

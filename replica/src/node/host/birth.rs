@@ -23,7 +23,7 @@ impl Host {
     /// `parent` has just become two.
     pub(super) fn bear(&self, parent: Arc<Group>) {
         let Some(newborn) = parent.index().newborn() else { return };
-        self.newborn.lock().insert(newborn.index.group(), newborn);
+        self.newborn.lock().insert(newborn.group(), newborn);
         self.born.notify_one();
     }
 
@@ -33,7 +33,7 @@ impl Host {
             .newborn
             .lock()
             .values()
-            .filter_map(|newborn| newborn.index.lineage().parent)
+            .filter_map(|newborn| newborn.lineage().parent)
             .map(|(parent, _)| parent)
             .collect();
         for parent in parents.into_iter().filter_map(|parent| self.group(parent).ok()).filter(|parent| parent.leads()) {

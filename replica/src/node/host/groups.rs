@@ -106,7 +106,7 @@ impl Host {
     ) -> Result<(), String> {
         let newborn = self.newborn.lock().remove(&id);
         let index = match &newborn {
-            Some(newborn) => newborn.index.clone(),
+            Some(newborn) => newborn.clone(),
             None => Index::open(self.engine.clone(), id).map_err(|error| error.to_string())?,
         };
         let founded = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
@@ -148,10 +148,8 @@ impl Host {
         if id == GroupId::ROOT {
             self.hear_layout(&group.index().layout());
         }
-        match newborn {
-            Some(newborn) => newborn.blobs.into_iter().for_each(|blob| self.tasks.repair.want(id, blob)),
-            None => self.tasks.repair.rescan(id),
-        }
+        // Also a newborn: it lacks what its parent lacked here when the blobs got their second names.
+        self.tasks.repair.rescan(id);
 
         let token = stop.child_token();
         self.group_tasks.lock().insert(id, token.clone());

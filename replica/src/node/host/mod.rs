@@ -34,7 +34,7 @@ use crate::blob::BlobStore;
 use crate::file::{Files, Lane};
 use crate::group::{Group, Rounds};
 use crate::index::engine::Engine;
-use crate::index::{Effects, Newborn};
+use crate::index::{Effects, Index};
 use crate::log::Log;
 use crate::peers::Peers;
 use crate::service::Staged;
@@ -63,7 +63,7 @@ pub struct Host {
     rounds: Rounds,
     groups: RwLock<BTreeMap<GroupId, Arc<Group>>>,
     /// Shards that were split off others here and are about to start.
-    newborn: Mutex<BTreeMap<GroupId, Newborn>>,
+    newborn: Mutex<BTreeMap<GroupId, Index>>,
     born: Notify,
     /// Groups are started and left one after the other.
     changing: tokio::sync::Mutex<Leaving>,

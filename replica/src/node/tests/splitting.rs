@@ -175,6 +175,21 @@ async fn an_empty_node_gets_both_halves_while_it_replays_the_split() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_shard_fetches_the_blobs_that_its_parent_lacked() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    let [_, moved] = kept_and_moved(&bucket);
+    let blob = cluster.put_blob(bucket.id, moved.as_str(), "bytes".into()).await;
+    sleep(Duration::from_secs(2)).await;
+    cluster.host(2).blobs().remove(PARENT, blob).await.unwrap();
+    push(&cluster.host(0), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+    let host = cluster.host(2);
+    cluster.until("it is ready", || host.tasks().splitting.prepared(&host, SPLIT).ready).await;
+    cluster.split_unshown().await;
+    cluster.whole_again(3).await;
+    assert!(host.blobs().holds(CHILD, blob).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_voter_does_not_begin_the_new_shard_empty() {
     let (cluster, bucket) = filled(NodeConfig::default()).await;
     cluster.show_unsplit().await;
