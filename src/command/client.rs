@@ -245,7 +245,7 @@ mod tests {
         let server = HttpServer::start(listener, Arc::new(api));
 
         let right = client(&url, Some("sixteen-letters!")).unwrap();
-        assert_eq!(right.status().await.unwrap(), Status::of(&healthy()));
+        assert_eq!(right.status().await.unwrap(), Status::of(&cluster(Some(healthy())).view().unwrap()));
         let refused =
             right.post("/v1/cluster/remove-node", &RemoveNode { node: "n9".to_owned(), last_spare: false }).await;
         assert_eq!(refused.unwrap_err().to_string(), "there is no node n9");

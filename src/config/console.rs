@@ -107,6 +107,9 @@ pub(super) fn config(from: &Reader<'_>, role: Role) -> Result<ConsoleConfig, Con
     if oidc_client.is_none() && oidc_client_secret.is_some() {
         return Err(required("oidc-client", "oidc-client-secret is that client's secret"));
     }
+    if from.oidc()?.zip(oidc_client.as_ref()).is_some_and(|(oidc, client)| oidc.audiences.contains(client)) {
+        return Err(ConfigError::ClientIsAudience);
+    }
     let proxy_secret = from.secret("console-proxy-secret", 16, 1024)?;
     Ok(ConsoleConfig { listen, chosen, url: site, s3_url, oidc_client, oidc_client_secret, proxy_secret })
 }

@@ -193,6 +193,11 @@ pub enum ConfigError {
         "s3-url and console-url have the same host: objects there could act for the console's users. Give the console one of its own"
     )]
     SameOrigin,
+    /// STS does not look at a token's groups.
+    #[error(
+        "oidc-audience names oidc-client: people could take their tokens to STS, past conditions on groups. Give the console a client of its own"
+    )]
+    ClientIsAudience,
     /// Raft's times out of order.
     #[error("election-min-ms must be at least twice heartbeat-ms, and election-max-ms greater than election-min-ms")]
     RaftTimes,

@@ -72,8 +72,14 @@ pub fn defaults() -> Layer {
 }
 
 /// Variables of `docker-compose.yml` that say nothing to the program: whoever reads its `.env` into a shell has them there.
-const OF_COMPOSE: [&str; 5] =
-    ["HOLDFAST_GATEWAYS", "HOLDFAST_IMAGE", "HOLDFAST_REDIS", "HOLDFAST_S3_PORT", "HOLDFAST_SINGLE_PORT"];
+const OF_COMPOSE: [&str; 6] = [
+    "HOLDFAST_CONSOLE_PORT",
+    "HOLDFAST_GATEWAYS",
+    "HOLDFAST_IMAGE",
+    "HOLDFAST_REDIS",
+    "HOLDFAST_S3_PORT",
+    "HOLDFAST_SINGLE_PORT",
+];
 
 /// The environment's layer. Empty values count as not set.
 ///

@@ -68,10 +68,7 @@ impl RequestFacts<'_> {
         Some(match name {
             "sourceip" => self.origin.address.to_string(),
             "securetransport" => self.origin.secure.to_string(),
-            "currenttime" => {
-                let time = OffsetDateTime::from_unix_timestamp((self.now_ms / 1000) as i64).ok()?;
-                time.format(&Rfc3339).ok()?
-            }
+            "currenttime" => current_time(self.now_ms)?,
             "epochtime" => (self.now_ms / 1000).to_string(),
             "useragent" => self.header("user-agent")?.to_owned(),
             "referer" => self.header("referer")?.to_owned(),
@@ -189,6 +186,11 @@ impl Facts for RequestFacts<'_> {
         }
         .map(|value| vec![Cow::Owned(value)])
     }
+}
+
+/// The value of `aws:CurrentTime`.
+pub(crate) fn current_time(now_ms: u64) -> Option<String> {
+    OffsetDateTime::from_unix_timestamp((now_ms / 1000) as i64).ok()?.format(&Rfc3339).ok()
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ use s3s::{Body, S3Request, S3Response, S3Result};
 
 use crate::auth::Keyring;
 use crate::auth::directory::Role;
+use crate::auth::facts::current_time;
 use crate::auth::session::Claims;
 use crate::call::{Call, Who, named};
 use crate::guard::{query, selection};
@@ -212,6 +213,7 @@ impl Sts {
             facts.insert("aws:securetransport".to_owned(), call.origin.secure.to_string());
         }
         facts.insert("aws:epochtime".to_owned(), (self.keyring.now_ms() / 1000).to_string());
+        facts.extend(current_time(self.keyring.now_ms()).map(|now| ("aws:currenttime".to_owned(), now)));
         Ok(facts)
     }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::auth::facts::current_time;
 use crate::call::Origin;
 use crate::policy::condition::{Condition, Demand, Test};
 use crate::policy::document::Scope;
@@ -110,6 +111,7 @@ impl Facts for Known<'_> {
             ("aws", "federatedprovider") => person.caller().arn()?,
             ("aws", "sourceip") => self.origin.address.to_string(),
             ("aws", "securetransport") => self.origin.secure.to_string(),
+            ("aws", "currenttime") => current_time(self.now_ms)?,
             ("aws", "epochtime") => (self.now_ms / 1000).to_string(),
             ("sts", "rolesessionname") => person.session_name(),
             _ => return None,
