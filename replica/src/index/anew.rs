@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey, UploadId};
 use holdfast_wire::lock::ObjectLock;
+use holdfast_wire::moving::KeyState;
 use holdfast_wire::object::{Part, Piece, Source, Summary};
 
 use super::engine::{Durability, Mutation, Space};
@@ -115,6 +116,19 @@ impl Index {
             ));
         }
         Ok(self.0.engine.write(batch, Durability::Synced)?)
+    }
+
+    /// Has the report of a move name this key, if its bucket is moving in.
+    pub fn note_lost(&self, bucket: BucketId, key: &ObjectKey) -> Result<(), IndexError> {
+        let prefix = key::generation(self.0.group, self.0.state.read().generation);
+        let row = key::state(bucket, key.as_str());
+        let Some(state) = Rows::new(&*self.0.engine, prefix).record::<KeyState>(&row)? else { return Ok(()) };
+        let lost = Mutation::Put(
+            Space::Records,
+            [&prefix[..], &row].concat(),
+            record::encode(&KeyState { lost: true, ..state }),
+        );
+        Ok(self.0.engine.write(vec![lost], Durability::Buffered)?)
     }
 
     /// Begins a group of which nothing is left: without rows, as if everything up to `position` had been applied.

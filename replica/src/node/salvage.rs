@@ -357,6 +357,7 @@ fn remove(index: &Index, name: Name, now_ms: u64) -> Result<(), IndexError> {
     let (write, at_ms) = match name {
         Name::Upload { bucket, key, upload } => (Write::AbortUpload { bucket, key, upload }, now_ms),
         Name::Object { bucket, key, summary, lock } => {
+            index.note_lost(bucket, &key)?;
             let version = Some(summary.version());
             if lock.is_held() {
                 let change = Amendment::LegalHold(false);

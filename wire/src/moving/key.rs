@@ -45,20 +45,22 @@ pub struct KeyState {
     pub brought: u32,
     /// All have.
     pub complete: bool,
-    /// A client has written or deleted the current object.
-    pub covered: bool,
+    /// How often clients have written or deleted the current object.
+    pub writes: u64,
     /// A client has replaced or deleted the version `null`: that of the other store is not wanted.
     pub null_dropped: bool,
     /// A client has changed something.
     pub changed: bool,
     /// A client has changed a retention or a legal hold.
     pub relocked: bool,
+    /// A salvage has removed a version whose bytes were lost. The other store may have the last copy.
+    pub lost: bool,
 }
 
 impl KeyState {
     /// Whether the shard alone says what the current object is.
     pub fn knows_current(&self) -> bool {
-        self.complete || self.covered || self.brought > 0
+        self.complete || self.writes > 0 || self.brought > 0
     }
 
     /// Whether the version at this place in the other store is still to come; `versioned`: it is not `null`.
@@ -152,7 +154,12 @@ pub enum Rank {
         of: u32,
     },
     /// On top, as a client's write: an upload that was begun in the other store has been completed there.
-    Newest(WriteCondition),
+    Newest {
+        /// The client's.
+        condition: WriteCondition,
+        /// [`KeyState::writes`] when the client asked. Fetching may outlast its patience, and what it writes then is newer.
+        writes: u64,
+    },
 }
 
 /// The bytes of a version.

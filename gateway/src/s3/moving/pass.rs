@@ -173,7 +173,9 @@ fn difference(state: KeyState, there: Option<&History>, here: &[Summary]) -> Opt
         return (state.brought > 0).then_some("it was deleted in the other store after the move began");
     };
     let facts = |summary: &Summary| (summary.seq, summary.marker, summary.size, summary.etag.clone());
-    if !state.complete {
+    if state.lost {
+        Some("a salvage lost a version of it here")
+    } else if !state.complete {
         Some("not all its versions are here")
     } else if state.history != Some(there.fingerprint()) {
         Some("it was changed in the other store after the move began")

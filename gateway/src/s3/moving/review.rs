@@ -1,9 +1,10 @@
 //! What an abort would lose: the changes that clients have made here.
 
 use holdfast_cluster::router::RouteError;
+use holdfast_wire::configuration::Document;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
 use holdfast_wire::moving::{Findings, KeyState, Keys, Move};
-use holdfast_wire::request::NotRead;
+use holdfast_wire::request::{ListUploads, NotRead};
 
 use super::pass::ROWS;
 use super::{Moving, Setback};
@@ -23,7 +24,7 @@ impl Moving {
                 if !state.changed {
                     continue;
                 }
-                let what = if state.covered { "written or deleted here" } else { "a version was changed here" };
+                let what = if state.writes > 0 { "written or deleted here" } else { "a version was changed here" };
                 tracing::info!(bucket = %self.bucket.name, %key, what, "an abort of the move would lose a change");
                 record.changes.add(key.as_str(), what);
                 if locked.is_none() && self.is_locked(&key, state, now_ms).await? {
@@ -31,11 +32,25 @@ impl Moving {
                 }
             }
         }
+        let list =
+            ListUploads { bucket: self.bucket.id, prefix: String::new(), delimiter: None, after: None, limit: ROWS };
+        for upload in self.s3.router.list_uploads(&self.bucket, list).await?.0 {
+            record.changes.add(upload.key.as_str(), "an upload is open here");
+        }
+        let bucket = self.s3.router.bucket_now(&self.bucket.name).await?;
+        let (now, was) = (&bucket.configuration, &record.settings);
+        let as_it_was = (now.versioning, &now.lock, bucket.document(Document::Encryption))
+            == (was.versioning, &was.lock, was.encryption.as_deref())
+            && now.lifecycle.is_none();
         Ok(match (locked, record.changes.count) {
             (Some(key), _) => Some(format!("a version of {:?} is protected by Object Lock only here", key.as_str())),
             (None, count @ 1..) if !record.discard => {
                 Some(format!("clients have changed {count} keys here: --accept gives that up"))
             }
+            (None, _) if !as_it_was && !record.discard => Some(
+                "versioning, Object Lock, encryption or lifecycle rules were set here: --accept gives that up"
+                    .to_owned(),
+            ),
             (None, _) => None,
         })
     }

@@ -1,6 +1,7 @@
 //! Uploads that were begun while the bucket was elsewhere end there. The result is then written here as a client's, before Complete is answered.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::WriteCondition;
@@ -22,6 +23,9 @@ use crate::remote::upload::Arriving;
 use crate::s3::condition;
 use crate::s3::copy::across::Across;
 use crate::s3::fork::{Purpose, There};
+
+/// Seconds before each further attempt to fetch a completed upload.
+const FETCH_AGAIN: [u64; 3] = [1, 4, 16];
 
 impl Moving {
     /// Where a request goes that names an upload of the other store.
@@ -73,20 +77,33 @@ impl Moving {
         condition: WriteCondition,
     ) -> Result<Response<s3s::Body>, Setback> {
         let key = crate::s3::request::key(there.key.clone())?;
+        let state = self.state(&key).await?;
         // Afterwards the places of its versions there are others.
-        self.bring_all(&self.history(&key).await?, self.state(&key).await?).await?;
+        self.bring_all(&self.history(&key).await?, state).await?;
         self.judge(&key, &condition).await?;
         let mut answer = self.s3.carried_out(&call, &there, Arriving { body: None, len: None, trailers: None }).await?;
         let id = Described(answer.headers()).text("x-amz-version-id").filter(|_| self.origin.versioned);
         let document = String::from_utf8_lossy(&answer.body().bytes().unwrap_or_default()).into_owned();
-        let history = self.history(&key).await?;
-        let place = history.versions.iter().position(|entry| {
-            !entry.summary.marker
-                && id.as_ref().is_none_or(|id| *id == entry.id)
-                && document.contains(&entry.summary.etag)
-        });
-        let version = self.fetch(&history, place.ok_or(Setback::Changed)?, &self.customer(&call).await?).await?;
-        let outcome = self.commit(&key, history.fingerprint(), Rank::Newest(condition), Some(version)).await?;
+        let fetch = || async {
+            let history = self.history(&key).await?;
+            let place = history.versions.iter().position(|entry| {
+                !entry.summary.marker
+                    && id.as_ref().is_none_or(|id| *id == entry.id)
+                    && document.contains(&entry.summary.etag)
+            });
+            let version = self.fetch(&history, place.ok_or(Setback::Changed)?, &self.customer(&call).await?).await?;
+            Ok::<_, Setback>((history.fingerprint(), version))
+        };
+        // The client cannot repeat its request: the upload is gone there.
+        let mut fetched = fetch().await;
+        for pause in FETCH_AGAIN {
+            if matches!(fetched, Err(Setback::Remote(_) | Setback::Here(_))) {
+                tokio::time::sleep(Duration::from_secs(pause)).await;
+                fetched = fetch().await;
+            }
+        }
+        let ((history, version), rank) = (fetched?, Rank::Newest { condition, writes: state.writes });
+        let outcome = self.commit(&key, history, rank, Some(version)).await?;
         if let WriteOutcome::Stored { version: Some(version), .. } = outcome {
             name_version(&mut answer, version);
         }

@@ -65,14 +65,14 @@ pub fn bring(draft: &mut Draft<'_>, bucket: &Bucket, bring: Bring) -> Result<Wri
                 None => Object::default(),
             }
         }
-        Rank::Newest(condition) => {
-            let version = version.filter(|_| state.complete).ok_or(Refusal::NotAwaited)?;
+        Rank::Newest { condition, writes } => {
+            let version = version.filter(|_| state.complete && state.writes == writes).ok_or(Refusal::NotAwaited)?;
             condition.judge(current.as_ref().map(|object| &object.summary)).map_err(Refusal::Condition)?;
             let mut object = with_bytes(draft, bucket, &key, version)?;
             (object.summary.seq, object.summary.modified_ms) =
                 (draft.place.seq(), modified_ms(draft, current.as_ref()));
             object.detail.noncurrent_ms = None;
-            state.changed = true;
+            (state.changed, state.writes) = (true, writes + 1);
             version::put(draft, bucket, &key, object, current)?
         }
     };
@@ -139,7 +139,7 @@ pub fn note(
         let mut state: KeyState = draft.record(&row)?.unwrap_or_default();
         state.changed |= touch != Touch::Upload;
         state.relocked |= touch == Touch::Lock;
-        state.covered |= touch == Touch::Current;
+        state.writes += u64::from(touch == Touch::Current);
         state.null_dropped |= touch == Touch::Current && bucket.versioning() != Versioning::Enabled;
         draft.put(row, &state);
     }

@@ -188,7 +188,7 @@ fn a_state_goes_with_its_key_when_the_shard_splits() {
     side.apply(delete(&names));
     side.apply(Command::PlanSplit(Split { parent: SHARD, child, at: 1 << 63 }));
     side.apply(Command::Split { child, round: 40 });
-    for half in [&side.index.newborn().unwrap().index, &side.index] {
+    for half in [&side.index.newborn().unwrap(), &side.index] {
         let held = names.map(|name| half.reader().holds(&side.bucket, &key(name)));
         assert!(held.contains(&true));
         assert_eq!(names.map(|name| state(half, name).is_some_and(|state| state.null_dropped)), held);
@@ -220,4 +220,30 @@ fn of_two_workers_one_saves_and_a_salvage_forgets_how_far_it_was() {
     side.index.take_over(&[], |_| ()).unwrap();
     let after = side.index.reader().moves(None).unwrap().remove(0);
     assert_eq!((after.origin.stage, after.copied), (Stage::Copying, Cursor::Start));
+}
+
+#[test]
+fn an_upload_that_was_completed_there_covers_no_later_write() {
+    for (meanwhile, left) in [(Step::Bring(0), Some(1)), (Step::Put, Some(5)), (Step::Delete, None)] {
+        let mut side = Side::new();
+        side.enter(Stage::Copying, 1);
+        side.bring_all("a", &[]);
+        side.take((meanwhile, 0), 5);
+        let object = Object { summary: Summary { size: 1, ..Summary::default() }, ..Object::default() };
+        let version = Some((object, Content::Body(inline("x"))));
+        let rank = Rank::Newest { condition: Default::default(), writes: 0 };
+        let bring = Bring { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
+        side.apply(Command::Write(Write::Bring(Box::new(bring))));
+        assert_eq!(side.current("a"), left, "{meanwhile:?}");
+    }
+}
+
+#[test]
+fn what_a_salvage_loses_is_not_taken_for_a_clients_delete() {
+    let mut side = Side::new();
+    side.enter(Stage::Copying, 1);
+    side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
+    side.index.note_lost(BucketId(1), &key("a")).unwrap();
+    side.take((Step::Delete, 0), 0);
+    assert!(state(&side.index, "a").unwrap().lost);
 }

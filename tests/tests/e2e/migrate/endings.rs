@@ -164,6 +164,9 @@ async fn abort_names_what_it_would_lose_and_leaves_nothing_behind() {
             done(&mut theirs, put(key, "there")).await?;
         }
         begin(here).await?;
+        let rules = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
+        done(&mut ours, Call::bucket(Method::PUT, B).query("lifecycle", "").body(rules)).await?;
+        is_refused(here, &["migrate", "abort", B], "lifecycle rules were set here").await?;
         for call in [get("read"), get("deleted"), delete("deleted"), put("written", "here")] {
             done(&mut ours, call).await?;
         }
