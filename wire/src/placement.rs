@@ -1,7 +1,7 @@
 //! Where keys live: placement hash, hash ranges, the shard map.
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::id::{BucketId, Epoch, GroupId, NodeId, ObjectKey};
 use crate::split::Split;
@@ -75,6 +75,12 @@ fn directory(bucket: BucketId, arc: u8, root: &str) -> HashRange {
 }
 
 fn hash_text(bucket: BucketId, text: &str) -> u64 {
+    // Setting up a streaming hasher takes longer than hashing a usual key.
+    if let Some(joined) = [0; 128].get_mut(..8 + text.len()) {
+        joined[..8].copy_from_slice(&bucket.0.to_le_bytes());
+        joined[8..].copy_from_slice(text.as_bytes());
+        return xxh3_64(joined);
+    }
     let mut hasher = Xxh3::new();
     hasher.update(&bucket.0.to_le_bytes());
     hasher.update(text.as_bytes());
@@ -193,6 +199,13 @@ impl ShardMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_and_long_texts_are_hashed_alike() {
+        for text in (0..300).map(|len| "k".repeat(len)) {
+            assert_eq!(hash_text(BucketId(7), &text), xxh3_64(&[&7u64.to_le_bytes(), text.as_bytes()].concat()));
+        }
+    }
 
     #[test]
     fn tiles_cover_the_hash_space_without_gap_or_overlap() {

@@ -195,14 +195,14 @@ impl Router {
             Cached::Fresh(bucket) => Ok(bucket),
             Cached::Stale(bucket) => {
                 let deadline = Instant::now() + REFRESH_WITHIN;
-                match tokio::time::timeout_at(deadline, self.core.resolve(name, self.core.deadline())).await {
+                match tokio::time::timeout_at(deadline, Box::pin(self.core.resolve(name, self.core.deadline()))).await {
                     Ok(Ok(bucket)) => Ok(bucket),
                     Ok(Err(RouteError::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
                     // Root does not answer now: reads of what is here must go on.
                     Ok(Err(_)) | Err(_) => Ok(bucket),
                 }
             }
-            Cached::Nothing => self.core.meet(name).await,
+            Cached::Nothing => Box::pin(self.core.meet(name)).await,
         }
     }
 

@@ -77,7 +77,7 @@ impl Core {
         if !matches!(asked.response, Response::NotRead(NotRead::NoSuchBucket)) {
             return Ok((asked, first, point));
         }
-        let bucket = self.resolve_again(bucket, deadline).await?;
+        let bucket = Box::pin(self.resolve_again(bucket, deadline)).await?;
         let (again, point) = (read(&bucket), point_of(&bucket, key));
         let asked = self.read_at(point, strong(modes), Pace::Object, &again, deadline).await?;
         match asked.response {

@@ -95,13 +95,12 @@ impl Completion {
     fn audit(&self) {
         let Some(sink) = &self.shared.audit.0 else { return };
         let found = self.call.as_deref().and_then(Call::who);
-        let who = found.map_or_else(|| "unknown".to_owned(), Who::arn);
         let code = self.code.as_ref().map(|ErrorCode(code)| &**code);
         let record = |resource: &str, status: StatusCode, why: Option<String>, needed: Option<Needed<'_>>| {
             sink.record(&Record {
                 time_ms: self.shared.clock.unix_millis(),
                 interface: "s3",
-                who: &who,
+                who: &found.map_or_else(|| "unknown".to_owned(), Who::arn),
                 access_key: found.and_then(Who::access_key),
                 what: self.operation.name(),
                 resource,

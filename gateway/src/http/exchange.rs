@@ -59,7 +59,7 @@ pub async fn answer(
         ready(&shared)
     } else if parts.method == Method::OPTIONS {
         completion.operation = Operation::Preflight;
-        preflight(&shared, &parts, &completion).await
+        Box::pin(preflight(&shared, &parts, &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
         let admitted = admit(&shared, &mut parts, &mut completion).and_then(|(operation, lifted)| {
@@ -158,8 +158,11 @@ async fn dispatch(
     };
     let meant = if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::Meant::new() };
     let whose = completion.context();
-    let called = shared.protocol.call(Request::from_parts(parts, body));
-    let mut called = context::within(whose, rules::within(call.lifted.clone(), called)).await;
+    let mut called = {
+        // Kilobytes, which each wrapper would copy.
+        let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
+        context::within(whose, rules::within(call.lifted.clone(), called)).await
+    };
     // What s3s cannot read stands under the signature: it checks that first.
     let legible = match call.is_admitted() {
         true => legible(call, meant, held.zip(report)).await,
@@ -168,7 +171,7 @@ async fn dispatch(
     match legible {
         Ok(Some(mut again)) => {
             again.extensions_mut().insert(call.clone());
-            called = context::within(whose, shared.protocol.call(again)).await;
+            called = context::within(whose, Box::pin(shared.protocol.call(again))).await;
         }
         Ok(None) => {}
         Err(refusal) => return explained(Failure::Refusal(refusal), call, completion, report),

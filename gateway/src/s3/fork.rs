@@ -120,7 +120,7 @@ impl S3Service {
     async fn crosses(&self, call: &Call, target: Option<&Elsewhere>) -> S3Result<bool> {
         if matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy)
             && let Some((source, ..)) = request::copied_from(call)
-            && self.away(&source).await?.as_ref().map(|(_, at)| &at.remote) != target.map(|at| &at.remote)
+            && Box::pin(self.away(&source)).await?.as_ref().map(|(_, at)| &at.remote) != target.map(|at| &at.remote)
         {
             return match call.head.headers.contains_key("x-amz-copy-source-server-side-encryption-customer-key") {
                 true => Err(not_implemented("Copying an object with a customer's key between stores")),
