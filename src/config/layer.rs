@@ -72,12 +72,13 @@ pub fn defaults() -> Layer {
 }
 
 /// Variables of `docker-compose.yml` that say nothing to the program: whoever reads its `.env` into a shell has them there.
-const OF_COMPOSE: [&str; 6] = [
+const OF_COMPOSE: [&str; 7] = [
     "HOLDFAST_CONSOLE_PORT",
     "HOLDFAST_GATEWAYS",
     "HOLDFAST_IMAGE",
     "HOLDFAST_REDIS",
     "HOLDFAST_S3_PORT",
+    "HOLDFAST_SINGLE_CONSOLE_PORT",
     "HOLDFAST_SINGLE_PORT",
 ];
 
