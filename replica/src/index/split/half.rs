@@ -1,6 +1,6 @@
 //! One half of a shard in the making: its rows stand under a generation that is not in force.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_wire::deleted::Kept;
@@ -31,6 +31,9 @@ pub struct Half {
     pub usage: BTreeMap<BucketId, Usage>,
     /// What it keeps of objects that are gone.
     pub kept: Kept,
+    /// Inline bodies of the rows that have come since it last showed one view throughout. A body passes from row to row, as from
+    /// a part to its object, and the row that gave it away may be looked at some steps later.
+    pub arrived: BTreeSet<u64>,
 }
 
 /// What some rows change in a half.
@@ -53,7 +56,7 @@ impl Changes {
 impl Half {
     /// Nothing yet.
     pub fn new(prefix: [u8; PREFIX], range: HashRange, parent: bool, known: bool) -> Self {
-        Self { prefix, range, parent, known, usage: BTreeMap::new(), kept: Kept::default() }
+        Self { prefix, range, parent, known, usage: BTreeMap::new(), kept: Kept::default(), arrived: BTreeSet::new() }
     }
 
     /// Whether it has rows that belong there.
@@ -77,7 +80,10 @@ impl Half {
         self.kept.bytes += tally.kept.bytes;
         for piece in &tally.pieces {
             match piece.source {
-                Source::Inline(number) => drop(changes.bodies.insert(number, true)),
+                Source::Inline(number) => {
+                    changes.bodies.insert(number, true);
+                    self.arrived.insert(number);
+                }
                 Source::Blob(blob) => *changes.blobs.entry(blob).or_default() += 1,
             }
         }
@@ -94,7 +100,8 @@ impl Half {
         self.kept.bytes -= tally.kept.bytes;
         for piece in &tally.pieces {
             match piece.source {
-                Source::Inline(number) => drop(changes.bodies.entry(number).or_insert(false)),
+                Source::Inline(number) if self.arrived.contains(&number) => {}
+                Source::Inline(number) => drop(changes.bodies.insert(number, false)),
                 Source::Blob(blob) => *changes.blobs.entry(blob).or_default() -= 1,
             }
         }

@@ -125,6 +125,9 @@ impl Halving {
             Some((newer, touched)) => self.catch_up(engine, newer, touched)?,
             None => self.copy(engine)?,
         }
+        if self.newer.is_none() {
+            self.halves.iter_mut().for_each(|half| half.arrived.clear());
+        }
         self.torn = false;
         Ok(())
     }

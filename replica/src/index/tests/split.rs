@@ -39,7 +39,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let name = || "[a-d](/[a-d])?";
+    // Mostly few, so that steps meet on the same keys.
+    let name = || prop_oneof![3 => "[ab]", 1 => "[a-d](/[a-d])?"];
     let step = prop_oneof![
         8 => (name(), 1..3u64, any::<bool>()).prop_map(|(name, bucket, blob)| Step::Put(name, bucket, blob)),
         4 => (name(), 1..3u64).prop_map(|(name, bucket)| Step::Delete(name, bucket)),
@@ -86,6 +87,7 @@ impl Step {
             Self::Delete(name, bucket) => to(*bucket, delete(&[name])),
             Self::Copy(from, onto) => copy(index, from, onto),
             Self::Create(name, id) => create_upload(name, *id),
+            Self::Part(name, 1, number) => put_part(name, 1, *number, inline("nine byte")),
             Self::Part(name, id, number) => put_part(name, *id, *number, blob(u128::from(at) << 64, 9)),
             Self::Complete(name, id) => complete(name, *id, &[(1, 9)]),
             Self::Undelete(name) => undelete(name, None, true),
@@ -162,7 +164,7 @@ fn keys(index: &Index) -> BTreeSet<(BucketId, String, Seq)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn halves_are_the_same_however_they_came_to_be(before in steps(), after in steps()) {
         let (mut ready, mut late) = (Member::new(), Member::new());
@@ -218,6 +220,24 @@ fn each_half_takes_its_own_and_knows_what_was_asked_before() {
     assert!(matches!(log.apply(&child, 9, put(&high, inline("2"))), Outcome::Written(WriteOutcome::Stored { .. })));
     assert_eq!(member.apply(Command::Split { child: CHILD, round: 41 }), Outcome::Done, "a repetition changes nothing");
     assert_eq!(member.log.effects, Effects::default());
+}
+
+#[test]
+fn a_body_that_passes_from_row_to_row_stays_however_many_rows_lie_between() {
+    for between in 0..8 {
+        let (mut ready, mut late) = (Member::new(), Member::new());
+        follow(&mut ready, &mut late, &[Step::Put("a".into(), 1, false), Step::Delete("a".into(), 1)]);
+        follow(&mut ready, &mut late, &[Step::Create("b".into(), 1), Step::Part("b".into(), 1, 1)]);
+        for member in [&mut ready, &mut late] {
+            member.apply(Command::PlanSplit(PLAN));
+        }
+        while !ready.index.prepare().unwrap().unwrap().ready {}
+        let mut steps = vec![Step::Undelete("a".into()), Step::Complete("b".into(), 1)];
+        steps.extend((0..between).map(|number| Step::Put(format!("c{number}"), 1, false)));
+        follow(&mut ready, &mut late, &steps);
+        assert_eq!(rows(&ready.split()), rows(&late.split()));
+        assert_eq!(rows(&ready.index), rows(&late.index));
+    }
 }
 
 #[test]
