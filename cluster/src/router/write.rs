@@ -80,7 +80,11 @@ impl Core {
         let mut request = once.unwrap_or_else(|| self.request_id());
         loop {
             let bucket = newer.as_deref().unwrap_or(bucket);
-            let done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
+            let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
+            // A delete is refused key by key, also where it has only one.
+            if matches!(&done.outcome, WriteOutcome::Deleted { keys, .. } if keys[..] == [Err(Refusal::WrongShard)]) {
+                done.outcome = WriteOutcome::Refused(Refusal::WrongShard);
+            }
             match done.outcome {
                 // Whoever has the key now knows which requests the other one has carried out: the id stays.
                 WriteOutcome::Refused(Refusal::WrongShard) => {

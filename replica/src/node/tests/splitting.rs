@@ -2,7 +2,7 @@
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Modes, RouteError, Router, RouterOptions};
-use holdfast_wire::request::{ListFrom, ListObjects, Refusal, RenameObject};
+use holdfast_wire::request::{DeleteKey, ListFrom, ListObjects, Refusal, RenameObject};
 use holdfast_wire::split::Split;
 use holdfast_wire::transport::Client;
 
@@ -123,6 +123,10 @@ async fn refusals_name_the_new_shard_before_any_map_does() {
     let write = Write::Put(put(bucket.id, moved.clone(), NewBody::Inline("new".into())));
     let written = cluster.router().write(&bucket, &moved, modes, write).await.unwrap();
     assert!(matches!(written.outcome, WriteOutcome::Stored { seq, .. } if seq.group == CHILD), "{written:?}");
+    let keys = vec![DeleteKey { key: moved.clone(), version: None, condition: Default::default() }];
+    let delete = Write::Delete { bucket: bucket.id, keys, bypass_governance: false };
+    let deleted = cluster.router().write(&bucket, &moved, modes, delete).await.unwrap();
+    assert!(matches!(deleted.outcome, WriteOutcome::Deleted { seq, .. } if seq.group == CHILD), "{deleted:?}");
     for (from_key, key) in [(kept.clone(), moved.clone()), (moved, kept)] {
         let (condition, from_condition) = Default::default();
         let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
