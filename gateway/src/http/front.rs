@@ -45,9 +45,12 @@ impl Way {
     }
 
     /// Answers a request as if it had come to the S3 port: guard, signature, policies, limits and audit log apply.
-    pub async fn s3(&self, request: Request<Option<Incoming>>) -> Response<Answer> {
-        let Ok(response) = exchange::answer(self.shared.clone(), self.pulse.clone(), request).await;
-        response.map(BodyExt::boxed_unsync)
+    pub fn s3(&self, request: Request<Option<Incoming>>) -> BoxFuture<'static, Response<Answer>> {
+        let answering = exchange::answer(self.shared.clone(), self.pulse.clone(), request);
+        Box::pin(async move {
+            let Ok(response) = answering.await;
+            response.map(BodyExt::boxed_unsync)
+        })
     }
 
     /// Lets the answer arrive although nobody reads the request's body.

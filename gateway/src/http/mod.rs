@@ -271,10 +271,10 @@ impl Gateway {
             sampling: config.sampling,
         });
         tasks.spawn(stop.clone().run_until_cancelled_owned(keyring.watch()));
-        let entry = Entry { secure: config.secure, front: None };
-        tasks.spawn(accept(shared.clone(), entry, listener, executor));
+        let gateway = Self { address, shared, tasks, turns: seams.turns, leaving, stop, kill };
+        gateway.accept(listener, Entry { secure: config.secure, front: None });
         tracing::info!(%address, "listening for S3");
-        Ok(Self { address, shared, tasks, turns: seams.turns, leaving, stop, kill })
+        Ok(gateway)
     }
 
     /// The address it listens on (the port is known even when 0 was asked for).
@@ -284,8 +284,11 @@ impl Gateway {
 
     /// Lets `front` answer what comes to another listener, over TLS or not, until the gateway is stopped.
     pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Front>) {
+        self.accept(listener, Entry { secure, front: Some(front) });
+    }
+
+    fn accept(&self, listener: Box<dyn Listener>, entry: Entry) {
         let executor = Owned { tasks: self.tasks.clone(), turns: self.turns.clone() };
-        let entry = Entry { secure, front: Some(front) };
         self.tasks.spawn(accept(self.shared.clone(), entry, listener, executor));
     }
 

@@ -136,7 +136,17 @@ impl Node {
 
     /// Opens the data directory and the peer port, and goes on in the background: founding or joining a cluster,
     /// starting groups. Until then requests are answered with [`CallError::Unavailable`].
-    pub async fn start(
+    pub fn start(
+        config: NodeConfig,
+        seams: Seams,
+        files: Arc<dyn Files>,
+        engine: Arc<dyn Engine>,
+    ) -> BoxFuture<'static, Result<Self, NodeError>> {
+        // Boxed, or all that a node does is compiled anew in every crate that starts one.
+        Self::starting(config, seams, files, engine).boxed()
+    }
+
+    async fn starting(
         config: NodeConfig,
         seams: Seams,
         files: Arc<dyn Files>,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::moving::{Move, MoveChange, Stage};
@@ -31,7 +32,11 @@ const DRAIN_EVERY: Duration = Duration::from_millis(50);
 
 impl S3Service {
     /// Works on the moves that nobody else works on, until it is dropped.
-    pub async fn move_buckets(self, seams: Seams) {
+    pub fn move_buckets(self, seams: Seams) -> BoxFuture<'static, ()> {
+        Box::pin(self.look_for_work(seams))
+    }
+
+    async fn look_for_work(self, seams: Seams) {
         let mut working = JoinSet::new();
         // Since when each revision of each move has been seen.
         let mut seen = BTreeMap::new();
