@@ -11,7 +11,7 @@ use super::key::{self, PREFIX};
 use super::{Index, IndexError};
 
 /// Rows removed at once. Bodies are long, and some engines hand over what they remove.
-const AT_ONCE: [(Space, usize); 2] = [(Space::Records, 1024), (Space::Bodies, 64)];
+const AT_ONCE: [(Space, usize); 2] = [(Space::Records, 128), (Space::Bodies, 64)];
 
 /// What is to be removed of a group.
 #[derive(Default)]

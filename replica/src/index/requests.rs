@@ -2,6 +2,7 @@
 //! members forget the same.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
 use holdfast_wire::id::RequestId;
 
@@ -18,12 +19,27 @@ pub const KEEP_MS: u64 = 60_000;
 pub const MAX: usize = 1_000_000;
 /// An entry forgets at most so many, so that the entry after a pause is not a long one.
 pub const FORGET_AT_ONCE: usize = 64;
+/// Requests in a [`Page`]: as many as a hash table of 2¹⁵ places takes.
+const PAGE: usize = 7 << 12;
 
 /// Requests seen, by id and in order of their entries. The outcomes are in [`Table::Requests`].
+///
+/// In pages, so that memory goes back after a burst, and a clone for the other half of a split copies none of them.
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
-    by_id: HashMap<RequestId, u64>,
-    order: VecDeque<(u64, RequestId, u64)>,
+    /// All but the last are full.
+    pages: VecDeque<Arc<Page>>,
+    /// So many of the first page are forgotten.
+    forgotten: usize,
+    len: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Page {
+    /// Places in `order`.
+    by_id: HashMap<RequestId, usize>,
+    /// Log index and time.
+    order: Vec<(u64, u64)>,
 }
 
 impl Requests {
@@ -41,34 +57,45 @@ impl Requests {
 
     /// The log index of the entry that brought this request.
     pub fn find(&self, request: RequestId) -> Option<u64> {
-        self.by_id.get(&request).copied()
+        self.pages.iter().enumerate().rev().find_map(|(number, page)| {
+            let place = *page.by_id.get(&request)?;
+            (number > 0 || place >= self.forgotten).then(|| page.order[place].0)
+        })
     }
 
     /// The log indexes that are forgotten when a request enters at this time, oldest first.
     pub fn leaving(&self, at_ms: u64) -> impl Iterator<Item = u64> + '_ {
-        let with_new = self.order.len() + 1;
-        self.order
+        let with_new = self.len + 1;
+        self.pages
             .iter()
+            .flat_map(|page| &page.order)
+            .skip(self.forgotten)
             .take(FORGET_AT_ONCE)
             .enumerate()
-            .take_while(move |(before, (_, _, entered_ms))| {
+            .take_while(move |(before, (_, entered_ms))| {
                 let left = with_new - before;
                 left > MAX || (left > KEEP && at_ms.saturating_sub(*entered_ms) >= KEEP_MS)
             })
-            .map(|(_, (index, _, _))| *index)
+            .map(|(_, (index, _))| *index)
     }
 
     /// Forgets the oldest.
     pub fn forget(&mut self, count: usize) {
-        for (_, request, _) in self.order.drain(..count) {
-            self.by_id.remove(&request);
-        }
+        self.len -= count;
+        self.forgotten += count;
+        self.pages.drain(..self.forgotten / PAGE);
+        self.forgotten %= PAGE;
     }
 
     /// Remembers one.
     pub fn enter(&mut self, index: u64, request: RequestId, at_ms: u64) {
-        self.by_id.insert(request, index);
-        self.order.push_back((index, request, at_ms));
+        if self.pages.back().is_none_or(|page| page.order.len() == PAGE) {
+            self.pages.push_back(Arc::default());
+        }
+        let page = Arc::make_mut(self.pages.back_mut().expect("there is one with room"));
+        page.by_id.insert(request, page.order.len());
+        page.order.push((index, at_ms));
+        self.len += 1;
     }
 }
 
@@ -103,5 +130,20 @@ mod tests {
         requests.forget(2);
         assert_eq!(requests.find(RequestId(1)), None);
         assert_eq!(requests.find(RequestId(2)), Some(2));
+        requests.enter(3, RequestId(1), 0);
+        assert_eq!(requests.find(RequestId(1)), Some(3));
+    }
+
+    #[test]
+    fn halves_share_their_pages_and_go_their_own_ways() {
+        let whole = filled(2 * PAGE + 1, 0);
+        let (mut half, new) = (whole.clone(), RequestId(u128::MAX));
+        half.forget(PAGE + 1);
+        half.enter(u64::MAX, new, 0);
+        assert!(Arc::ptr_eq(&half.pages[0], &whole.pages[1]));
+        let (page, ids) = (PAGE as u64, [RequestId(0), RequestId(PAGE as u128), RequestId(PAGE as u128 + 1), new]);
+        assert_eq!(ids.map(|id| half.find(id)), [None, None, Some(page + 1), Some(u64::MAX)]);
+        assert_eq!(ids.map(|id| whole.find(id)), [Some(0), Some(page), Some(page + 1), None]);
+        assert_eq!(half.leaving(KEEP_MS).next(), Some(page + 1));
     }
 }

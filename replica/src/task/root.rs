@@ -28,7 +28,12 @@ pub async fn run(host: Arc<Host>) {
         } else if let Err(error) = look(&host, &mut state).await {
             tracing::debug!(error, "root's housekeeping has to wait");
         }
-        let pause = if state.founded { EVERY } else { Duration::from_millis(20) };
+        // A new cluster waits for this.
+        let founded = state.founded
+            || !leads
+                && host.layout().borrow().version > 0
+                && host.group(GroupId::ROOT).map_or(true, |root| root.index().cluster().is_some());
+        let pause = if founded { EVERY } else { Duration::from_millis(20) };
         let _ = timeout(pause, host.tasks().root_changed.notified()).await;
         sleep(Duration::from_millis(5)).await;
     }

@@ -13,6 +13,7 @@ use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{MIDDLE, Middle, PREPARED, Prepared, Split, SplitOrder, SplitProgress, SplitRefusal};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::each::each_group;
@@ -102,7 +103,7 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
         let began = Instant::now();
         let Some(prepared) = group.index().prepare().map_err(|error| error.to_string())? else { break };
         blobs.append(&mut group.index().to_be_shared());
-        if blobs.len() >= TOGETHER || prepared.ready {
+        if blobs.len() >= TOGETHER || prepared.ready && !blobs.is_empty() {
             let together = std::mem::take(&mut blobs);
             host.blobs().share(split.child, together).await.map_err(|error| error.to_string())?;
         }
@@ -112,7 +113,10 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
             host.tasks().lane.run(move || index.persist()).await.map_err(|error| error.to_string())?;
         }
         host.tasks().splitting.prepared.lock().insert(split.parent, (split, prepared));
-        sleep(if prepared.ready { SOON } else { REST * began.elapsed() }).await;
+        match group.index().is_catching_up() {
+            true => yield_now().await,
+            false => sleep(if prepared.ready { SOON } else { REST * began.elapsed() }).await,
+        }
     }
     if group.index().lineage().child == Some(split.child) {
         return host.blobs().share(split.child, blobs).await.map_err(|error| error.to_string());

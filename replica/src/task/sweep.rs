@@ -12,7 +12,7 @@ use crate::node::Host;
 /// Between looks.
 const EVERY: Duration = Duration::from_secs(2);
 /// Between two steps.
-const PAUSE: Duration = Duration::from_millis(5);
+const PAUSE: Duration = Duration::from_millis(2);
 
 /// Sweeps the groups of this node.
 pub async fn run(host: Arc<Host>) {

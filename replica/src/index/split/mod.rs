@@ -32,12 +32,14 @@ use half::Half;
 use home::Placements;
 pub use middle::middle;
 
-/// Rows looked at in one step. Tests have few, and are to see what changes in the middle of it.
-const ROWS: usize = if cfg!(test) { 3 } else { 256 };
+/// Rows looked at in one step, which takes a thread from clients for half a millisecond. Tests have few, and are to see what changes in the middle of it.
+const ROWS: usize = if cfg!(test) { 3 } else { 48 };
 /// Bytes of their values, at which a step ends.
-const BYTES: usize = 1 << 20;
+const BYTES: usize = 256 << 10;
 /// So many rows may have changed before they are caught up with: they are remembered until then.
 const FEW: usize = if cfg!(test) { 4 } else { 4096 };
+/// Rows copied from one view: as long as it is held, the engine keeps all in memory that is written, the copies too.
+const PER_VIEW: u64 = if cfg!(test) { 16 } else { 1024 };
 
 /// A shard on its way to becoming two.
 pub(super) struct Halving {
@@ -51,6 +53,8 @@ pub(super) struct Halving {
     /// A newer view, and what may be different there.
     newer: Option<(Reader, BTreeSet<Suffix>)>,
     rows: u64,
+    /// Those that had come when the last view was taken.
+    renewed_at: u64,
     /// How much had changed when that was last looked at.
     behind: usize,
     /// What the child names and may have no bytes of under its own name yet.
@@ -93,6 +97,7 @@ impl Halving {
             next: Some(Suffix::new()),
             newer: None,
             rows: 0,
+            renewed_at: 0,
             behind: usize::MAX,
             blobs: Vec::new(),
             torn: false,
@@ -101,7 +106,7 @@ impl Halving {
 
     /// What the halves show from now on, but for these rows.
     fn renew(&mut self, newer: Reader, mut touched: BTreeSet<Suffix>) {
-        self.behind = touched.len();
+        (self.behind, self.renewed_at) = (touched.len(), self.rows);
         if let Some(next) = &self.next {
             // Those are still to come, and come as they are then. A blob has its row as soon as something names it.
             let later = touched.split_off(next);
@@ -116,6 +121,11 @@ impl Halving {
     /// Whether there is nothing to do before the next view.
     fn is_done(&self) -> bool {
         self.next.is_none() && self.newer.is_none()
+    }
+
+    /// Whether it is time for the next view, with so many rows changed since the last.
+    fn wants_view(&self, touched: usize) -> bool {
+        self.newer.is_none() && (self.next.is_none() || touched >= FEW || self.rows - self.renewed_at >= PER_VIEW)
     }
 
     /// Does a little. After an error the halves are worth nothing.
@@ -242,7 +252,7 @@ impl Index {
                     writer.touched = Some(BTreeSet::new());
                 }
             } else if let Some(halving) = halving.as_mut()
-                && (halving.is_done() || halving.newer.is_none() && writer.touched.iter().any(|all| all.len() >= FEW))
+                && halving.wants_view(writer.touched.as_ref().map_or(0, BTreeSet::len))
             {
                 let touched = writer.touched.replace(BTreeSet::new()).unwrap_or_default();
                 halving.renew(self.reader(), touched);
@@ -253,6 +263,13 @@ impl Index {
         halving.step(&*inner.engine)?;
         let ready = halving.next.is_none() && halving.behind < FEW;
         Ok(Some(Prepared { rows: halving.rows, ready, held: false }))
+    }
+
+    /// Whether the next step of [`prepare`](Self::prepare) must not wait: writes would outrun it, and what is missing at the split
+    /// clients wait for.
+    pub fn is_catching_up(&self) -> bool {
+        let urgent = |halving: &Halving| halving.newer.is_some() && (halving.next.is_none() || halving.behind >= FEW);
+        self.0.halving.lock().as_ref().is_some_and(urgent)
     }
 
     /// For a group that begins empty here, to be filled by its leader: a parent that comes to its split later, replaying its

@@ -22,6 +22,8 @@ use crate::index::engine::EngineError;
 const WAITING: usize = 2;
 /// Runs of tables that were flushed and not merged before flushing, and with it writers, waits for merging.
 const UNMERGED: usize = 24;
+/// Flushed tables that are merged at once.
+const MERGED_AT: u8 = 6;
 /// How long a full disk is left alone.
 const FULL: Duration = Duration::from_millis(200);
 
@@ -199,14 +201,28 @@ impl Common {
         shared.tree.get_version_history_lock().maintenance(path, shared.watermark())
     }
 
+    /// One step of merging, if one is due.
+    fn compact(&self) -> lsm_tree::Result<()> {
+        let (tree, watermark) = (&self.shared.tree, self.shared.watermark());
+        let before = tree.current_version().id();
+        let all = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
+        let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(all));
+        tree.compact(Arc::new(usual), watermark)?;
+        if tree.current_version().id() == before && tree.l0_run_count() >= MERGED_AT.into() {
+            // The library does nothing at all where the fullest level has no table that fits into fifty of the next, as among
+            // the larger ones of an earlier release. Writers would wait for ever.
+            tree.compact(Arc::new(Leveled::default()), watermark)?;
+        }
+        Ok(())
+    }
+
     fn merge(&self) -> lsm_tree::Result<()> {
         let tree = &self.shared.tree;
-        let strategy = Arc::new(Leveled::default());
         while self.wait_until(|state| state.unmerged) {
             self.state.lock().unmerged = false;
             loop {
                 let before = tree.current_version().id();
-                let merged = self.litter.without(tree, || tree.compact(strategy.clone(), self.shared.watermark()))?;
+                let merged = self.litter.without(tree, || self.compact())?;
                 let merges = merged.is_some() && tree.current_version().id() != before;
                 if merges || merged.is_none() {
                     self.release()?;
@@ -231,6 +247,12 @@ impl Common {
         }
         Ok(())
     }
+}
+
+/// The size of merged tables where `all` bytes are in tables. Every flushed table spans all groups, so merging them rewrites the
+/// whole first level, which holds [`MERGED_AT`] of these: they are small. But no more than the library keeps open, 256.
+fn table_bytes(all: u64) -> u64 {
+    (all / 128).next_power_of_two().clamp(8 << 20, 64 << 20)
 }
 
 /// What a panic says.
