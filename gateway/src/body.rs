@@ -3,13 +3,13 @@
 //!
 //! ```text
 //! client ──chunk──▶ Intake ──chunk──▶ router (streamed to a replica) or one buffer (small bodies)
-//!                     └──chunk──▶ hashing task: MD5 and one checksum
+//!                     └──chunk──▶ hashing: MD5 and one checksum
 //! ```
 //!
 //! The stream that the router sees ends only after length, MD5, checksum and trailers were judged; when they do not
 //! hold it ends with [`CallError::Aborted`], and no replica keeps what it received. Floor: no copies for streamed
-//! bodies, one for small ones that arrive in several chunks; each byte is hashed by MD5 and one checksum, on another
-//! task than the one that sends it.
+//! bodies, one for small ones that arrive in several chunks; each byte is hashed by MD5 and one checksum: on a task of
+//! its own where the body is long and a thread is free.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -35,6 +35,8 @@ use crate::checksum::claim::{Claim, Mismatch};
 /// Pieces on their way to the hashing task. With the one that is hashed, the one that came last and the one behind it in the
 /// connection they are what a body pins: no more than [`Limits::body_window`](crate::limits::Limits::body_window).
 const HASH_QUEUE: usize = 1;
+/// A body of no more than this is hashed where it arrives: the router sends none of it before it has all.
+const HASH_HERE: u64 = 1 << 20;
 
 /// Why a body was not taken in. Nothing is stored.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -140,6 +142,46 @@ impl Digests {
     }
 }
 
+/// Where a streamed body is hashed.
+enum Hashing {
+    Here(Box<Digests>),
+    Beside(mpsc::Sender<Bytes>, AbortOnDropHandle<Digests>),
+}
+
+impl Hashing {
+    fn new(mut digests: Digests, len: u64) -> Self {
+        if len <= HASH_HERE || !turns::is_one_free() {
+            return Self::Here(Box::new(digests));
+        }
+        let (chunks, mut queue) = mpsc::channel::<Bytes>(HASH_QUEUE);
+        let task = tokio::spawn(turns::beside(async move {
+            while let Some(chunk) = queue.recv().await {
+                digests.update(&chunk);
+            }
+            digests
+        }));
+        Self::Beside(chunks, AbortOnDropHandle::new(task))
+    }
+
+    async fn update(&mut self, chunk: &Bytes) {
+        match self {
+            Self::Here(digests) => digests.update(chunk),
+            // Fails only when the task is gone, which the end notices.
+            Self::Beside(chunks, _) => drop(chunks.send(chunk.clone()).await),
+        }
+    }
+
+    async fn finish(self) -> Option<(Vec<u8>, Vec<u8>)> {
+        match self {
+            Self::Here(digests) => Some(digests.finish()),
+            Self::Beside(chunks, task) => {
+                drop(chunks);
+                task.await.ok().map(Digests::finish)
+            }
+        }
+    }
+}
+
 /// A body and what is to hold of it.
 pub struct Intake {
     /// The bytes; errors are those of [`BodyError::of_stream`].
@@ -212,15 +254,8 @@ impl Intake {
     /// The body as a stream for the router, and where the outcome of its verification appears when that stream has ended.
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
-        let (chunks, mut queue) = mpsc::channel::<Bytes>(HASH_QUEUE);
-        let mut digests = Digests::new(self.claim.algorithm());
-        let hashing = AbortOnDropHandle::new(tokio::spawn(turns::beside(async move {
-            while let Some(chunk) = queue.recv().await {
-                digests.update(&chunk);
-            }
-            digests.finish()
-        })));
-        let state = Passing { intake: self, passed: 0, chunks, hashing, verification: verification.clone() };
+        let hashing = Hashing::new(Digests::new(self.claim.algorithm()), self.len);
+        let state = Passing { intake: self, passed: 0, hashing, verification: verification.clone() };
         let stream = stream::unfold(Some(state), |state| async move { state?.next().await }).boxed();
         (stream, verification)
     }
@@ -246,8 +281,7 @@ impl Verification {
 struct Passing {
     intake: Intake,
     passed: u64,
-    chunks: mpsc::Sender<Bytes>,
-    hashing: AbortOnDropHandle<(Vec<u8>, Vec<u8>)>,
+    hashing: Hashing,
     verification: Verification,
 }
 
@@ -257,18 +291,16 @@ impl Passing {
             Some(Ok(chunk)) => {
                 self.passed += chunk.len() as u64;
                 if self.passed <= self.intake.len {
-                    // Fails only when the hashing task is gone, which the end notices.
-                    let _ = self.chunks.send(chunk.clone()).await;
+                    self.hashing.update(&chunk).await;
                     return Some((Ok(chunk), Some(self)));
                 }
                 BodyError::Incomplete
             }
             Some(Err(error)) => error,
             None => {
-                drop(self.chunks);
-                let judged = match self.hashing.await {
-                    Ok((md5, value)) => self.intake.judge(self.passed, &md5, &value),
-                    Err(_) => Err(BodyError::Incomplete),
+                let judged = match self.hashing.finish().await {
+                    Some((md5, value)) => self.intake.judge(self.passed, &md5, &value),
+                    None => Err(BodyError::Incomplete),
                 };
                 match judged {
                     Ok(received) => {
@@ -319,6 +351,22 @@ mod tests {
         let (chunks, verification) = streamed(intake(chunks(), 8, claim_of(b"holdfast"))).await;
         assert_eq!(chunks.into_iter().collect::<Result<Vec<_>, _>>().unwrap().concat(), b"holdfast");
         assert_eq!(verification.unwrap(), received);
+    }
+
+    #[tokio::test]
+    async fn a_long_body_is_judged_alike_wherever_it_is_hashed() {
+        static HALF: [u8; HASH_HERE as usize] = [7; _];
+        let whole = HALF.repeat(2);
+        for threads in [2, 4] {
+            for (claim, sound) in [(claim_of(&whole), true), (claim_of(&HALF), false)] {
+                let passing = async {
+                    assert_eq!(turns::is_one_free(), threads == 4);
+                    streamed(intake(vec![Ok(&HALF), Ok(&HALF)], 2 * HASH_HERE, claim)).await.1
+                };
+                let etag = turns::Turns::of(threads).heavy(passing).await.ok().map(|received| received.etag);
+                assert_eq!(etag, sound.then(|| hex::encode(of(ChecksumAlgorithm::Md5, &whole))));
+            }
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::guard::refusal::{Cause, Refusal};
 
-/// What one gateway takes on. The defaults fit a process of some 400 MiB.
+/// What one gateway takes on. The defaults fit a process of 1 GiB, with a replica in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Connections open at once; further ones get a 503 and are closed.

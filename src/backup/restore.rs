@@ -121,7 +121,7 @@ async fn blob(
 ) -> Result<(), BackupError> {
     let mut file = open(store, manifest::blob_path(&id.to_string())).await?;
     let mut found = 0;
-    let mut writer = restore.create_blob(group, id, created_ms).await?;
+    let mut writer = restore.create_blob(group, id, created_ms)?;
     // Dropped before its end, the writer keeps nothing.
     while let Some(bytes) = file.next().await? {
         bar.inc(bytes.len() as u64);

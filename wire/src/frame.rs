@@ -1,5 +1,5 @@
-//! How the body of [`Request::UploadBlob`](crate::request::Request::UploadBlob) is framed: data frames, then one end
-//! frame. Without a sound end frame there is no blob.
+//! How a blob or a snapshot is framed between processes: data frames, then one end frame. Without a sound end frame there is
+//! nothing.
 //!
 //! ```text
 //! data  0x01 | length u32 LE | bytes
@@ -30,22 +30,47 @@ const FRAME_MAX: usize = 1 << 20;
 pub struct Framer<S> {
     chunks: S,
     queue: VecDeque<Bytes>,
-    sum: Sum,
+    frames: Frames,
     done: bool,
+}
+
+/// Makes the frames of one body, for however many receive them.
+#[derive(Default)]
+pub struct Frames(Sum);
+
+impl Frames {
+    /// What is sent for the next bytes.
+    pub fn data(&mut self, mut chunk: Bytes) -> Vec<Bytes> {
+        self.0.update(&chunk);
+        let mut frames = Vec::with_capacity(2);
+        while !chunk.is_empty() {
+            let piece = chunk.split_to(chunk.len().min(FRAME_MAX));
+            let mut head = BytesMut::with_capacity(DATA_HEAD);
+            head.put_u8(DATA);
+            head.put_u32_le(piece.len() as u32);
+            frames.extend([head.freeze(), piece]);
+        }
+        frames
+    }
+
+    /// What is sent behind the last ones.
+    pub fn end(&self) -> Bytes {
+        let mut end = BytesMut::with_capacity(END_FRAME);
+        end.put_u8(END);
+        self.0.close().into_iter().for_each(|part| end.put_u64_le(part));
+        end.freeze()
+    }
 }
 
 /// What an end frame says of the bytes before it. Not generic, as [`Framer`] is, so that it is compiled here: a debug
 /// build optimizes this crate.
+#[derive(Default)]
 struct Sum {
     hash: XxHash3_64,
     total: u64,
 }
 
 impl Sum {
-    fn new() -> Self {
-        Self { hash: XxHash3_64::new(), total: 0 }
-    }
-
     fn update(&mut self, bytes: &[u8]) {
         self.hash.write(bytes);
         self.total += bytes.len() as u64;
@@ -60,7 +85,7 @@ impl Sum {
 impl<S> Framer<S> {
     /// Frames `chunks`.
     pub fn new(chunks: S) -> Self {
-        Self { chunks, queue: VecDeque::new(), sum: Sum::new(), done: false }
+        Self { chunks, queue: VecDeque::new(), frames: Frames::default(), done: false }
     }
 }
 
@@ -79,27 +104,14 @@ where
                 return Poll::Ready(None);
             }
             match ready!(self.chunks.poll_next_unpin(cx)) {
-                Some(Ok(mut chunk)) => {
-                    self.sum.update(&chunk);
-                    while !chunk.is_empty() {
-                        let piece = chunk.split_to(chunk.len().min(FRAME_MAX));
-                        let mut head = BytesMut::with_capacity(DATA_HEAD);
-                        head.put_u8(DATA);
-                        head.put_u32_le(piece.len() as u32);
-                        self.queue.push_back(head.freeze());
-                        self.queue.push_back(piece);
-                    }
-                }
+                Some(Ok(chunk)) => self.queue = self.frames.data(chunk).into(),
                 Some(Err(error)) => {
                     self.done = true;
                     return Poll::Ready(Some(Err(error)));
                 }
                 None => {
-                    let mut end = BytesMut::with_capacity(END_FRAME);
-                    end.put_u8(END);
-                    self.sum.close().into_iter().for_each(|part| end.put_u64_le(part));
-                    self.queue.push_back(end.freeze());
                     self.done = true;
+                    return Poll::Ready(Some(Ok(self.frames.end())));
                 }
             }
         }
@@ -121,7 +133,7 @@ pub struct Unframer {
 impl Unframer {
     /// Reads frames from `bytes`.
     pub fn new(bytes: BoxStream<'static, Result<Bytes, CallError>>) -> Self {
-        Self { bytes, buffer: BytesMut::new(), chunk: Bytes::new(), left: 0, sum: Sum::new(), done: false }
+        Self { bytes, buffer: BytesMut::new(), chunk: Bytes::new(), left: 0, sum: Sum::default(), done: false }
     }
 
     /// Moves bytes of the chunk into the head buffer until that has `count`.

@@ -15,7 +15,6 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{BlobId, ObjectKey};
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
@@ -225,7 +224,7 @@ impl Core {
             // A new id for every attempt: what an earlier one left behind is nobody's.
             let blob = BlobId(self.seams.random.next_u128());
             let request = Request::UploadBlob { group, blob };
-            let body = Body::streamed(Framer::new(kept.send()));
+            let body = Body::streamed(kept.send());
             let at_work = || self.view().can_keep(group, link.node, Instant::now());
             let answer = tokio::select! {
                 biased;

@@ -85,7 +85,7 @@ fn files(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
             BlobStore::open_with(Arc::new(files.process()), PathBuf::from("/blobs"), Arc::new(SystemClock), options);
         let store = opening.await.expect("an empty disk");
         for id in [ID, OTHER] {
-            let mut writer = store.create(GROUP, id).await.expect("a new blob");
+            let mut writer = store.create(GROUP, id).expect("a new blob");
             for piece in body.chunks(chunk) {
                 writer.write(Bytes::copy_from_slice(piece)).await.expect("the disk is sound");
             }

@@ -19,7 +19,7 @@ async fn open(disk: &SimulatedFiles) -> BlobStore {
 }
 
 async fn put(store: &BlobStore, id: BlobId, replace: bool) -> Result<u64, BlobError> {
-    let mut writer = if replace { store.replace(GROUP, id, 7).await? } else { store.create_copy(GROUP, id, 7).await? };
+    let mut writer = if replace { store.replace(GROUP, id, 7)? } else { store.create_copy(GROUP, id, 7)? };
     for part in 0..3 {
         writer.write(bytes(BATCH + 999, part)).await?;
     }

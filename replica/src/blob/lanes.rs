@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
+
 use crate::file::{Files, Lane};
 
 /// Lanes among which work goes to the least busy one.
@@ -26,5 +29,13 @@ impl Lanes {
             result
         })
         .await
+    }
+}
+
+/// `job`, asked once, so that its work on a lane begins now.
+pub(super) fn begun<T: Send + 'static>(mut job: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+    match (&mut job).now_or_never() {
+        Some(done) => ready(done).boxed(),
+        None => job,
     }
 }

@@ -20,6 +20,7 @@ mod lanes;
 mod measure;
 pub mod peer;
 pub mod reader;
+mod staged;
 pub mod stats;
 pub mod store;
 pub mod writer;

@@ -1,6 +1,5 @@
 //! Blobs from node to node: writing one on a follower, reading one from a holder, fetching and repairing.
 
-use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -80,7 +79,7 @@ pub enum FetchError {
 /// Answers [`WRITE`]: keeps what the receiver of an upload sends. On disk before the answer; without a sound end frame nothing is kept.
 pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let WriteHead { group, id, created_ms } = decode(&head)?;
-    let mut writer = store.create_copy(group, id, created_ms).await?;
+    let mut writer = store.create_copy(group, id, created_ms)?;
     let mut chunks = Unframer::new(payload.stream);
     while let Some(chunk) = timeout(SILENCE, chunks.next()).await.map_err(|_| CallError::Aborted)? {
         writer.write(chunk?).await?;
@@ -180,20 +179,17 @@ pub async fn repair(
     Err(last)
 }
 
-async fn copy<F>(
+async fn copy(
     client: &Client,
     target: &Target,
     group: GroupId,
     id: BlobId,
-    create: impl FnOnce(u64) -> F,
-) -> Result<u64, FetchError>
-where
-    F: Future<Output = Result<BlobWriter, BlobError>>,
-{
+    create: impl FnOnce(u64) -> Result<BlobWriter, BlobError>,
+) -> Result<u64, FetchError> {
     let head = encode(&ReadHead { group, id, range: None });
     let (answer, mut payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_WITHIN).await?;
     let answer: ReadAnswer = decode(&answer)?;
-    let mut writer = create(answer.created_ms).await?;
+    let mut writer = create(answer.created_ms)?;
     let mut len = 0;
     let silent = |_| CallError::Unknown { reason: format!("no byte within {PROGRESS_WITHIN:?}") };
     while let Some(chunk) = timeout(PROGRESS_WITHIN, payload.stream.next()).await.map_err(silent)? {

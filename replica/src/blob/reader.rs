@@ -1,4 +1,7 @@
 //! Reading one blob: whole blocks from the file, checked before any of their bytes are handed out.
+//!
+//! What the system has in memory is read where it is asked for: a trip to a lane costs as much as the copy itself. Whatever
+//! might wait for the device, or is not as it should be, is left to a lane.
 
 use std::io;
 use std::ops::Range;
@@ -9,17 +12,20 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::id::{BlobId, GroupId};
+use tokio::task::{coop, yield_now};
 
+use super::buffer::{Buffer, RUN};
 use super::error::{BlobError, Damage};
 use super::format::{BLOCK, Footer};
+use super::lanes::begun;
 use super::stats::count;
 use super::store::Shared;
 use crate::file::File;
 
 /// Bytes read from a file at once: whole blocks.
-pub const READ: usize = 4 * BLOCK;
-/// Bytes read from a file's end in the hope that they hold the footer: that of 120 MiB.
-const TAIL: usize = 8 << 10;
+pub const READ: usize = RUN;
+/// Chunks that are read from memory before other tasks have their turn.
+const IN_A_ROW: usize = 8;
 
 /// An open blob with a sound footer. Cheap to clone; goes on after the blob was removed or replaced.
 #[derive(Clone)]
@@ -41,8 +47,16 @@ enum Opened {
 
 impl BlobReader {
     pub(super) async fn open(shared: &Arc<Shared>, group: GroupId, id: BlobId) -> Result<Option<Self>, BlobError> {
-        let on_lane = shared.clone();
-        let opened = shared.reading.run(move || open(&on_lane, group, id)).await;
+        let opened = match open_cached(shared, group, id) {
+            Some(opened) => {
+                coop::consume_budget().await;
+                Ok(opened)
+            }
+            None => {
+                let on_lane = shared.clone();
+                shared.reading.run(move || open(&on_lane, group, id)).await
+            }
+        };
         match opened.map_err(|source| shared.unreadable(group, id, source))? {
             Opened::Absent => Ok(None),
             Opened::Open(file, footer) => {
@@ -72,11 +86,11 @@ impl BlobReader {
         self.0.footer.table()
     }
 
-    /// The bytes of `range`, cut to the blob's length, in chunks of up to [`READ`] bytes; the next chunk is read while
-    /// one is handed out. An error ends the stream; every byte before it was right.
+    /// The bytes of `range`, cut to the blob's length, in chunks of up to [`READ`] bytes.
+    /// An error ends the stream; every byte before it was right.
     pub fn read(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let end = range.end.min(self.len());
-        let ahead = Ahead { inner: self.0.clone(), next: range.start, end, job: None };
+        let ahead = Ahead { inner: self.0.clone(), next: range.start, end, job: None, cached: 0 };
         futures::stream::unfold(ahead, |mut ahead| async move {
             let chunk = ahead.chunk().await?;
             Some((chunk, ahead))
@@ -92,87 +106,123 @@ impl BlobReader {
 
 fn open(shared: &Shared, group: GroupId, id: BlobId) -> io::Result<Opened> {
     let Some(file) = shared.file(group, id)? else { return Ok(Opened::Absent) };
-    let file_len = file.len()?;
-    let mut wanted = TAIL;
-    loop {
-        let mut tail = vec![0; file_len.min(wanted as u64) as usize];
-        let start = file_len - tail.len() as u64;
-        match file.read_exact_at(&mut tail, start) {
+    with_footer(file, group, id, |file, tail, at| file.read_exact_at(tail, at))
+}
+
+fn open_cached(shared: &Shared, group: GroupId, id: BlobId) -> Option<Opened> {
+    let file = shared.files.open_cached(&shared.path(group, id))?;
+    let opened = with_footer(file, group, id, |file, tail, at| file.read_cached_at(tail, at));
+    opened.ok().filter(|opened| matches!(opened, Opened::Open(..)))
+}
+
+/// Reads the footer and nothing before it, which may have gone past the cache.
+fn with_footer(
+    file: Arc<dyn File>,
+    group: GroupId,
+    id: BlobId,
+    read: fn(&dyn File, &mut [u8], u64) -> io::Result<()>,
+) -> io::Result<Opened> {
+    let (file_len, mut tail) = (file.len()?, Vec::new());
+    let footer = loop {
+        let needed = match Footer::parse(&tail, file_len) {
+            Ok(Ok(footer)) => break footer,
+            Ok(Err(needed)) => needed,
+            Err(damage) => return Ok(Opened::Damaged(damage)),
+        };
+        tail.resize(needed, 0);
+        match read(&*file, &mut tail, file_len - needed as u64) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(Opened::Damaged(Damage::CutOff)),
             read => read?,
         }
-        match Footer::parse(&tail, file_len) {
-            Ok(Ok(footer)) => {
-                let (of, named) = (footer.trailer().group, footer.trailer().id);
-                // Of a shard that was split it says so still.
-                return Ok(if named == id && of <= group {
-                    Opened::Open(file, footer)
-                } else {
-                    Opened::Damaged(Damage::Foreign { group: of, id: named })
-                });
-            }
-            Ok(Err(needed)) => wanted = needed,
-            Err(damage) => return Ok(Opened::Damaged(damage)),
-        }
-    }
+    };
+    let (of, named) = (footer.trailer().group, footer.trailer().id);
+    // Of a shard that was split it says so still.
+    Ok(match named == id && of <= group {
+        true => Opened::Open(file, footer),
+        false => Opened::Damaged(Damage::Foreign { group: of, id: named }),
+    })
 }
 
-/// Reads one chunk ahead.
+/// Reads from memory as far as that goes, and from there on one chunk ahead.
 struct Ahead {
     inner: Arc<Inner>,
     /// The first byte not yet asked for.
     next: u64,
     end: u64,
     job: Option<BoxFuture<'static, Result<Bytes, BlobError>>>,
+    /// Chunks that came from memory.
+    cached: usize,
 }
 
 impl Ahead {
     async fn chunk(&mut self) -> Option<Result<Bytes, BlobError>> {
-        let chunk = match self.job.take().or_else(|| self.job_for_next()) {
-            Some(job) => job.await,
-            None => return None,
+        let job = match self.job.take() {
+            Some(job) => job,
+            None => {
+                let range = self.next_range()?;
+                if let Some(chunk) = self.inner.cached(range.clone()) {
+                    self.cached += 1;
+                    if self.cached.is_multiple_of(IN_A_ROW) {
+                        yield_now().await;
+                    }
+                    return Some(Ok(chunk));
+                }
+                self.on_lane(range)
+            }
         };
+        let chunk = job.await;
         if chunk.is_err() {
             self.end = self.next;
-        } else if let Some(mut job) = self.job_for_next() {
-            // Asked once, so that the work begins now.
-            self.job = Some(match (&mut job).now_or_never() {
-                Some(done) => futures::future::ready(done).boxed(),
-                None => job,
-            });
         }
+        self.job = self.next_range().map(|range| begun(self.on_lane(range)));
         Some(chunk)
     }
 
-    fn job_for_next(&mut self) -> Option<BoxFuture<'static, Result<Bytes, BlobError>>> {
-        if self.next >= self.end {
-            return None;
-        }
-        let block = BLOCK as u64;
-        let first = self.next / block;
-        let stop = (first * block + READ as u64).min(self.end);
-        let range = self.next..stop;
-        self.next = stop;
+    /// The next chunk: it ends within [`READ`] bytes of the start of its first block.
+    fn next_range(&mut self) -> Option<Range<u64>> {
+        let first = Some(self.next).filter(|next| *next < self.end)?;
+        self.next = (block_start(first) + READ as u64).min(self.end);
+        Some(first..self.next)
+    }
+
+    fn on_lane(&self, range: Range<u64>) -> BoxFuture<'static, Result<Bytes, BlobError>> {
         let inner = self.inner.clone();
-        Some(async move { inner.shared.clone().reading.run(move || inner.blocks(first, range)).await }.boxed())
+        async move { inner.shared.clone().reading.run(move || inner.read(range)).await }.boxed()
     }
 }
 
+fn block_start(byte: u64) -> u64 {
+    byte - byte % BLOCK as u64
+}
+
 impl Inner {
-    /// The bytes of `range`, which begins in block `first` and lies within [`READ`] bytes of its start.
-    fn blocks(&self, first: u64, range: Range<u64>) -> Result<Bytes, BlobError> {
-        let start = first * BLOCK as u64;
-        let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.trailer().len);
-        let mut buffer = self.shared.buffers.take((stop - start) as usize);
-        match self.file.read_exact_at(buffer.bytes_mut(), start) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                return Err(self.shared.corrupt(self.group, self.id, Damage::CutOff));
-            }
+    fn read(&self, range: Range<u64>) -> Result<Bytes, BlobError> {
+        let mut buffer = self.buffer_for(&range);
+        let checked = match self.file.read_exact_at(buffer.bytes_mut(), block_start(range.start)) {
+            Ok(()) => self.checked(buffer, range),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Damage::CutOff),
             Err(source) => return Err(self.shared.unreadable(self.group, self.id, source)),
-        }
-        self.footer.check(first, buffer.as_ref()).map_err(|damage| self.shared.corrupt(self.group, self.id, damage))?;
-        let mut bytes = buffer.freeze();
+        };
+        checked.map_err(|damage| self.shared.corrupt(self.group, self.id, damage))
+    }
+
+    fn cached(&self, range: Range<u64>) -> Option<Bytes> {
+        let mut buffer = self.buffer_for(&range);
+        self.file.read_cached_at(buffer.bytes_mut(), block_start(range.start)).ok()?;
+        self.checked(buffer, range).ok()
+    }
+
+    /// Room for the blocks that `range` touches.
+    fn buffer_for(&self, range: &Range<u64>) -> Buffer {
+        let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.trailer().len);
+        self.shared.buffers.take((stop - block_start(range.start)) as usize)
+    }
+
+    /// The bytes of `range` out of those blocks.
+    fn checked(&self, blocks: Buffer, range: Range<u64>) -> Result<Bytes, Damage> {
+        let start = block_start(range.start);
+        self.footer.check(start / BLOCK as u64, blocks.as_ref())?;
+        let mut bytes = blocks.freeze();
         bytes.truncate((range.end - start) as usize);
         bytes.advance((range.start - start) as usize);
         count(&self.shared.counters.bytes_read, bytes.len() as u64);

@@ -20,9 +20,10 @@ use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::format;
 use super::lanes::Lanes;
-use super::reader::{BlobReader, READ};
+use super::reader::BlobReader;
+use super::staged::Purpose;
 use super::stats::{BlobStats, Counters, count};
-use super::writer::{BlobWriter, Purpose, RUN};
+use super::writer::BlobWriter;
 use crate::file::{File, Files, Open};
 
 /// Blobs of a group that is dropped, removed before others have their turn.
@@ -71,10 +72,7 @@ pub(super) struct Shared {
     pub reading: Lanes,
     pub writing: Lanes,
     pub syncing: Lanes,
-    /// To read into.
     pub buffers: Arc<Buffers>,
-    /// To write from.
-    pub runs: Arc<Buffers>,
     pub counters: Counters,
     /// Tells the names in the staging directory apart.
     pub serial: AtomicU64,
@@ -108,8 +106,7 @@ impl BlobStore {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
             syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
-            buffers: Buffers::new(READ, 32),
-            runs: Buffers::new(RUN, 16),
+            buffers: Buffers::new(64),
             files,
             clock,
             dir,
@@ -135,20 +132,21 @@ impl BlobStore {
     /// Begins a new blob.
     ///
     /// # Errors
-    /// [`BlobError::NoSpace`] with less than the reserve free; [`BlobError::Exists`].
-    pub async fn create(&self, group: GroupId, id: BlobId) -> Result<BlobWriter, BlobError> {
+    /// [`BlobError::NoSpace`] with less than the reserve free; [`BlobError::Exists`] while somebody else writes it. That it is
+    /// here already the writer says when it first comes to the disk.
+    pub fn create(&self, group: GroupId, id: BlobId) -> Result<BlobWriter, BlobError> {
         let created_ms = self.0.clock.unix_millis();
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New).await
+        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New)
     }
 
     /// Begins a copy of a blob that another node wrote first, at `created_ms`.
-    pub async fn create_copy(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New).await
+    pub fn create_copy(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
+        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New)
     }
 
     /// Begins a good copy that, when finished, replaces what is here under this id.
-    pub async fn replace(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::Replace).await
+    pub fn replace(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
+        BlobWriter::create(&self.0, group, id, created_ms, Purpose::Replace)
     }
 
     /// `child` is split off `parent`: what it lacks is looked for there.

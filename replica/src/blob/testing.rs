@@ -44,6 +44,10 @@ pub struct Faults {
     pub fail_sync: AtomicBool,
     pub fail_sync_dir: AtomicBool,
     pub fail_read: AtomicBool,
+    /// Where in its files the system has nothing in memory.
+    pub evicted: Mutex<std::ops::Range<u64>>,
+    /// Reads that may wait for the device.
+    pub waited: AtomicI64,
     /// What was done to files and directories, in order.
     pub trace: Mutex<Vec<(&'static str, PathBuf)>>,
 }
@@ -66,6 +70,9 @@ fn fail_if(flag: &AtomicBool) -> io::Result<()> {
 impl Files for FaultyFiles {
     fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
         Ok(Arc::new(FaultyFile(RealFiles.open(path, how)?, self.0.clone(), path.to_owned())))
+    }
+    fn open_cached(&self, path: &Path) -> Option<Arc<dyn File>> {
+        Some(Arc::new(FaultyFile(RealFiles.open(path, Open::Read).ok()?, self.0.clone(), path.to_owned())))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         RealFiles.create_dir_all(path)
@@ -108,7 +115,15 @@ impl Files for FaultyFiles {
 impl File for FaultyFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         fail_if(&self.1.fail_read)?;
+        self.1.waited.fetch_add(1, Ordering::Relaxed);
         self.0.read_at(buffer, offset)
+    }
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        fail_if(&self.1.fail_read)?;
+        match self.1.evicted.lock().contains(&offset) {
+            true => Err(io::ErrorKind::WouldBlock.into()),
+            false => self.0.read_exact_at(buffer, offset),
+        }
     }
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         if self.1.room.fetch_sub(bytes.len() as i64, Ordering::Relaxed) < bytes.len() as i64 {
@@ -158,7 +173,7 @@ impl Rig {
     }
 
     pub async fn put(&self, id: BlobId, data: &Bytes) -> u64 {
-        let mut writer = self.store.create(GROUP, id).await.unwrap();
+        let mut writer = self.store.create(GROUP, id).unwrap();
         for chunk in data.chunks(100_000) {
             writer.write(data.slice_ref(chunk)).await.unwrap();
         }

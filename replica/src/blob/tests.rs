@@ -8,8 +8,9 @@ use holdfast_wire::id::BlobId;
 
 use super::format::BLOCK;
 use super::reader::READ;
+use super::staged::DIRECT_FROM;
 use super::testing::{GROUP, Rig, bytes, read};
-use super::writer::{BATCH, RUN};
+use super::writer::BATCH;
 use super::{BlobError, Damage};
 
 const A: BlobId = BlobId(0xaa << 120 | 1);
@@ -25,7 +26,9 @@ fn damage(result: Result<Vec<u8>, BlobError>) -> Damage {
 #[tokio::test]
 async fn blobs_of_all_sizes_around_the_borders_come_back() {
     let rig = Rig::new().await;
-    let sizes = [BLOCK, BATCH, READ, RUN, 2 * RUN].into_iter().flat_map(|border| [border - 1, border, border + 1]);
+    let sizes = [BLOCK, DIRECT_FROM, READ, BATCH, BATCH + READ + DIRECT_FROM]
+        .into_iter()
+        .flat_map(|border| [border - 1, border, border + 1]);
     for (n, size) in [0, 1, 17].into_iter().chain(sizes).enumerate() {
         let (id, data) = (BlobId(n as u128), bytes(size, n as u64));
         assert_eq!(rig.put(id, &data).await, size as u64);
@@ -40,7 +43,7 @@ async fn blobs_of_all_sizes_around_the_borders_come_back() {
 async fn any_range_and_any_chunking_gives_the_same_bytes() {
     let rig = Rig::new().await;
     let data = bytes(2 * READ + 12_345, 1);
-    let mut writer = rig.store.create(GROUP, A).await.unwrap();
+    let mut writer = rig.store.create(GROUP, A).unwrap();
     let (mut left, mut size) = (data.clone(), 1);
     while !left.is_empty() {
         writer.write(left.split_to(size.min(left.len()))).await.unwrap();
@@ -56,17 +59,51 @@ async fn any_range_and_any_chunking_gives_the_same_bytes() {
 }
 
 #[tokio::test]
+async fn only_what_is_not_in_memory_and_what_follows_it_is_waited_for() {
+    let rig = Rig::new().await;
+    let data = bytes(4 * READ, 1);
+    rig.put(A, &data).await;
+    let chunk = READ as u64;
+    for (evicted, waited) in [(0..0, 0), (2 * chunk..3 * chunk, 2), (4 * chunk..u64::MAX, 1), (0..u64::MAX, 5)] {
+        *rig.faults.evicted.lock() = evicted.clone();
+        assert_eq!(read(&rig.store, A, 0..u64::MAX).await.unwrap(), data, "{evicted:?}");
+        assert_eq!(rig.faults.waited.swap(0, Ordering::Relaxed), waited, "{evicted:?}");
+    }
+}
+
+#[tokio::test]
+async fn among_many_writers_each_holds_less() {
+    let rig = Rig::new().await;
+    let mut writers: Vec<_> = (0..40).map(|n| rig.store.create(GROUP, BlobId(n)).unwrap()).collect();
+    for (number, holds) in [(0, BATCH), (39, READ)] {
+        writers[number].push(&bytes(holds, 1));
+        assert!(writers[number].has_room());
+        writers[number].push(b"x");
+        assert!(!writers[number].has_room());
+    }
+}
+
+#[tokio::test]
+async fn a_disk_that_takes_no_file_is_known_with_the_first_batch() {
+    let rig = Rig::new().await;
+    std::fs::remove_dir(rig.dir.path().join("blobs/staging")).unwrap();
+    let written = rig.store.create(GROUP, A).unwrap().write(bytes(BATCH + 1, 1)).await;
+    assert!(matches!(written, Err(BlobError::Io { .. })), "{written:?}");
+}
+
+#[tokio::test]
 async fn what_was_not_finished_is_not_there() {
     let rig = Rig::new().await;
-    let mut writer = rig.store.create(GROUP, A).await.unwrap();
+    let mut writer = rig.store.create(GROUP, A).unwrap();
     writer.write(bytes(3 * BATCH, 1)).await.unwrap();
     assert!(!rig.store.holds(GROUP, A).await.unwrap());
     assert!(rig.store.open_blob(GROUP, A).await.unwrap().is_none());
-    assert!(matches!(rig.store.create(GROUP, A).await, Err(BlobError::Exists { .. })), "one writer an id");
+    assert!(matches!(rig.store.create(GROUP, A), Err(BlobError::Exists { .. })), "one writer an id");
     drop(writer);
     rig.becomes_empty().await;
     rig.put(A, &bytes(10, 1)).await;
-    assert!(matches!(rig.store.create(GROUP, A).await, Err(BlobError::Exists { .. })));
+    assert!(matches!(rig.store.create(GROUP, A).unwrap().finish().await, Err(BlobError::Exists { .. })));
+    assert_eq!(read(&rig.store, A, 0..99).await.unwrap(), bytes(10, 1));
 }
 
 #[tokio::test]
@@ -102,8 +139,11 @@ async fn bytes_then_name_then_directory_are_synced_before_a_blob_is_reported() {
 async fn leftovers_of_a_crash_are_removed_and_finished_blobs_stay() {
     let rig = Rig::new().await;
     rig.put(A, &bytes(1000, 1)).await;
-    let mut writer = rig.store.create(GROUP, B).await.unwrap();
-    writer.write(bytes(2 * BATCH, 1)).await.unwrap();
+    let mut writer = rig.store.create(GROUP, B).unwrap();
+    // The second batch waits for the first.
+    for _ in 0..2 {
+        writer.write(bytes(2 * BATCH, 1)).await.unwrap();
+    }
     std::mem::forget(writer);
     assert_eq!(rig.all_files().len(), 2);
     let store = rig.reopened().await;
@@ -182,13 +222,13 @@ async fn swapped_files_and_misdirected_blocks_are_found() {
 async fn a_full_disk_refuses_early_and_late_and_keeps_nothing() {
     let rig = Rig::new().await;
     rig.faults.full.store(true, Ordering::Relaxed);
-    assert!(matches!(rig.store.create(GROUP, A).await, Err(BlobError::NoSpace)));
+    assert!(matches!(rig.store.create(GROUP, A), Err(BlobError::NoSpace)));
     assert_eq!(rig.store.stats().refused, 1);
     rig.faults.full.store(false, Ordering::Relaxed);
 
-    for room in [0, 100, BATCH as i64 + 5, 1_000_000] {
+    for room in [0, 100, BATCH as i64 + 5, 4 * BATCH as i64] {
         rig.faults.room.store(room, Ordering::Relaxed);
-        let mut writer = rig.store.create(GROUP, A).await.unwrap();
+        let mut writer = rig.store.create(GROUP, A).unwrap();
         let mut result = Ok(());
         for _ in 0..8 {
             result = writer.write(bytes(BATCH / 2, 1)).await;
@@ -213,7 +253,7 @@ async fn a_full_disk_refuses_early_and_late_and_keeps_nothing() {
 #[tokio::test]
 async fn an_upload_under_way_stops_when_the_reserve_is_reached() {
     let rig = Rig::new().await;
-    let mut writer = rig.store.create(GROUP, A).await.unwrap();
+    let mut writer = rig.store.create(GROUP, A).unwrap();
     writer.write(bytes(BATCH, 1)).await.unwrap();
     rig.faults.full.store(true, Ordering::Relaxed);
     let mut result = Ok(());
@@ -232,13 +272,13 @@ async fn a_failed_sync_is_the_end_of_writing_but_not_of_reading() {
         let rig = Rig::new().await;
         rig.put(A, &bytes(100, 1)).await;
         let flag = if dir { &rig.faults.fail_sync_dir } else { &rig.faults.fail_sync };
-        let mut writer = rig.store.create(GROUP, B).await.unwrap();
+        let mut writer = rig.store.create(GROUP, B).unwrap();
         writer.write(bytes(100, 1)).await.unwrap();
         flag.store(true, Ordering::Relaxed);
         assert!(matches!(writer.finish().await, Err(BlobError::SyncFailed)));
         flag.store(false, Ordering::Relaxed);
         assert!(rig.store.has_failed());
-        assert!(matches!(rig.store.create(GROUP, B).await, Err(BlobError::SyncFailed)), "it is not tried again");
+        assert!(matches!(rig.store.create(GROUP, B), Err(BlobError::SyncFailed)), "it is not tried again");
         assert!(!rig.store.holds(GROUP, B).await.unwrap());
         assert_eq!(read(&rig.store, A, 0..100).await.unwrap(), bytes(100, 1));
     }
@@ -261,7 +301,7 @@ async fn replacing_swaps_the_copy_and_clears_its_record() {
     rig.put(A, &data).await;
     std::fs::write(rig.file(A), b"rot").unwrap();
     assert!(rig.store.verify(GROUP, A).await.is_err());
-    let mut writer = rig.store.replace(GROUP, A, 5).await.unwrap();
+    let mut writer = rig.store.replace(GROUP, A, 5).unwrap();
     writer.write(data.clone()).await.unwrap();
     writer.finish().await.unwrap();
     assert_eq!(read(&rig.store, A, 0..u64::MAX).await.unwrap(), data);
@@ -277,7 +317,7 @@ async fn listings_are_paged_in_order_and_per_group() {
     for &id in &ids {
         rig.put(id, &bytes(id.0 as usize % 100, 1)).await;
     }
-    let other = rig.store.create(holdfast_wire::id::GroupId(2), A).await.unwrap();
+    let other = rig.store.create(holdfast_wire::id::GroupId(2), A).unwrap();
     other.finish().await.unwrap();
     let (mut listed, mut after) = (Vec::new(), None);
     loop {

@@ -63,6 +63,10 @@ pub struct Space {
 pub trait Files: Send + Sync + 'static {
     /// Opens a file.
     fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>>;
+    /// Opens a file for reading, if that takes no waiting for a device. `None` says nothing about the file.
+    fn open_cached(&self, _path: &Path) -> Option<Arc<dyn File>> {
+        None
+    }
     /// Creates a directory and its ancestors, and syncs every directory that got a new entry.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Creates a directory whose parent exists; fine if it is there. Durable after [`sync_dir`](Self::sync_dir) of
@@ -88,10 +92,18 @@ pub trait Files: Send + Sync + 'static {
     fn lane(&self, name: &str) -> Lane;
 }
 
+fn write_each(file: &(impl File + ?Sized), runs: &[&[u8]], offset: u64) -> io::Result<()> {
+    runs.iter().try_fold(offset, |at, run| file.write_direct_at(run, at).map(|()| at + run.len() as u64)).map(drop)
+}
+
 /// An open file. Reads and writes may run concurrently.
 pub trait File: Send + Sync {
     /// Reads up to `buffer.len()` bytes at `offset`; 0 at the end.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
+    /// Fills `buffer` from `offset`, if the system has all of that in memory. An error says nothing about the file.
+    fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
+        Err(io::ErrorKind::WouldBlock.into())
+    }
     /// Writes all of `bytes` at `offset`.
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// As [`write_all_at`](Self::write_all_at), and past the system's page cache where it can: for bytes that nobody is
@@ -99,6 +111,10 @@ pub trait File: Send + Sync {
     /// [`sync_data`](Self::sync_data); not to be called while anything else is done with this handle of the file.
     fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(bytes, offset)
+    }
+    /// As [`write_direct_at`](Self::write_direct_at), for runs of bytes that follow one another in the file.
+    fn write_runs_at(&self, runs: &[&[u8]], offset: u64) -> io::Result<()> {
+        write_each(self, runs, offset)
     }
     /// Makes the bytes and the length durable (`fdatasync`).
     fn sync_data(&self) -> io::Result<()>;

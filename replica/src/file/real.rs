@@ -13,6 +13,10 @@ use super::{DirEntry, File, Files, Lane, Open, Space};
 /// The operating system's files.
 pub struct RealFiles;
 
+/// Set once a file system has said that it cannot read without waiting: opening its files may wait for a network, too.
+#[cfg(target_os = "linux")]
+static ALWAYS_WAITS: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+
 impl Files for RealFiles {
     fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
         let mut options = fs::OpenOptions::new();
@@ -23,6 +27,18 @@ impl Files for RealFiles {
             Open::Create => options.write(true).create_new(true),
         };
         Ok(Arc::new(options.open(path)?))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn open_cached(&self, path: &Path) -> Option<Arc<dyn File>> {
+        use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
+        if ALWAYS_WAITS.get().is_some() {
+            return None;
+        }
+        // Noting the time of a read may wait for the journal.
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME;
+        let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED).ok()?;
+        Some(Arc::new(fs::File::from(file)))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -114,6 +130,16 @@ impl File for fs::File {
         FileExt::read_at(self, buffer, offset)
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        use rustix::io::{Errno, ReadWriteFlags, preadv2};
+        let read = preadv2(self, &mut [io::IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT);
+        if read == Err(Errno::OPNOTSUPP) {
+            ALWAYS_WAITS.get_or_init(|| ());
+        }
+        if read? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+    }
+
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         FileExt::write_all_at(self, bytes, offset)
     }
@@ -131,6 +157,23 @@ impl File for fs::File {
             Err(error) if error.raw_os_error() == Some(libc::EINVAL) => FileExt::write_all_at(self, bytes, offset),
             written => written,
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn write_runs_at(&self, runs: &[&[u8]], offset: u64) -> io::Result<()> {
+        use rustix::fs::{OFlags, fcntl_setfl};
+        use rustix::io::{Errno, pwritev};
+        if fcntl_setfl(self, OFlags::DIRECT).is_ok() {
+            let slices: Vec<_> = runs.iter().map(|run| io::IoSlice::new(run)).collect();
+            let written = pwritev(self, &slices, offset);
+            fcntl_setfl(self, OFlags::empty())?;
+            match written {
+                Ok(count) if count == runs.iter().map(|run| run.len()).sum::<usize>() => return Ok(()),
+                Ok(_) | Err(Errno::INVAL | Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        super::write_each(self, runs, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {

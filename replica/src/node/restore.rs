@@ -157,8 +157,8 @@ impl Restore {
     }
 
     /// Begins a blob; its bytes were verified by whoever read them. It is kept once it is finished.
-    pub async fn create_blob(&self, group: GroupId, blob: BlobId, created_ms: u64) -> Result<BlobWriter, RestoreError> {
-        Ok(self.blobs.create_copy(group, blob, created_ms).await?)
+    pub fn create_blob(&self, group: GroupId, blob: BlobId, created_ms: u64) -> Result<BlobWriter, RestoreError> {
+        Ok(self.blobs.create_copy(group, blob, created_ms)?)
     }
 
     /// Checks that every blob that the rows name is here with its length, and stamps the directory: from now on a node

@@ -9,14 +9,13 @@ use futures::future::BoxFuture;
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_TELL, Entry};
 use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::context::{self, Context};
+use holdfast_wire::context;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::request::Request;
 use holdfast_wire::scrub::SCRUB;
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
-use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, serve_heartbeats};
+use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -50,7 +49,7 @@ type Answered = Result<(Bytes, Body), CallError>;
 pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Answered> {
     match path {
         CALL => async move {
-            let (context, request): (Context, Request) = decode(&head)?;
+            let (context, request, payload) = read_call(&head, payload)?;
             let (response, body) = context::within(context, super::call(host, request, payload)).await?;
             Ok((encode(&response), body))
         }

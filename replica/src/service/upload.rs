@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Unframer;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{decode, encode};
+use holdfast_wire::transport::encode;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::blob::fanout;
 use crate::group::quorum;
@@ -24,6 +24,8 @@ pub const HOLDS: &str = "/blob/holds";
 pub const RECLAIM: &str = "/blob/reclaim";
 
 const ASK_WITHIN: Duration = Duration::from_secs(2);
+/// A voter that has not said by then whether it holds a blob is not waited for alone.
+const ASK_OTHERS_AFTER: Duration = Duration::from_millis(20);
 
 /// Names a blob.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,10 +54,17 @@ pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Resul
         .filter(|voter| **voter != host.id() && host.peer(**voter).is_some())
         .filter_map(|voter| host.peers().target(*voter).map(|target| (*voter, target)))
         .collect();
-    let bytes = Unframer::new(body.stream).boxed();
-    let (holders, len) =
-        fanout::receive(host.blobs(), host.client(), followers, host.id(), id, blob, bytes, quorum::enough(&sets))
-            .await?;
+    let (holders, len) = fanout::receive(
+        host.blobs(),
+        host.client(),
+        followers,
+        host.id(),
+        id,
+        blob,
+        body.stream,
+        quorum::enough(&sets),
+    )
+    .await?;
     host.staged().uploaded(blob, holders.clone(), len);
     Ok(Response::Uploaded { holders })
 }
@@ -99,24 +108,43 @@ pub async fn held_len(host: &Host, group: GroupId, blob: BlobId) -> Result<Optio
     Ok(host.blobs().open_blob(group, blob).await?.map(|reader| reader.len()))
 }
 
-/// Who of `voters` has the blob on disk, and how long it is there.
+/// Who has the blob on disk, and how long it is there: a quorum of `sets` if there is one. No more are asked than that takes, and
+/// one that is silent holds nobody up.
 pub async fn ask_holders(
     host: &Host,
     group: GroupId,
     blob: BlobId,
-    voters: &[NodeId],
+    sets: &[BTreeSet<u64>],
     deadline: Instant,
 ) -> Vec<(NodeId, u64)> {
     let within = deadline.saturating_duration_since(Instant::now()).min(ASK_WITHIN);
-    let asks = voters.iter().map(|voter| async move {
-        if *voter == host.id() {
-            return held_len(host, group, blob).await.ok()?.map(|len| (*voter, len));
+    let ask = |voter: NodeId| async move {
+        let held = match voter == host.id() {
+            true => held_len(host, group, blob).await,
+            false => host.ask_peer(voter, HOLDS, &BlobAsk { group, blob }, within).await,
+        };
+        Some((voter, held.ok()??))
+    };
+    let mut voters: Vec<NodeId> =
+        sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
+    voters.sort_by_cached_key(|voter| (*voter != host.id(), host.peer(*voter).is_none()));
+    let first = quorum::missing(sets, &[], &voters).unwrap_or_default();
+    voters.retain(|voter| !first.contains(voter));
+    let mut asked: FuturesUnordered<_> = first.into_iter().map(ask).collect();
+    let (mut holders, mut lens) = (Vec::new(), Vec::new());
+    while !quorum::is_quorum(sets, &holders) {
+        tokio::select! {
+            biased;
+            answer = asked.next() => match answer {
+                Some(Some((voter, len))) => {
+                    holders.push(voter);
+                    lens.push(len);
+                }
+                Some(None) => asked.extend(voters.drain(..).map(ask)),
+                None => break,
+            },
+            () = sleep(ASK_OTHERS_AFTER), if !voters.is_empty() => asked.extend(voters.drain(..).map(ask)),
         }
-        let target = host.peers().target(*voter)?;
-        let head = encode(&BlobAsk { group, blob });
-        let (head, _): (Bytes, Body) = host.client().ask(&target, HOLDS, head, Bytes::new(), within).await.ok()?;
-        let held: Option<u64> = decode(&head).ok()?;
-        held.map(|len| (*voter, len))
-    });
-    futures::future::join_all(asks).await.into_iter().flatten().collect()
+    }
+    holders.into_iter().zip(lens).collect()
 }

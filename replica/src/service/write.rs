@@ -117,7 +117,7 @@ async fn check_blob(host: &Host, group: &Group, blob: BlobId, len: u64, deadline
     let holders = match host.staged().holders(blob) {
         Some(holders) => holders,
         // Another voter received it: a former leader, or the one beside the client's gateway.
-        None => upload::ask_holders(host, group.id(), blob, &voters, deadline).await,
+        None => upload::ask_holders(host, group.id(), blob, &sets, deadline).await,
     };
     if holders.iter().any(|(_, held)| *held != len) {
         return Err(CallError::Malformed { reason: "the blob has another length".to_owned() });

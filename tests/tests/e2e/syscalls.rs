@@ -215,7 +215,7 @@ async fn what_a_disk_cannot_read_is_served_from_elsewhere() {
             };
             let path = path.display().to_string();
             let (rows, what) = ("11", "reads of a blob fail");
-            let arguments = ["-P", &path, "-e", "inject=pread64,read:error=EIO"];
+            let arguments = ["-P", &path, "-e", "inject=pread64,preadv2,read:error=EIO"];
             let Some(tracer) = trace(cluster, at, (rows, what), &arguments) else { return Ok(()) };
             for mode in ["eventual", "strong"] {
                 let mut s3 = raw(cluster, at);

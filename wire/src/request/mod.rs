@@ -28,7 +28,7 @@ pub use write::*;
 pub enum Request {
     /// A write to a shard. Leader only.
     Write(WriteRequest),
-    /// Streams a large body to a voter of `group`, framed as in [`crate::frame`]; answered with
+    /// Streams a large body to a voter of `group`; answered with
     /// [`Response::Uploaded`] once a majority of voters, this one included, has it on disk. A follower that cannot take it
     /// well names the leader.
     UploadBlob {

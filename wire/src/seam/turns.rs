@@ -62,6 +62,15 @@ fn stand(heavy: bool) {
     PLACE.set(PLACE.take().map(|place| Place { heavy, ..place }));
 }
 
+/// Whether another heavy task could run at this moment, beside this one.
+pub fn is_one_free() -> bool {
+    let place = PLACE.take();
+    // A task that has only just become heavy has not taken its own turn yet.
+    let free = place.as_ref().is_none_or(|place| place.turns.available_permits() > 1);
+    PLACE.set(place);
+    free
+}
+
 /// `task` as a heavy one among those that this task takes turns with.
 pub fn beside<F>(task: F) -> Taking<F> {
     let place = PLACE.take();

@@ -22,7 +22,7 @@ use crate::service::Body;
 pub use client::{Client, Target};
 pub use complaints::Complaints;
 pub use heartbeats::{HEARTBEATS, serve_heartbeats};
-pub use remote::{CALL, Remote, serve_call};
+pub use remote::{CALL, Remote, read_call, serve_call};
 pub use server::{Handler, Identities, serve};
 
 /// What fuzz targets see of the bytes on connections.

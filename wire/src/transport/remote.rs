@@ -11,8 +11,9 @@ use futures::{FutureExt, StreamExt};
 use super::heartbeats::{HEARTBEATS, LAYOUT_ONCE, read_heartbeats};
 use super::shared::SHARED_MAX;
 use super::{Client, Target, decode, encode};
-use crate::context;
+use crate::context::{self, Context};
 use crate::error::CallError;
+use crate::frame::{Framer, Unframer};
 use crate::heartbeat::Heartbeat;
 use crate::request::{Request, RootRequest};
 use crate::service::{Answer, Body, Service};
@@ -57,6 +58,7 @@ impl Service for Remote {
                 | Request::TransferLeader { .. }
                 | Request::Backup(_) => CALL_WITHIN,
             };
+            let body = if is_framed(&request) { Body::streamed(Framer::new(body.stream)) } else { body };
             let head = encode(&(context, request));
             let (head, payload) = match body.len {
                 Some(len) if len <= SHARED_MAX as u64 => {
@@ -89,9 +91,21 @@ impl Service for Remote {
     }
 }
 
-/// Answers a request to [`CALL`]: its head is whose request it is, and the request.
+/// Whether a request's body is [framed](crate::frame) on its way between processes.
+fn is_framed(request: &Request) -> bool {
+    matches!(request, Request::UploadBlob { .. })
+}
+
+/// What came to [`CALL`]: whose request it is, the request, and its body.
+pub fn read_call(head: &[u8], payload: Body) -> Result<(Context, Request, Body), CallError> {
+    let (context, request) = decode(head)?;
+    let body = if is_framed(&request) { Body::streamed(Unframer::new(payload.stream)) } else { payload };
+    Ok((context, request, body))
+}
+
+/// Answers a request to [`CALL`].
 pub async fn serve_call(service: Arc<dyn Service>, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
-    let (context, request) = decode(&head)?;
+    let (context, request, payload) = read_call(&head, payload)?;
     let (response, body) = context::within(context, service.call(request, payload)).await?;
     Ok((encode(&response), body))
 }

@@ -75,8 +75,8 @@ async fn writes_reads_and_uploads_survive_the_leaders_end() {
     fleet.node(2).script(|_| {
         Reply::Body(Box::new(|body| {
             async move {
-                let unframed = holdfast_wire::frame::Unframer::new(body.stream);
-                let len = unframed.map(|chunk| chunk.unwrap().len()).fold(0, |a, b| async move { a + b }).await;
+                let chunks = body.stream;
+                let len = chunks.map(|chunk| chunk.unwrap().len()).fold(0, |a, b| async move { a + b }).await;
                 assert_eq!(len, 8 << 20);
                 Ok((Response::Uploaded { holders: vec![NodeId(2)] }, Body::empty()))
             }

@@ -8,7 +8,6 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Unframer;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::service::{Answer, Body};
 use parking_lot::Mutex;
@@ -36,14 +35,14 @@ fn uploaded() -> Answer {
     Ok((Response::Uploaded { holders: vec![NodeId(1)] }, Body::empty()))
 }
 
-/// Takes so many bytes of the unframed body (all, if it has fewer), then answers.
+/// Takes so many bytes of the body (all, if it has fewer), then answers.
 fn take(bytes: usize, into: Arc<Mutex<Vec<BytesMut>>>, answer: Answer) -> Reply {
     Reply::Body(Box::new(move |body| {
         async move {
-            let mut unframed = Unframer::new(body.stream);
+            let mut chunks = body.stream;
             let mut got = BytesMut::new();
             while got.len() < bytes {
-                match unframed.next().await {
+                match chunks.next().await {
                     Some(Ok(chunk)) => got.extend_from_slice(&chunk),
                     Some(Err(error)) => return Err(error),
                     None => break,
@@ -224,12 +223,12 @@ async fn what_cannot_be_sent_again_is_kept_by_nobody() {
     bench.fleet.node(1).script(|_| {
         Reply::Body(Box::new(|body| {
             async move {
-                let mut unframed = Unframer::new(body.stream);
+                let mut chunks = body.stream;
                 for _ in 0..30 {
-                    drop(unframed.next().await);
+                    drop(chunks.next().await);
                 }
                 // Holds the rest, as a leader does that works on.
-                let _held = unframed;
+                let _held = chunks;
                 futures::future::pending().await
             }
             .boxed()

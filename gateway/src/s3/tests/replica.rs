@@ -11,7 +11,6 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document};
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Unframer;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, NodeInfo, Role, UNSAID};
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{
@@ -367,7 +366,7 @@ impl Service for Replica {
         async move {
             match request {
                 Request::UploadBlob { blob, .. } => {
-                    let chunks: Vec<Bytes> = Unframer::new(body.stream).into_stream().try_collect().await?;
+                    let chunks: Vec<Bytes> = body.stream.try_collect().await?;
                     tables.lock().blobs.insert(blob, chunks.concat().into());
                     Ok((Response::Uploaded { holders: vec![NodeId(1)] }, Body::empty()))
                 }

@@ -49,12 +49,12 @@ pub(super) fn feed(moved: Arc<Notify>) -> (Feed, Fed) {
 }
 
 impl Feed {
-    /// Puts a chunk in.
-    pub fn put(&self, chunk: Bytes) {
+    /// Puts chunks in.
+    pub fn put(&self, chunks: &[Bytes]) {
         let mut queue = self.0.lock();
-        if queue.end == End::Open && !chunk.is_empty() {
-            queue.bytes += chunk.len();
-            queue.chunks.push_back(chunk);
+        if queue.end == End::Open {
+            queue.bytes += chunks.iter().map(Bytes::len).sum::<usize>();
+            queue.chunks.extend(chunks.iter().cloned());
             queue.wake();
         }
     }
@@ -139,7 +139,7 @@ mod tests {
     fn an_end_is_sound_only_when_it_was_said() {
         for said in [true, false] {
             let (feed, mut fed) = feed(Arc::default());
-            feed.put(Bytes::from_static(b"abc"));
+            feed.put(&[Bytes::from_static(b"abc")]);
             assert_eq!(fed.next().now_or_never(), Some(Some(Ok(Bytes::from_static(b"abc")))));
             assert_eq!(fed.next().now_or_never(), None);
             if said {
@@ -155,7 +155,7 @@ mod tests {
     fn coming_back_on_pace_is_told_once() {
         let moved = Arc::new(Notify::new());
         let (feed, mut fed) = feed(moved.clone());
-        (0..3).for_each(|_| feed.put(vec![0; WINDOW].into()));
+        (0..3).for_each(|_| feed.put(&[vec![0; WINDOW].into()]));
         assert_eq!(feed.backlog(), (3 * WINDOW, None));
         fed.next().now_or_never();
         assert!(moved.notified().now_or_never().is_none());

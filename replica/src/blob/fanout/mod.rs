@@ -20,7 +20,7 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Framer;
+use holdfast_wire::frame::Frames;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, Target, decode, encode};
@@ -48,6 +48,18 @@ enum Own {
     Finishing(BoxFuture<'static, Result<u64, BlobError>>),
     Kept,
     Failed,
+    /// Another upload has brought a blob of this id, here and to the others.
+    Taken,
+}
+
+impl Own {
+    fn after(finished: &Result<u64, BlobError>) -> Self {
+        match finished {
+            Ok(_) => Self::Kept,
+            Err(BlobError::Exists { .. }) => Self::Taken,
+            Err(_) => Self::Failed,
+        }
+    }
 }
 
 /// Something that happened.
@@ -62,7 +74,7 @@ enum Event {
     Look,
 }
 
-/// Takes a large body from the client's stream, which is unframed already, and puts it on disk here and on
+/// Takes a large body from the client's stream and puts it on disk here and on
 /// `followers`. Returns who has it, this node (`own`) first, and its length, when `majority` nodes including this one
 /// have it on disk.
 ///
@@ -81,7 +93,7 @@ pub async fn receive(
     body: BoxStream<'static, Result<Bytes, CallError>>,
     majority: usize,
 ) -> Result<(Vec<NodeId>, u64), CallError> {
-    let writer = store.create(group, id).await?;
+    let writer = store.create(group, id)?;
     let moved = Arc::new(Notify::new());
     let (mut feeds, answers) = (Vec::new(), FuturesUnordered::new());
     let head = encode(&WriteHead { group, id, created_ms: writer.created_ms() });
@@ -92,7 +104,7 @@ pub async fn receive(
         let (client, target, head) = (client.clone(), target.clone(), head.clone());
         answers.push(
             async move {
-                let sending = client.exchange(&target, WRITE, head, Body::streamed(Framer::new(fed)), WITHIN);
+                let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), WITHIN);
                 let answer = tokio::select! {
                     answer = sending => answer.and_then(|(head, _)| decode::<WriteAnswer>(&head)),
                     () = dropped.notified() => Err(CallError::Aborted),
@@ -106,6 +118,7 @@ pub async fn receive(
     let mut upload = Upload {
         body,
         own: Own::Receiving(Box::new(writer)),
+        frames: Frames::default(),
         feeds,
         answers,
         course,
@@ -131,7 +144,8 @@ pub async fn receive(
 struct Upload {
     body: BoxStream<'static, Result<Bytes, CallError>>,
     own: Own,
-    /// By follower: its chunks, and how its request is ended.
+    frames: Frames,
+    /// By follower: its frames, and how its request is ended.
     feeds: Vec<(Feed, Arc<Notify>)>,
     answers: FuturesUnordered<BoxFuture<'static, Answer>>,
     course: Course,
@@ -190,10 +204,10 @@ impl Upload {
                 }
                 Own::Finishing(finishing) => {
                     let finished = finishing.await;
-                    *own = if finished.is_ok() { Own::Kept } else { Own::Failed };
+                    *own = Own::after(&finished);
                     Ok(finished.map(|_| Event::Kept)?)
                 }
-                Own::Receiving(_) | Own::Kept | Own::Failed => std::future::pending().await,
+                Own::Receiving(_) | Own::Kept | Own::Failed | Own::Taken => std::future::pending().await,
             }
         };
         tokio::select! {
@@ -208,16 +222,20 @@ impl Upload {
     fn pass_on(&mut self, chunk: Bytes) {
         self.heard = Instant::now();
         self.len += chunk.len() as u64;
-        for (feed, _) in &self.feeds {
-            feed.put(chunk.clone());
-        }
         if let Own::Receiving(writer) = &mut self.own {
-            writer.push(chunk);
+            writer.push(&chunk);
+        }
+        if !self.feeds.is_empty() {
+            let frames = self.frames.data(chunk);
+            self.feeds.iter().for_each(|(feed, _)| feed.put(&frames));
         }
     }
 
     fn end(&mut self) {
-        self.feeds.iter().for_each(|(feed, _)| feed.end());
+        for (feed, _) in &self.feeds {
+            feed.put(&[self.frames.end()]);
+            feed.end();
+        }
         self.course.ended(Instant::now());
         self.own = match std::mem::replace(&mut self.own, Own::Failed) {
             Own::Receiving(writer) => Own::Finishing(writer.finish().boxed()),
@@ -250,12 +268,14 @@ impl Upload {
         self.feeds.iter().for_each(|(feed, _)| feed.abort());
         self.answers.clear();
         // A copy that is being finished, or is finished, has its name or may get it; one being received does not.
-        let complete = match std::mem::replace(&mut self.own, Own::Failed) {
-            Own::Receiving(_) | Own::Failed => false,
-            Own::Finishing(finishing) => finishing.await.is_ok(),
-            Own::Kept => true,
+        if let Own::Finishing(finishing) = &mut self.own {
+            self.own = Own::after(&finishing.await);
+        }
+        let removed = match std::mem::replace(&mut self.own, Own::Failed) {
+            Own::Kept => store.remove(group, id).await,
+            Own::Taken => return,
+            Own::Receiving(_) | Own::Finishing(_) | Own::Failed => Ok(()),
         };
-        let removed = if complete { store.remove(group, id).await } else { Ok(()) };
         if let Err(error) = removed {
             tracing::warn!(%error, %group, blob = %id, "a blob whose upload failed could not be removed");
         }

@@ -70,6 +70,20 @@ fn nodes(ids: &[u64]) -> Vec<NodeId> {
 }
 
 #[tokio::test]
+async fn a_second_upload_under_an_id_takes_no_copy_of_the_first_away() {
+    let three = Three::new().await;
+    let (data, rigs) = (bytes(1000, 1), [&three.own, &three.followers[0].rig, &three.followers[1].rig]);
+    for rig in rigs {
+        rig.put(ID, &data).await;
+    }
+    three.receive(futures::stream::iter([Ok(bytes(1000, 2))]).boxed()).await.unwrap_err();
+    for rig in rigs {
+        assert_eq!(read(&rig.store, ID, 0..u64::MAX).await.unwrap(), data);
+    }
+    three.end().await;
+}
+
+#[tokio::test]
 async fn all_replicas_have_the_same_file() {
     let three = Three::new().await;
     let data = bytes(5_000_000, 1);

@@ -26,7 +26,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::{Attributes, NewBody};
 use holdfast_wire::placement::{Placement, hash};
@@ -226,7 +225,7 @@ impl Cluster {
         let group = self.shard_of(bucket, &key.parse().expect("a key"));
         let blob = BlobId(OsRandom.next_u128());
         let chunks: Vec<_> = bytes.chunks(100_000).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
-        let body = Body::streamed(Framer::new(futures::stream::iter(chunks)));
+        let body = Body::streamed(futures::stream::iter(chunks));
         let service = self.nodes[at].as_ref().expect("it runs").service();
         service.call(Request::UploadBlob { group, blob }, body).await.map(|_| blob)
     }

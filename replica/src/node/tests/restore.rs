@@ -100,7 +100,7 @@ impl Cluster {
             restore.end_group().await?;
         }
         for ((group, blob), bytes) in &kept.blobs {
-            let mut writer = restore.create_blob(*group, *blob, 7).await?;
+            let mut writer = restore.create_blob(*group, *blob, 7)?;
             for chunk in bytes.chunks(1 << 16) {
                 writer.write(Bytes::copy_from_slice(chunk)).await?;
             }

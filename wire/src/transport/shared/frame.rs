@@ -103,7 +103,9 @@ impl Frame {
             return Err(broken());
         }
         if buffer.len() < 4 + rest {
-            buffer.reserve(4 + rest - buffer.len());
+            if buffer.capacity() < 4 + rest {
+                buffer.reserve(4 + rest - buffer.len() + READ / 8);
+            }
             return Ok(None);
         }
         let mut frame = buffer.split_to(4 + rest).freeze();
@@ -216,7 +218,10 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             if let Some(frame) = Frame::take(&mut self.buffer)? {
                 return Ok(Some(frame));
             }
-            self.buffer.reserve(READ);
+            // While frames of it are in use, more room is another buffer.
+            if self.buffer.capacity() - self.buffer.len() < READ / 8 && self.buffer.len() < READ / 8 {
+                self.buffer.reserve(READ);
+            }
             if self.from.read_buf(&mut self.buffer).await? == 0 {
                 return match self.buffer.is_empty() {
                     true => Ok(None),
