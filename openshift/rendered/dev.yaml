@@ -109,6 +109,8 @@ spec:
         env:
         - name: HOLDFAST_PEERS
           value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: HOLDFAST_MEMORY
+          value: 256Mi
         - name: POD_NAMESPACE
           valueFrom:
             fieldRef:
@@ -247,6 +249,8 @@ spec:
         env:
         - name: HOLDFAST_PEERS
           value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: HOLDFAST_MEMORY
+          value: 512Mi
         - name: POD_NAME
           valueFrom:
             fieldRef:

@@ -138,7 +138,7 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<Stop>, AnyError
     };
     let seams = Seams { net, ..plain };
     let node = compose::node_config(&config);
-    let engine = index::open_as_it_is(config.index.as_ref(), config.cache_bytes, &node, &*seams.random, &files)?;
+    let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let salvage = Salvage::open(node, &seams, files, engine).await?;

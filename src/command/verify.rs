@@ -35,7 +35,7 @@ fn check(flags: Flags) -> Result<Report, AnyError> {
     let files: Arc<dyn Files> = Arc::new(RealFiles);
     let node = NodeConfig { name: config.name.clone(), data: data.clone(), ..NodeConfig::default() };
     let seams = Seams::real();
-    let engine = index::open_as_it_is(config.index.as_ref(), config.cache_bytes, &node, &*seams.random, &files)?;
+    let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     Ok(runtime.block_on(verify(files, &data, engine, seams.clock)))
 }

@@ -139,6 +139,16 @@ pub enum ConfigError {
         /// Why.
         error: BadCache,
     },
+    /// No budget that a process can keep to.
+    #[error("{name}: expected a size like 2GiB, at least {least_mib}MiB with the caches that are set; found {found:?}")]
+    Memory {
+        /// The key.
+        name: String,
+        /// Least.
+        least_mib: u64,
+        /// What stands there.
+        found: String,
+    },
     /// A key that must be set.
     #[error("{field} is required: {why} (set --{flag} or {variable})")]
     Required {

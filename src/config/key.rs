@@ -338,7 +338,21 @@ pub const KEYS: &[Key] = &[
         "Where large bodies are cached, a row of `memory:SIZE`, `FOLDER:SIZE` and `redis://…`, like \
          `memory:256MiB,/var/cache/holdfast:20GiB` (docs/cache.md). Default: nowhere."
     ),
-    key!("cache-bytes", "BYTES", "33554432", REPLICA, "Memory of one node for the index's block cache."),
+    key!(
+        "memory",
+        "SIZE",
+        "",
+        RUNNING,
+        "What the process may take, 256MiB or more: caches, buffers and uploads at once are shares of it (docs/performance.md). \
+         Default: 1GiB, and caches whose size is set on top."
+    ),
+    key!(
+        "cache-bytes",
+        "BYTES",
+        "",
+        REPLICA,
+        "Memory of one node for the index's block cache. Default: 32 MiB of a `memory` of 1GiB."
+    ),
     key!("heartbeat-ms", "MS", "100", REPLICA, "Interval of a leader's Raft heartbeats."),
     key!("election-min-ms", "MS", "300", REPLICA, "Shortest silence after which a follower stands for election."),
     key!("election-max-ms", "MS", "500", REPLICA, "Longest such silence; also the wait before a node starts."),

@@ -9,6 +9,7 @@ mod example;
 pub mod key;
 pub mod layer;
 mod log;
+mod memory;
 pub mod peers;
 mod reader;
 mod secret;
@@ -34,6 +35,7 @@ pub use example::example;
 use key::{Key, Role};
 use layer::{Layer, Setting, Value};
 pub use log::{LogConfig, LogFormat};
+pub use memory::Memory;
 pub use peers::Peer;
 use reader::Reader;
 pub use secret::{RootKey, Secret};
@@ -132,8 +134,8 @@ pub struct Config {
     pub index: Option<Secret>,
     /// Where large bodies are cached, the nearest first.
     pub cache: Vec<CacheTier>,
-    /// The index's block cache, bytes.
-    pub cache_bytes: u64,
+    /// What caches and buffers may hold.
+    pub memory: Memory,
     /// Raft's times.
     pub raft: RaftTimes,
     /// Certificates.
@@ -278,8 +280,8 @@ impl Config {
             default_ownership: from.default_ownership()?,
             lifecycle_day_ms: from.number("lifecycle-day-seconds", 1, 86_400)? * 1000,
             index,
+            memory: Memory::read(&from, &cache)?,
             cache,
-            cache_bytes: from.number("cache-bytes", 1 << 20, 1 << 40)?,
             raft,
             undelete_minutes: from.number("undelete-minutes", 0, 60 * 24 * 365)?,
             scrub_hours: from.number("scrub-hours", 1, 24 * 365)?,

@@ -10,13 +10,13 @@ use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditSink, Record};
 use holdfast_gateway::auth::KeyError;
 use holdfast_gateway::http::{Gateway, GatewayError};
-use holdfast_gateway::limits::Limits;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::remote::{Common, Remotes};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::EngineError;
+use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::format::{self, FormatError};
 use holdfast_replica::node::{Node, NodeConfig, NodeError};
 use holdfast_replica::plan::Rests;
@@ -168,6 +168,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         undelete: Duration::from_secs(config.undelete_minutes * 60),
         scrub_every: Duration::from_secs(config.scrub_hours * 3600),
         scrub_bytes_per_second: config.scrub_bytes,
+        log: LogOptions { cache_bytes: config.memory.log, ..LogOptions::default() },
         zone: config.zone.clone(),
         weight: config.weight,
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
@@ -192,7 +193,7 @@ impl Process {
         let reading = tls::Sources { files: files.clone(), clock: seams.clock.clone() };
         let providers = gateway::provider_nets(&config, seams.net.clone(), reading.clone())?;
         let reach = Arc::new(tls::Outside { net: Arc::new(OutsideNet), sources: reading });
-        let common = Common::new(reach, seams.clock.clone(), seams.turns.clone(), Limits::default());
+        let common = Common::new(reach, seams.clock.clone(), seams.turns.clone(), config.memory.limits());
         let common = Arc::new(common);
         let seams = Seams { net: sockets.clone(), ..seams };
         let names: Vec<_> = planned.iter().map(|node| node.name.clone()).collect();
@@ -385,7 +386,7 @@ async fn start_node(
     files.create_dir_all(&node.data).map_err(|error| StartError::Data { path: node.data.clone(), error })?;
     format::check(&**files, &node.data, config.release.format)?;
     Node::is_at_home(&node, seams, files).await?;
-    let engine = index::open(config.index.as_ref(), config.cache_bytes, &node, &*seams.random, files)
+    let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
     Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)
 }

@@ -26,14 +26,14 @@ struct Elsewhere {
 /// Opens the index of `node` in the Redis `url`, or in its data directory, and moves it there if it is elsewhere.
 pub fn open(
     url: Option<&Secret>,
-    cache_bytes: u64,
+    options: LsmOptions,
     node: &NodeConfig,
     random: &dyn Random,
     files: &Arc<dyn Files>,
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let (tree, dump) = (node.data.join("index"), dump_path(&node.data));
     let dumped = dump::head(&**files, &dump)?.is_some();
-    let embedded = || Lsm::open(&tree, LsmOptions { cache_bytes, ..LsmOptions::default() });
+    let embedded = || Lsm::open(&tree, options);
     let Some(url) = url else {
         if dumped {
             // A move that was broken off may have begun it.
@@ -72,7 +72,7 @@ pub fn open(
 /// Opens the index where it is; an error if that is not where the configuration says.
 pub fn open_as_it_is(
     url: Option<&Secret>,
-    cache_bytes: u64,
+    options: LsmOptions,
     node: &NodeConfig,
     random: &dyn Random,
     files: &Arc<dyn Files>,
@@ -81,6 +81,6 @@ pub fn open_as_it_is(
     match (url, dumped) {
         (None, true) => Err(EngineError(Box::new(Elsewhere { is: "a Redis" }))),
         (Some(_), false) => Err(EngineError(Box::new(Elsewhere { is: "its data directory" }))),
-        _ => open(url, cache_bytes, node, random, files),
+        _ => open(url, options, node, random, files),
     }
 }

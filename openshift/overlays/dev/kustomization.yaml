@@ -17,6 +17,7 @@ patches:
               - name: holdfast
                 env:
                   - {name: HOLDFAST_PEERS, value: "holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003"}
+                  - {name: HOLDFAST_MEMORY, value: 512Mi}
                 resources:
                   requests: {cpu: 100m, memory: 128Mi}
                   limits: {memory: 512Mi}
@@ -38,6 +39,7 @@ patches:
               - name: holdfast
                 env:
                   - {name: HOLDFAST_PEERS, value: "holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003"}
+                  - {name: HOLDFAST_MEMORY, value: 256Mi}
                 resources:
                   requests: {cpu: 100m, memory: 64Mi}
                   limits: {memory: 256Mi}

@@ -16,8 +16,6 @@ const PROCESSES: u64 = 512;
 const FILE_BYTES: u64 = 64 << 30;
 /// Connections that may wait to be accepted.
 const BACKLOG: u64 = 1024;
-/// Beside the cache: buffers, connections, tables in memory.
-const BESIDE_CACHE: u64 = 256 << 20;
 
 const WHAT: &str = "limits";
 
@@ -36,22 +34,18 @@ pub fn examine(config: &Config, files: &dyn Files) -> Vec<Check> {
         found.push(at_least(Some(backlog), BACKLOG, Status::Warn, what));
     }
     // cgroup v2; without a limit there is no number in it.
-    if config.role.has_replica()
-        && let Some(memory) = number(files, "/sys/fs/cgroup/memory.max")
-    {
-        found.push(memory_check(memory, config.cache_bytes));
+    if let Some(memory) = number(files, "/sys/fs/cgroup/memory.max") {
+        found.push(memory_check(memory, config.memory.budget));
     }
     found
 }
 
-fn memory_check(limit: u64, cache: u64) -> Check {
-    let (limit_mib, wanted) = (limit >> 20, cache + BESIDE_CACHE);
-    match limit < wanted {
+fn memory_check(limit: u64, budget: u64) -> Check {
+    let (limit_mib, budget_mib) = (limit >> 20, budget >> 20);
+    match limit < budget {
         true => {
             let text = format!(
-                "{limit_mib} MiB of memory for the container; a cache of {} MiB wants {} (cache-bytes, or a higher limit)",
-                cache >> 20,
-                wanted >> 20
+                "{limit_mib} MiB of memory for the container; under load the process may take {budget_mib} (memory)"
             );
             check(WHAT, Status::Warn, text)
         }
@@ -85,7 +79,7 @@ mod tests {
         for enough in [Some(16_384), None] {
             assert_eq!(at_least(enough, DESCRIPTORS, Status::Warn, "x").status, Status::Ok);
         }
-        assert_eq!(memory_check(256 << 20, 128 << 20).status, Status::Warn);
-        assert_eq!(memory_check(2 << 30, 128 << 20).status, Status::Ok);
+        assert_eq!(memory_check(256 << 20, 1 << 30).status, Status::Warn);
+        assert_eq!(memory_check(2 << 30, 1 << 30).status, Status::Ok);
     }
 }
