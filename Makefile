@@ -17,7 +17,7 @@
 # make fuzz    what comes from outside or from disks, guided by coverage, SECONDS (20) for each of twelve targets
 # make fuzz-corpus   the same for longer, and keep the inputs that reach most in fuzz/corpus
 # make mutants changes the pure cores line by line and looks whether a test notices; MUTANTS='-f FILE' for a part
-# make bench   the load generator against a cluster on this machine; ARGS=cache draws docs/cache.svg
+# make bench   the load generator against a cluster on this machine; ARGS=peers, scale or cache: see docs/performance.md
 # make console-pictures   takes the pictures of docs/console.md
 # make growth  three nodes become six under load; draws docs/growth.svg
 
@@ -38,27 +38,33 @@ S3CMD := 2.4.0
 PLAYWRIGHT := 1.66.1
 AXE := 0.1.8
 MOTO := 5.2.7
-# Tests run the allocator that packages and images have.
+# Tests run the allocator that packages and images have, compiled in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
+build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
+# Tests of real processes wait for much of their time.
+TEST_THREADS ?= $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 2 : 8)))
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
-.PHONY: growth fuzz fuzz-corpus mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny check-tests
+.PHONY: growth fuzz fuzz-corpus mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
 
 help:
 	@sed -n 's/^# make/make/p' Makefile
 
-# Unoptimized: it is there after a fifth of the time, and quick enough to try everything.
+# Unoptimized: it is there after half of the time, and quick enough to try everything.
 dev: toolchain
-	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about seven minutes on two cores. The next build takes seconds.'
+	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about four minutes on two cores. The next build takes seconds.'
 	cargo build --locked -p holdfast
-	@echo 'This is the quick build, for trying and changing. The fast one, in about ten minutes: cargo install --locked --path . && holdfast dev'
+	@echo 'This is the quick build, for trying and changing. The fast one, in about eight minutes: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
-test: toolchain tools fmt types clippy manifests-check check-tests
+# What waits for the network is installed while the compiler works.
+test: toolchain fmt
+	$(MAKE) --no-print-directory tools types manifests-check & $(MAKE) --no-print-directory clippy build-tests || failed=1; wait $$! && [ -z "$${failed:-}" ]
+	$(MAKE) --no-print-directory check-tests
 
 verify: toolchain fmt types clippy deny check-tests
 
@@ -79,7 +85,7 @@ compat: toolchain tools
 
 prove: toolchain tools
 	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults --bins --example prove --example sim
-	cargo build --workspace --locked --features holdfast-tests/planted-faults --all-targets
+	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
 # Two targets at a time. Needs what `make tools` installs.
@@ -99,13 +105,11 @@ bench: toolchain
 	cargo build --profile dist --locked -p holdfast -p holdfast-tests --features holdfast/jemalloc --bin holdfast --example bench
 	exec "$$CARGO_TARGET_DIR/dist/examples/bench" $(ARGS)
 
-growth: toolchain tools
-	cargo build --workspace --all-targets --locked $(AS_PACKAGED)
+growth: toolchain tools build-tests
 	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
 
 .PHONY: console-pictures
-console-pictures: toolchain tools
-	cargo build --workspace --bin holdfast --test e2e --locked $(AS_PACKAGED)
+console-pictures: toolchain tools build-tests
 	"$(TOOLS)/clients/bin/python" -B tests/console/pictures.py --binary "$$CARGO_TARGET_DIR/debug/holdfast" --into docs $(ARGS)
 
 manifests: manifests-tools
@@ -121,7 +125,7 @@ manifests-tools:
 # Once a format is released its directory stays as it is: a change that an older program could not read raises FORMAT in
 # replica/src/node/format.rs first.
 golden: toolchain
-	cargo build --locked --workspace --all-targets
+	cargo build --profile test --locked --workspace --all-targets
 	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture
 
 .PHONY: package image
@@ -165,11 +169,13 @@ deny:
 	cargo deny --locked check licenses bans sources
 	cargo deny --locked check advisories || { cargo deny fetch db >/dev/null 2>&1 && exit 1; echo 'no advisory database at hand: advisories are not checked'; }
 
-# The end-to-end tests run the binary that the first line builds: with everything that the second needs, so that both use
-# the same features of every crate and nothing is built twice. The last line says how many tests there were.
-check-tests:
-	cargo build --workspace --all-targets --locked $(AS_PACKAGED)
-	.ci/count cargo test --workspace --locked --no-fail-fast $(AS_PACKAGED)
+# With the programs that tests run, and in one go, so that all use the same features of every crate and nothing is built twice.
+build-tests:
+	cargo build --profile test --workspace --all-targets --locked $(AS_PACKAGED)
+
+# The last line says how many tests there were.
+check-tests: build-tests
+	.ci/count cargo test --workspace --tests --locked --no-fail-fast $(AS_PACKAGED) -- --test-threads $(TEST_THREADS) $(ARGS)
 
 search: toolchain
 	.ci/search

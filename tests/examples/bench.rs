@@ -10,12 +10,11 @@ use clap::{Parser, ValueEnum};
 use holdfast_tests::bench::cache;
 use holdfast_tests::bench::compare::{self, Comparison};
 use holdfast_tests::bench::floor;
-use holdfast_tests::bench::load::{self, Case, Kind, Target};
-use holdfast_tests::bench::meter::{self, Usage};
+use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::bench::subject::Subject;
+use holdfast_tests::bench::{meter, peers, scale};
 use holdfast_tests::cluster::{Cluster, Options};
-use http::Method;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -23,15 +22,15 @@ const MIB: u64 = 1 << 20;
 /// The load generator of Holdfast.
 #[derive(Parser)]
 struct Arguments {
-    /// Instead of the cases: what reads take with and without a cache, as a picture.
+    /// Instead of the cases: one of these figures.
     #[arg(value_enum)]
     figure: Option<Figure>,
     /// Where the picture goes.
     #[arg(long, default_value = "docs/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
-    #[arg(long, default_value_t = 5)]
-    seconds: u64,
+    #[arg(long, default_value_t = 5.0)]
+    seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -62,16 +61,20 @@ struct Arguments {
     /// Another `holdfast` program: both get every case in turns, and only their ratio is printed.
     #[arg(long)]
     against: Option<PathBuf>,
-    /// Turns of each, with `--against`.
-    #[arg(long, default_value_t = 10)]
+    /// Turns of each, where several are compared.
+    #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
     turns: usize,
 }
 
-/// What is drawn.
+/// What is shown.
 #[derive(Clone, Copy, ValueEnum)]
 enum Figure {
-    /// Latency with each cache.
+    /// Latency with each cache, as a picture.
     Cache,
+    /// CPU time beside Garage and Ceph, where they are installed, and beside the floor.
+    Peers,
+    /// CPU time in a cluster that holds a hundred times as much as another.
+    Scale,
 }
 
 fn cases(span: Duration) -> Vec<Case> {
@@ -104,26 +107,21 @@ fn cases(span: Duration) -> Vec<Case> {
 
 struct Bench {
     cluster: Cluster,
-    target: Target,
-    pids: Vec<u32>,
+    subject: Subject,
     /// Sizes of which all objects are there.
     filled: Vec<u64>,
 }
 
 impl Bench {
     /// A bucket on `cluster`, to be loaded as the arguments say.
-    async fn new(mut cluster: Cluster, arguments: &Arguments, largest: u64) -> Result<Self, Box<dyn Error>> {
-        let mut target = Target::new(cluster.gateways(), cluster.keys().clone(), "bench", largest);
+    async fn new(cluster: Cluster, arguments: &Arguments, largest: u64) -> Result<Self, Box<dyn Error>> {
+        let mut subject = Subject::of(&cluster, largest);
+        let target = &mut subject.target;
         target.sign_body = arguments.sign_body;
         target.headers.extend(arguments.read.clone().map(|mode| ("x-holdfast-read", mode)));
         target.headers.extend(arguments.ack.clone().map(|mode| ("x-holdfast-ack", mode)));
-        let pids = (0..cluster.len()).filter_map(|at| cluster.node(at).pid()).collect();
-        let mut raw = Raw::new(&target.gateways[0], target.keys.clone(), Duration::from_secs(15));
-        let created = raw.call(Call::bucket(Method::PUT, "bench")).await?;
-        if !created.status.is_success() {
-            return Err(format!("cannot create the bucket: {} {}", created.status, created.text()).into());
-        }
-        Ok(Self { cluster, target, pids, filled: Vec::new() })
+        subject.make_buckets().await?;
+        Ok(Self { cluster, subject, filled: Vec::new() })
     }
 
     /// Puts what a case reads, unless it is there.
@@ -133,21 +131,17 @@ impl Bench {
         }
         self.filled.push(case.size);
         if case.kind != Kind::Create {
-            let outcome = load::fill(&self.target, case.size, case.objects).await;
+            let outcome = load::fill(&self.subject.target, case.size, case.objects).await;
             if outcome.errors > 0 {
                 println!("filling for {}: {} errors, {:?}", case.name(), outcome.errors, outcome.first_error);
             }
         }
     }
 
-    fn usage(&self) -> std::io::Result<Vec<Usage>> {
-        self.pids.iter().map(|&pid| meter::read(pid)).collect()
-    }
-
     /// Syncs of all nodes, if they count them.
     async fn syncs(&self) -> Option<f64> {
         let mut sum = None;
-        for at in 0..self.pids.len() {
+        for at in 0..self.subject.pids.len() {
             for name in ["holdfast_log_syncs_total", "holdfast_blob_syncs_total"] {
                 if let Ok(Some(count)) = self.cluster.metric(at, name).await {
                     sum = Some(sum.unwrap_or(0.0) + count);
@@ -160,15 +154,15 @@ impl Bench {
     async fn run(&self, case: &Case) -> Result<Row, Box<dyn Error>> {
         let warm = Case { span: Duration::from_millis(500), operations: Some(200), ..case.clone() };
         if case.kind != Kind::Create && case.size < MIB {
-            load::run(&self.target, &warm).await;
+            load::run(&self.subject.target, &warm).await;
         }
-        for &pid in &self.pids {
+        for &pid in &self.subject.pids {
             meter::reset_peak(pid)?;
         }
-        let (before, syncs) = (self.usage()?, self.syncs().await);
+        let (before, syncs) = (self.subject.usage()?, self.syncs().await);
         let device = meter::device_written(self.cluster.dir());
-        let outcome = load::run(&self.target, case).await;
-        let after = self.usage()?;
+        let outcome = load::run(&self.subject.target, case).await;
+        let after = self.subject.usage()?;
         let syncs = self.syncs().await.zip(syncs).map(|(after, before)| after - before);
         let written = meter::device_written(self.cluster.dir()).zip(device).map(|(after, before)| after - before);
         Ok(Row::new(case, &outcome, &Cost { before, after, written, syncs }))
@@ -178,20 +172,32 @@ impl Bench {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Arguments::parse();
-    if let Some(Figure::Cache) = arguments.figure {
-        return cache::draw(&arguments.plot).await;
-    }
     let environment = arguments.environment.iter().filter_map(|pair| pair.split_once('='));
     let options = Options {
         shards: arguments.shards,
         env: environment.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         ..Options::default()
     };
-    let chosen: Vec<Case> = cases(Duration::from_secs(arguments.seconds))
-        .into_iter()
-        .filter(|case| arguments.only.is_empty() || arguments.only.iter().any(|part| case.name().contains(part)))
-        .filter(|case| !arguments.no_large || case.size < 64 * MIB)
-        .collect();
+    let span = Duration::try_from_secs_f64(arguments.seconds)?;
+    let asked = |name: &str| arguments.only.is_empty() || arguments.only.iter().any(|part| name.contains(part));
+    let choose = |mut cases: Vec<Case>| {
+        cases.retain(|case| asked(&case.name()) && (!arguments.no_large || case.size < 64 * MIB));
+        cases
+    };
+    let chosen = match arguments.figure {
+        None => choose(cases(span)),
+        Some(Figure::Cache) => return cache::draw(&arguments.plot).await,
+        Some(Figure::Peers) => {
+            return peers::table(&choose(peers::cases(span)), arguments.turns, options, arguments.against).await;
+        }
+        Some(Figure::Scale) => {
+            println!("{}", scale::HEAD);
+            for shape in scale::SHAPES.iter().filter(|shape| asked(shape.name)) {
+                println!("{}", scale::line(shape, span, arguments.turns, &options).await?);
+            }
+            return Ok(());
+        }
+    };
 
     let cluster = Cluster::start_with(options.clone()).await?;
     let floors = match arguments.no_floors {
@@ -203,15 +209,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let largest = chosen.iter().map(|case| case.size).max().unwrap_or(0);
     if let Some(program) = &arguments.against {
-        let other = cluster.beside_of(program.clone(), options).await?;
+        let other = Cluster::start_of(program.clone(), options).await?;
         let other = Bench::new(other, &arguments, largest).await?;
         return against(Bench::new(cluster, &arguments, largest).await?, other, &chosen, arguments.turns).await;
     }
     let mut bench = Bench::new(cluster, &arguments, largest).await?;
 
-    let (before, span) = (bench.usage()?, Duration::from_secs(3));
+    let (before, span) = (bench.subject.usage()?, Duration::from_secs(3));
     tokio::time::sleep(span).await;
-    let idle = Idle::new(&before, &bench.usage()?, span);
+    let idle = Idle::new(&before, &bench.subject.usage()?, span);
     println!("{idle}\n{HEAD}");
 
     let mut rows = Vec::new();

@@ -58,7 +58,7 @@ impl fmt::Debug for Failure {
 /// Starts a cluster, runs a test on it and panics with the reason if it fails, while the cluster can still show its
 /// logs.
 pub async fn on_cluster(options: Options, test: impl AsyncFnOnce(&mut Cluster) -> Result<(), Failure>) {
-    let mut cluster = Cluster::lay_out(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let mut cluster = Cluster::lay_out(options).unwrap_or_else(|error| panic!("{error}"));
     for at in 0..cluster.len() {
         cluster.node(at).start().unwrap_or_else(|error| panic!("{error}"));
     }

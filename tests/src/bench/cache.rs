@@ -27,7 +27,7 @@ const BUCKETS: [(&str, &str); 2] = [("near", "local shards"), ("far", "a store 2
 /// Measures, prints a line for each figure, and gives the picture of them all.
 pub async fn run() -> Result<String, Box<dyn Error>> {
     let here = Cluster::start().await?;
-    let there = here.beside(Options { nodes: 1, shards: 1, ..Options::default() }).await?;
+    let there = Cluster::start_with(Options { nodes: 1, shards: 1, ..Options::default() }).await?;
     let mut proxy = Proxy::bind(1).await?;
     proxy.serve(there.gateways());
     proxy.set_both(GATEWAY, "n1", Weather { latency: AWAY, ..Weather::FINE });

@@ -43,7 +43,7 @@ impl fmt::Display for Comparison {
 }
 
 /// The quarter, the half and three quarters of what was measured; NaN of nothing.
-fn quartiles(mut figures: Vec<f64>) -> [f64; 3] {
+pub(super) fn quartiles(mut figures: Vec<f64>) -> [f64; 3] {
     figures.sort_by(f64::total_cmp);
     let at = |part: usize| figures.get((figures.len().saturating_sub(1) * part + 2) / 4).copied().unwrap_or(f64::NAN);
     [at(1), at(2), at(3)]

@@ -10,13 +10,13 @@ use hdrhistogram::Histogram;
 use http::{Method, StatusCode};
 use tokio::task::JoinSet;
 
-use crate::client::raw::{Call, Raw};
+use crate::client::raw::{Call, Raw, Reply};
 use crate::client::sign::Keys;
 use crate::client::xml;
 use crate::rng::Rng;
 
-/// Directories over which keys are spread: placement hashes the first one.
-const DIRECTORIES: u64 = 97;
+/// Parts of an upload.
+const PARTS: usize = 4;
 /// Room for the offsets of different objects in the common bytes.
 const SLACK: u64 = 1 << 20;
 
@@ -27,6 +27,10 @@ pub enum Kind {
     Put,
     /// Put objects under new keys.
     Create,
+    /// Upload in parts: each is an operation.
+    Parts,
+    /// Delete objects, one after the other.
+    Delete,
     /// Get whole objects.
     Get,
     /// Head objects.
@@ -102,6 +106,12 @@ pub struct Target {
     pub keys: Keys,
     /// The bucket.
     pub bucket: String,
+    /// Objects are spread over so many buckets; from the second on their number follows the name.
+    pub buckets: u64,
+    /// And over so many top-level directories, which placement hashes.
+    pub directories: u64,
+    /// The number of the first object that is created or deleted.
+    pub first: u64,
     /// Whether bodies are signed.
     pub sign_body: bool,
     /// Headers of every request.
@@ -113,7 +123,17 @@ impl Target {
     /// For objects of up to `largest` bytes.
     pub fn new(gateways: Vec<String>, keys: Keys, bucket: &str, largest: u64) -> Self {
         let bytes = Rng::new(42).bytes((largest + SLACK) as usize).into();
-        Self { gateways, keys, bucket: bucket.into(), sign_body: false, headers: Vec::new(), bytes }
+        Self {
+            gateways,
+            keys,
+            bucket: bucket.into(),
+            buckets: 1,
+            directories: 97,
+            first: 0,
+            sign_body: false,
+            headers: Vec::new(),
+            bytes,
+        }
     }
 
     /// Object number `number` of a size: always the same bytes.
@@ -122,14 +142,26 @@ impl Target {
         self.bytes.slice(offset..offset + size as usize)
     }
 
-    fn call(&self, method: Method, key: &str) -> Call {
-        let call = Call::object(method, &self.bucket, key);
+    /// The bucket of an object.
+    pub fn bucket_of(&self, number: u64) -> String {
+        match number % self.buckets {
+            0 => self.bucket.clone(),
+            other => format!("{}-{other}", self.bucket),
+        }
+    }
+
+    fn call(&self, method: Method, size: u64, number: u64) -> Call {
+        let key = format!("d{}-{}/obj{number:07}", number % self.directories, size_name(size));
+        let call = Call::object(method, &self.bucket_of(number), &key);
         self.headers.iter().fold(call, |call, (name, value)| call.header(name, value))
     }
 }
 
-fn key(size: u64, number: u64) -> String {
-    format!("d{}-{}/obj{number:07}", number % DIRECTORIES, size_name(size))
+/// An upload in parts that is under way.
+struct Upload {
+    number: u64,
+    id: String,
+    parts: Vec<String>,
 }
 
 struct Client {
@@ -139,6 +171,7 @@ struct Client {
     case: Case,
     next: Arc<AtomicU64>,
     token: Option<String>,
+    upload: Option<Upload>,
     outcome: Outcome,
 }
 
@@ -156,6 +189,11 @@ impl Client {
                 let number = self.next.fetch_add(1, Ordering::Relaxed);
                 self.put_number(number).await
             }
+            Kind::Parts => self.part().await.unwrap_or_else(Did::Failed),
+            Kind::Delete => {
+                let call = self.target.call(Method::DELETE, self.case.size, self.next.fetch_add(1, Ordering::Relaxed));
+                self.ask(call).await.map_or_else(Did::Failed, |_| Did::Right { bytes: 0, keys: 0 })
+            }
             Kind::Get => self.get().await,
             Kind::Head => self.head().await,
             Kind::List => self.list("").await,
@@ -165,7 +203,7 @@ impl Client {
                 90..=94 => self.head().await,
                 _ => {
                     self.token = None;
-                    let prefix = format!("d{}-{}/", self.rng.below(DIRECTORIES), size_name(self.case.size));
+                    let prefix = format!("d{}-{}/", self.rng.below(self.target.directories), size_name(self.case.size));
                     self.list(&prefix).await
                 }
             },
@@ -179,19 +217,46 @@ impl Client {
 
     async fn put_number(&mut self, number: u64) -> Did {
         let size = self.case.size;
-        let mut call = self.target.call(Method::PUT, &key(size, number)).body(self.target.content(number, size));
+        let mut call = self.target.call(Method::PUT, size, number).body(self.target.content(number, size));
         call.sign_body = self.target.sign_body;
-        match self.raw.call(call).await {
-            Ok(reply) if reply.status == StatusCode::OK => Did::Right { bytes: size, keys: 0 },
-            Ok(reply) => Did::Failed(format!("{} {}", reply.status, reply.text())),
-            Err(why) => Did::Failed(why.to_string()),
+        self.ask(call).await.map_or_else(Did::Failed, |_| Did::Right { bytes: size, keys: 0 })
+    }
+
+    async fn ask(&mut self, call: Call) -> Result<Reply, String> {
+        let reply = self.raw.call(call).await.map_err(|why| why.to_string())?;
+        if reply.status.is_success() { Ok(reply) } else { Err(format!("{} {}", reply.status, reply.text())) }
+    }
+
+    async fn part(&mut self) -> Result<Did, String> {
+        let size = self.case.size;
+        let Upload { number, id, mut parts } = match self.upload.take() {
+            Some(upload) => upload,
+            None => {
+                let number = self.next.fetch_add(1, Ordering::Relaxed);
+                let begun = self.ask(self.target.call(Method::POST, size, number).query("uploads", "")).await?;
+                Upload { number, id: xml::text(&begun.text(), "UploadId").ok_or("no upload id")?, parts: Vec::new() }
+            }
+        };
+        let part = parts.len() as u64 + 1;
+        let call = self.target.call(Method::PUT, size, number).query("partNumber", part).query("uploadId", &id);
+        let mut call = call.body(self.target.content(number * PARTS as u64 + part, size));
+        call.sign_body = self.target.sign_body;
+        let reply = self.ask(call).await?;
+        let etag = reply.header("etag").ok_or("no ETag")?;
+        parts.push(format!("<Part><PartNumber>{part}</PartNumber><ETag>{etag}</ETag></Part>"));
+        if parts.len() < PARTS {
+            self.upload = Some(Upload { number, id, parts });
+        } else {
+            let list = format!("<CompleteMultipartUpload>{}</CompleteMultipartUpload>", parts.concat());
+            self.ask(self.target.call(Method::POST, size, number).query("uploadId", &id).body(list)).await?;
         }
+        Ok(Did::Right { bytes: size, keys: 0 })
     }
 
     async fn get(&mut self) -> Did {
         let (number, size) = (self.rng.below(self.case.objects), self.case.size);
         let expected = self.target.content(number, size);
-        let call = self.target.call(Method::GET, &key(size, number));
+        let call = self.target.call(Method::GET, size, number);
         let (mut at, mut right) = (0, true);
         let result = self
             .raw
@@ -210,7 +275,7 @@ impl Client {
 
     async fn head(&mut self) -> Did {
         let (number, size) = (self.rng.below(self.case.objects), self.case.size);
-        match self.raw.call(self.target.call(Method::HEAD, &key(size, number))).await {
+        match self.raw.call(self.target.call(Method::HEAD, size, number)).await {
             Ok(reply) if reply.status == StatusCode::OK => match reply.header("content-length") {
                 Some(stated) if stated == size.to_string() => Did::Right { bytes: 0, keys: 0 },
                 _ => Did::Wrong,
@@ -221,10 +286,10 @@ impl Client {
     }
 
     async fn list(&mut self, prefix: &str) -> Did {
-        let mut call = Call::bucket(Method::GET, &self.target.bucket)
-            .query("list-type", 2)
-            .query("max-keys", 1000)
-            .query("prefix", prefix);
+        // Of many buckets none has a second page.
+        let bucket = self.target.bucket_of(self.rng.below(self.target.buckets));
+        let mut call =
+            Call::bucket(Method::GET, &bucket).query("list-type", 2).query("max-keys", 1000).query("prefix", prefix);
         if let Some(token) = &self.token {
             call = call.query("continuation-token", token);
         }
@@ -287,9 +352,13 @@ pub async fn fill(target: &Target, size: u64, objects: u64) -> Outcome {
     let case = Case {
         kind: Kind::Create,
         size,
-        clients: if size > 1 << 20 { 2 } else { 16 },
+        clients: match size {
+            0..=256 => 192,
+            257..=0x10_0000 => 16,
+            _ => 2,
+        },
         objects,
-        span: Duration::from_secs(600),
+        span: Duration::from_secs(1800),
         operations: Some(objects),
     };
     run(target, &case).await
@@ -297,7 +366,8 @@ pub async fn fill(target: &Target, size: u64, objects: u64) -> Outcome {
 
 /// Runs a case.
 pub async fn run(target: &Target, case: &Case) -> Outcome {
-    let (ended, count, next) = (Arc::new(AtomicBool::new(false)), Arc::default(), Arc::default());
+    let (ended, count, next) =
+        (Arc::new(AtomicBool::new(false)), Arc::default(), Arc::new(AtomicU64::new(target.first)));
     let started = Instant::now();
     let mut clients = JoinSet::new();
     for number in 0..case.clients {
@@ -309,6 +379,7 @@ pub async fn run(target: &Target, case: &Case) -> Outcome {
             case: case.clone(),
             next: Arc::clone(&next),
             token: None,
+            upload: None,
             outcome: nothing(),
         };
         clients.spawn(client.run(started, ended.clone(), Arc::clone(&count)));

@@ -47,3 +47,9 @@ pub fn device_written(dir: &Path) -> Option<u64> {
 pub fn reset_peak(pid: u32) -> io::Result<()> {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5")
 }
+
+/// Milliseconds that the host of a virtual machine has taken from its cores so far.
+pub fn stolen_ms() -> io::Result<u64> {
+    let stat = std::fs::read_to_string("/proc/stat")?;
+    Ok(stat.split_whitespace().nth(8).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0) * 10)
+}

@@ -27,6 +27,8 @@ pub struct Cost {
 pub struct Row {
     /// `put-4KiB-32`
     pub case: String,
+    /// Operations that succeeded.
+    pub operations: u64,
     /// Operations per second.
     pub ops_per_s: f64,
     /// MiB of objects per second.
@@ -68,6 +70,7 @@ impl Row {
         let writes = outcome.bytes > 0 && !case.name().starts_with("get");
         Self {
             case: case.name(),
+            operations: outcome.operations,
             ops_per_s: outcome.operations as f64 / seconds,
             mib_per_s: mib / seconds,
             keys_per_s: outcome.keys as f64 / seconds,

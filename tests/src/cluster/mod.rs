@@ -1,10 +1,8 @@
 //! A cluster of real `holdfast` processes on loopback, in a temporary directory, with its own ports. Dropping it ends
 //! its processes and, after a failed test, prints the ends of their logs.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
@@ -86,7 +84,6 @@ pub struct Cluster {
     binary: PathBuf,
     ports: Ports,
     dir: TempDir,
-    turn: Arc<File>,
 }
 
 impl Cluster {
@@ -97,42 +94,27 @@ impl Cluster {
 
     /// Starts a cluster and waits until all of it is ready.
     pub async fn start_with(options: Options) -> Result<Self, ClusterError> {
-        let mut cluster = Self::lay_out(options).await?;
-        cluster.started().await?;
-        Ok(cluster)
-    }
-
-    async fn started(&mut self) -> Result<(), ClusterError> {
-        for node in &mut self.nodes {
-            node.start()?;
-        }
-        self.ready().await
-    }
-
-    /// Waits for its turn among the clusters of this build directory, and prepares everything, starting nothing.
-    pub async fn lay_out(options: Options) -> Result<Self, ClusterError> {
-        let binary = binary::find()?;
-        let turn = binary::turn(&binary, options.timed).await?;
-        Self::prepared(options, binary, Arc::new(turn))
-    }
-
-    /// Starts another cluster in the turn of this one, and waits until all of it is ready.
-    pub async fn beside(&self, options: Options) -> Result<Self, ClusterError> {
-        self.beside_of(self.binary.clone(), options).await
+        Self::start_of(binary::find()?, options).await
     }
 
     /// The same of another program.
-    pub async fn beside_of(&self, binary: PathBuf, options: Options) -> Result<Self, ClusterError> {
-        let mut cluster = Self::prepared(options, binary, self.turn.clone())?;
-        cluster.started().await?;
+    pub async fn start_of(binary: PathBuf, options: Options) -> Result<Self, ClusterError> {
+        let mut cluster = Self::prepared(options, binary)?;
+        cluster.nodes.iter_mut().try_for_each(Node::start)?;
+        cluster.ready().await?;
         Ok(cluster)
     }
 
-    fn prepared(options: Options, binary: PathBuf, turn: Arc<File>) -> Result<Self, ClusterError> {
+    /// Prepares everything, starting nothing.
+    pub fn lay_out(options: Options) -> Result<Self, ClusterError> {
+        Self::prepared(options, binary::find()?)
+    }
+
+    fn prepared(options: Options, binary: PathBuf) -> Result<Self, ClusterError> {
         let dir = TempDir::with_prefix("holdfast-test-")?;
         let keys = Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() };
         let ports = Ports::take()?;
-        let mut cluster = Self { nodes: Vec::new(), options, keys, binary, ports, dir, turn };
+        let mut cluster = Self { nodes: Vec::new(), options, keys, binary, ports, dir };
         for at in 0..cluster.options.nodes {
             let node = cluster.make(at, &cluster.name(at));
             cluster.nodes.push(node);

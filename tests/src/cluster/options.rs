@@ -30,8 +30,6 @@ pub struct Options {
     pub hosts: Vec<String>,
     /// A program and arguments before the command of node number N, which it must become: `ip netns exec n1`.
     pub wraps: Vec<(usize, Vec<String>)>,
-    /// The test judges how long something takes: no other cluster runs beside this one.
-    pub timed: bool,
 }
 
 impl Default for Options {
@@ -46,17 +44,11 @@ impl Default for Options {
             dialled: Vec::new(),
             hosts: Vec::new(),
             wraps: Vec::new(),
-            timed: true,
         }
     }
 }
 
 impl Options {
-    /// For a test that would pass on a slower machine, too.
-    pub fn untimed() -> Self {
-        Self { timed: false, ..Self::default() }
-    }
-
     fn host(&self, at: usize) -> String {
         self.hosts.get(at).map_or(LOOPBACK, String::as_str).to_owned()
     }

@@ -89,7 +89,7 @@ const TEAM: &str = r#"{"Version":"2012-10-17","Statement":[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn teams_share_a_cluster_safely() {
-    on_cluster(Options { shards: 2, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 2, ..Options::default() }, async |cluster| -> Test {
         let team = file(cluster, "team.json", TEAM)?;
         holdfast(cluster, 0, &["policy", "set", "team", &team]).await?;
         for user in ["ann", "bob"] {
@@ -226,7 +226,7 @@ tags = { team = "reports" }
         ("HOLDFAST_AUDIT_LOG".to_owned(), audit.display().to_string()),
         ("HOLDFAST_DEFAULT_OBJECT_OWNERSHIP".to_owned(), "ObjectWriter".to_owned()),
     ];
-    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {
         let cara = Keys { access: "AKIACARACARACARACARA".into(), secret: "a-secret-that-cara-knows".into() };
         everywhere(cluster, &cara, || Call::bucket(Method::GET, "reports"), "200").await?;
         let root = cluster.keys().clone();

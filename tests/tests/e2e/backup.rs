@@ -77,7 +77,7 @@ async fn whole(cluster: &Cluster, at: usize) -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_cluster_comes_back_from_its_backup() {
-    on_cluster(Options { shards: 2, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 2, ..Options::default() }, async |cluster| -> Test {
         let (mut objects, mut rng) = (Objects::new(), Rng::new(5));
         let mut s3 = client(cluster, 0);
         for bucket in ["photos", "kept-here"] {
@@ -158,7 +158,7 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_backup_is_not_restored() {
-    on_cluster(Options { nodes: 1, shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = client(cluster, 0);
         s3.call(Call::bucket(Method::PUT, "photos")).await?;
         put(&mut s3, &mut Objects::new(), "photos", "large".to_owned(), Rng::new(1).bytes(400_000)).await?;
@@ -190,7 +190,7 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
     const NEW: &str = "new:AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=";
     // A cluster that is restored wants as many copies as are configured, whatever it was founded with.
     let env = [keys(OLD), vec![("HOLDFAST_REPLICAS".to_owned(), "1".to_owned())]].concat();
-    let options = Options { nodes: 1, shards: 1, env, ..Options::untimed() };
+    let options = Options { nodes: 1, shards: 1, env, ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
         let mut s3 = client(cluster, 0);
         s3.call(Call::bucket(Method::PUT, "sealed")).await?;

@@ -71,7 +71,7 @@ async fn whatever_becomes_of_the_tiers_clients_read_what_was_written() {
     let folder = directory.path().join("blocks");
     let setting = format!("{}:64MiB,{}", folder.display(), redis.url());
     let options =
-        Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_CACHE".to_owned(), setting)], ..Options::untimed() };
+        Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_CACHE".to_owned(), setting)], ..Options::default() };
     on_cluster(options, async |cluster: &mut Cluster| -> Test {
         let mut rng = Rng::new(11);
         let [first, second] = [(); 2].map(|()| Bytes::from(rng.bytes(LEN)));

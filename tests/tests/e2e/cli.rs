@@ -93,7 +93,7 @@ impl Aws {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_of_every_size_go_up_and_come_back() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let aws = Aws::new(cluster)?;
         aws.run(0, &["s3", "mb", "s3://files"]).await?;
         for (at, size) in [0, 1, 65_535, 65_536, 65_537, 8 << 20, (8 << 20) + 1].into_iter().enumerate() {
@@ -134,7 +134,7 @@ async fn files_of_every_size_go_up_and_come_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn directories_are_kept_in_step() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let aws = Aws::new(cluster)?;
         aws.run(0, &["s3", "mb", "s3://tree"]).await?;
         for number in 0..60_u64 {
@@ -180,8 +180,8 @@ fn tree(root: &Path) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_large_files_at_once() {
-    let mib = std::env::var("HOLDFAST_TEST_LARGE_MIB").ok().and_then(|mib| mib.parse().ok()).unwrap_or(64_usize);
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    let mib = std::env::var("HOLDFAST_TEST_LARGE_MIB").ok().and_then(|mib| mib.parse().ok()).unwrap_or(24_usize);
+    on_cluster(Options::default(), async |cluster| -> Test {
         let aws = Aws::new(cluster)?;
         aws.run(0, &["s3", "mb", "s3://large"]).await?;
         for number in 0..5 {

@@ -141,7 +141,7 @@ const READS: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","A
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_no_browser_would_send_is_refused() {
-    on_cluster(Options { nodes: 1, shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         let authority = at(cluster, 0);
         let root = Browser::sign_in(authority.clone(), cluster.keys()).await?;
         let wrong = Keys { secret: "wrong".into(), ..cluster.keys().clone() };
@@ -173,14 +173,13 @@ async fn what_no_browser_would_send_is_refused() {
         let second = Browser::sign_in(authority.clone(), cluster.keys()).await?;
         let mixed = Browser { header: second.header.clone(), ..root.clone() };
         assert_eq!(mixed.status(Method::GET, read).await?, 401, "another session's header");
-        let other = cluster
-            .beside(Options {
-                nodes: 1,
-                shards: 1,
-                env: vec![("HOLDFAST_CLUSTER_SECRET".into(), "the-secret-of-another-cluster".into())],
-                ..Options::untimed()
-            })
-            .await;
+        let other = Cluster::start_with(Options {
+            nodes: 1,
+            shards: 1,
+            env: vec![("HOLDFAST_CLUSTER_SECRET".into(), "the-secret-of-another-cluster".into())],
+            ..Options::default()
+        })
+        .await;
         let mut other = other?;
         let stranger = Browser::sign_in(at(&mut other, 0), other.keys()).await?;
         // Cookies are named by port, which says nothing of whose they are.
@@ -211,7 +210,7 @@ async fn what_no_browser_would_send_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster() {
-    on_cluster(Options { nodes: 1, shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         let authority = at(cluster, 0);
         let (all, reads) = (user(cluster, "all", EVERYTHING).await?, user(cluster, "reads", READS).await?);
         let (all, reads) =
@@ -263,7 +262,7 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
 async fn a_proxy_is_believed_by_its_secret_alone() {
     const SECRET: &str = "the-secret-of-the-proxy";
     let env = vec![("HOLDFAST_CONSOLE_PROXY_SECRET".into(), SECRET.into())];
-    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {
         let authority = at(cluster, 0);
         let root = Browser::sign_in(authority.clone(), cluster.keys()).await?;
         let trust = async |principal: Value| -> Test {
@@ -301,7 +300,7 @@ async fn a_proxy_is_believed_by_its_secret_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refusal_is_found_at_every_gateway_once() {
-    on_cluster(Options { shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let wrong = Keys { secret: "not-the-secret".into(), ..cluster.keys().clone() };
         let mut s3 = Raw::new(&cluster.gateways()[2], wrong, Duration::from_secs(10));
         assert_eq!(s3.call(Call::bucket(Method::GET, "any")).await?.status, 403);
@@ -347,7 +346,6 @@ async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test 
 /// The same for a script that starts its own `dev`.
 async fn on_dev(script: &str, args: &[&str]) -> Test {
     let program = binary::find()?;
-    let _turn = binary::turn(&program, false).await?;
     in_a_browser(script, &[&["--binary", &*program.to_string_lossy()], args].concat(), None).await
 }
 
@@ -358,7 +356,7 @@ async fn people_find_what_they_need() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_see_which_node_is_silent() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let (console, s3) = (format!("http://{}", at(cluster, 0)), cluster.endpoint(0));
         let stopped = cluster.node(2);
         let stop = format!("{}={}", stopped.name, stopped.pid().expect("it runs"));

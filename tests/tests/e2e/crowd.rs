@@ -112,3 +112,28 @@ async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn more_uploads_than_fit_into_the_budget_of_memory_are_told_to_slow_down() {
+    const BUDGET: u64 = 256;
+    let env = vec![("HOLDFAST_MEMORY".into(), format!("{BUDGET}Mi"))];
+    on_cluster(Options { shards: 1, env, ..Options::default() }, async |cluster| -> Test {
+        let size = 2 << 20;
+        let target = Target::new(cluster.gateways(), cluster.keys().clone(), "crowd", size);
+        Raw::new(&target.gateways[0], target.keys.clone(), Duration::from_secs(15))
+            .call(Call::bucket(Method::PUT, "crowd"))
+            .await?;
+        let span = Duration::from_secs(120);
+        let case = Case { kind: Kind::Create, size, clients: 450, objects: 450, span, operations: Some(450) };
+        let done = load::run(&target, &case).await;
+        let peaks = [peak(cluster, 0)?, peak(cluster, 1)?, peak(cluster, 2)?];
+        println!(
+            "FIGURE 450 uploads with {BUDGET} MiB: {} done, {} refused, peaks {peaks:?} MiB",
+            done.operations, done.errors
+        );
+        assert!(done.operations > 0 && done.errors > 0, "{done:?}");
+        assert!(peaks.iter().all(|peak| *peak <= BUDGET), "{peaks:?}");
+        Ok(())
+    })
+    .await;
+}

@@ -29,7 +29,7 @@ fn must(holds: bool, what: impl Into<String>) -> Test {
 }
 
 fn one() -> Options {
-    Options { nodes: 1, shards: 1, ..Options::untimed() }
+    Options { nodes: 1, shards: 1, ..Options::default() }
 }
 
 fn save(cluster: &Cluster, name: &str, bytes: &[u8]) -> Result<String, Failure> {

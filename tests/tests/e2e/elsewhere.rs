@@ -28,7 +28,7 @@ pub fn must(holds: bool, what: impl Into<String>) -> Test {
 }
 
 pub fn one() -> Options {
-    Options { nodes: 1, shards: 2, ..Options::untimed() }
+    Options { nodes: 1, shards: 2, ..Options::default() }
 }
 
 pub fn client(cluster: &Cluster) -> Raw {
@@ -175,7 +175,7 @@ async fn objects(client: &mut Raw, bucket: &str) -> Test {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let there = here.beside(one()).await?;
+        let there = Cluster::start_with(one()).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
         let (endpoint, keys) = (there.endpoint(0), there.keys().clone());
         let wrong = Keys { secret: SECRET.to_owned(), ..keys.clone() };
@@ -231,7 +231,7 @@ async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_may_do_what_elsewhere_is_decided_here() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let there = here.beside(one()).await?;
+        let there = Cluster::start_with(one()).await?;
         add(here, &there.endpoint(0), &there.keys().clone()).await?;
         works(here, &["bucket", "create", "shared", "--on", "old"], "").await?;
         works(here, &["user", "set", "ann"], "").await?;
@@ -269,7 +269,7 @@ async fn client_get(client: &mut Raw) -> Result<StatusCode, Failure> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_is_gone_concerns_its_buckets_alone() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let mut there = here.beside(one()).await?;
+        let mut there = Cluster::start_with(one()).await?;
         add(here, &there.endpoint(0), &there.keys().clone()).await?;
         works(here, &["bucket", "create", "away", "--on", "old"], "").await?;
         let mut ours = client(here);
@@ -331,7 +331,7 @@ async fn a_store_of_others_is_used_like_this_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_goes_to_the_least_busy_cluster() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let mut there = here.beside(one()).await?;
+        let mut there = Cluster::start_with(one()).await?;
         let ops = format!("http://127.0.0.1:{}", there.node(0).ports.ops);
         let (endpoint, keys) = (there.endpoint(0), there.keys().clone());
         let arguments = ["remote", "add", "old", "--endpoint", &endpoint, "--access-key", &keys.access, "--ops", &ops];
@@ -363,7 +363,7 @@ async fn a_bucket_goes_to_the_least_busy_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_provision_file_names_other_stores() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let there = here.beside(one()).await?;
+        let there = Cluster::start_with(one()).await?;
         let (endpoint, keys, dir) = (there.endpoint(0), there.keys().clone(), here.dir().to_owned());
         done(&mut client(&there), Call::bucket(Method::PUT, "archive-2")).await?;
         std::fs::write(dir.join("old.secret"), &keys.secret)?;
@@ -391,7 +391,7 @@ async fn a_provision_file_names_other_stores() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_are_copied_between_stores() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let there = here.beside(one()).await?;
+        let there = Cluster::start_with(one()).await?;
         let (endpoint, keys, mut ours) = (there.endpoint(0), there.keys(), client(here));
         for name in ["first", "second"] {
             works(

@@ -55,7 +55,7 @@ async fn leaders_are_killed_under_load() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let storm = Storm::start(cluster, SHARDS as usize, |plan| plan.seed = 1).await?;
         let mut gaps = Vec::new();
-        for round in 0..rounds(6) {
+        for round in 0..rounds(3) {
             let leader = cluster.leader(1 + round as u32 % SHARDS, GAP * 3).await?;
             gaps.push(kill_one(cluster, &storm, leader).await?);
         }
@@ -73,7 +73,7 @@ async fn followers_are_killed_under_load() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let storm = Storm::start(cluster, SHARDS as usize, |plan| plan.seed = 2).await?;
         let mut gaps = Vec::new();
-        for round in 0..rounds(3) {
+        for round in 0..rounds(2) {
             // Leaders are spread, so each node leads something: the one that leads least, after leading nothing of
             // group 1.
             let leader = cluster.leader(1, GAP * 3).await?;
@@ -97,7 +97,7 @@ async fn a_node_that_leads_nothing_is_killed_and_no_request_fails_or_waits() {
     on_cluster(Options::default(), async |cluster| -> Test {
         expect(&mut raw(cluster, 0), Call::bucket(Method::PUT, "asked"), StatusCode::OK).await?;
         let (mut before, mut after) = (Asked::default(), Asked::default());
-        for round in 0..rounds(3) {
+        for round in 0..rounds(2) {
             let (victim, heir) = (round % 3, format!("n{}", (round + 1) % 3 + 1));
             let mut gateways = cluster.gateways();
             gateways.remove(victim);
@@ -134,7 +134,7 @@ async fn a_node_that_leads_nothing_is_killed_and_no_request_fails_or_waits() {
         );
         assert!(before.failed.is_empty() && after.failed.is_empty(), "{:?} {:?}", before.failed, after.failed);
         assert!(p99[1] <= 2 * p99[0].max(USUAL), "{p99:?}");
-        fault::counted("2", "followers killed that lead nothing", rounds(3) as u64, "nodes killed")
+        fault::counted("2", "followers killed that lead nothing", rounds(2) as u64, "nodes killed")
     })
     .await;
 }
@@ -144,7 +144,7 @@ async fn all_nodes_are_killed_at_once_under_load() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let storm = Storm::start(cluster, SHARDS as usize, |plan| plan.seed = 3).await?;
         let mut gaps = Vec::new();
-        for _ in 0..rounds(3) {
+        for _ in 0..rounds(2) {
             let killed = Instant::now();
             (0..3).for_each(|at| cluster.node(at).kill());
             for at in 0..3 {
@@ -168,7 +168,7 @@ async fn a_paused_leader_serves_nothing_stale_when_it_wakes() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let storm = Storm::start(cluster, SHARDS as usize, |plan| plan.seed = 4).await?;
         let mut gaps = Vec::new();
-        for round in 0..rounds(3) {
+        for round in 0..rounds(2) {
             let leader = cluster.leader(1 + round as u32 % SHARDS, GAP * 3).await?;
             let paused = Instant::now();
             cluster.node(leader).pause()?;

@@ -74,7 +74,7 @@ async fn forms_say_all_that_headers_say() {
         ("HOLDFAST_ENCRYPTION_KEYS".to_owned(), ring),
         ("HOLDFAST_DEFAULT_OBJECT_OWNERSHIP".to_owned(), "ObjectWriter".to_owned()),
     ];
-    on_cluster(Options { shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 1, env, ..Options::default() }, async |cluster| -> Test {
         done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
         let keys = cluster.keys().clone();
         let root = Some(&keys);
@@ -160,7 +160,7 @@ async fn forms_say_all_that_headers_say() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_and_uploads_tell_when_they_expire_and_renames_bear_repetition() {
-    on_cluster(Options { shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
         let rule = |filter: &str, days: u32, id: &str| {
             format!("<Rule><ID>{id}</ID><Filter>{filter}</Filter><Status>Enabled</Status><Expiration><Days>{days}</Days></Expiration></Rule>")
@@ -211,7 +211,7 @@ async fn copies_and_uploads_tell_when_they_expire_and_renames_bear_repetition() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tags_of_the_version_that_is_asked_for_decide() {
-    on_cluster(Options { nodes: 1, shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
         let on = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
         done(cluster, sub(Method::PUT, "versioning", on)).await?;

@@ -32,7 +32,7 @@ fn golden() -> PathBuf {
 /// One node, not started.
 async fn node() -> Result<Cluster, Failure> {
     let env = vec![("HOLDFAST_ENCRYPTION_KEYS".to_owned(), KEYS.to_owned())];
-    Ok(Cluster::lay_out(Options { nodes: 1, shards: 2, env, ..Options::untimed() }).await?)
+    Ok(Cluster::lay_out(Options { nodes: 1, shards: 2, env, ..Options::default() })?)
 }
 
 fn client(cluster: &Cluster) -> Raw {

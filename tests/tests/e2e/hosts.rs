@@ -53,7 +53,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
         }
         Err(error) => fault::skipped("23", "a monotonic clock of another host", &error),
     }
-    let mut cluster = Cluster::lay_out(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let mut cluster = Cluster::lay_out(options).unwrap_or_else(|error| panic!("{error}"));
     cluster.node(0).env.extend(clock.env());
     let whole = async {
         for at in 0..cluster.len() {

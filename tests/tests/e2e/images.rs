@@ -221,7 +221,7 @@ async fn images(kind: Kind, count: usize) -> Test {
     };
     let data = vec![(0, home.path().join("mount/data"))];
     let options = Options { nodes: 1, shards: 2, data, ..Options::default() };
-    let mut cluster = Cluster::lay_out(options).await?;
+    let mut cluster = Cluster::lay_out(options)?;
     cluster.node(0).start()?;
     cluster.ready().await?;
     let mut raw = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));

@@ -107,9 +107,9 @@ async fn seen(client: &mut Raw, key: &str) -> Result<(BTreeMap<&'static str, Str
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_s3_moves_here_and_may_go_on_meanwhile() {
-    on_cluster(Options { nodes: 1, ..Options::untimed() }, async |to: &mut Cluster| -> Test {
+    on_cluster(Options { nodes: 1, ..Options::default() }, async |to: &mut Cluster| -> Test {
         let env = vec![("HOLDFAST_CUSTOMER_KEYS_OVER".to_owned(), "any".to_owned())];
-        let from = to.beside(Options { nodes: 1, env, ..Options::untimed() }).await?;
+        let from = Cluster::start_with(Options { nodes: 1, env, ..Options::default() }).await?;
         let (mut there, mut here) = (client(&from), client(to));
         let mut rng = Rng::new(7);
         done(&mut there, Call::bucket(Method::PUT, BUCKET)).await?;
@@ -186,9 +186,9 @@ async fn another_s3_moves_here_and_may_go_on_meanwhile() {
 /// Ended in the middle of a long object, an import takes its upload back, and the next one brings the rest.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_import_leaves_no_upload_and_the_next_goes_on() {
-    let one = || Options { nodes: 1, shards: 1, ..Options::untimed() };
+    let one = || Options { nodes: 1, shards: 1, ..Options::default() };
     on_cluster(one(), async |to: &mut Cluster| -> Test {
-        let from = to.beside(one()).await?;
+        let from = Cluster::start_with(one()).await?;
         let (mut there, mut here) = (client(&from), client(to));
         done(&mut there, Call::bucket(Method::PUT, BUCKET)).await?;
         put(&mut there, "a small one", "x").await?;

@@ -17,7 +17,6 @@ const WITHIN: Duration = Duration::from_secs(240);
 async fn the_documented_life_of_a_cluster() {
     let program = binary::find().expect("a program");
     let later = binary::later(&program).expect("a program of the next release");
-    let _turn = binary::turn(&program, true).await.expect("a turn");
     let (dir, ports) = (TempDir::with_prefix("holdfast-life-").expect("a directory"), Ports::take().expect("ports"));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("operate/run");
     let log = dir.path().join("log");

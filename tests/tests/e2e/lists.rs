@@ -72,7 +72,7 @@ fn bucket(method: Method, part: &str) -> Call {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_let_people_in_where_they_count() {
-    on_cluster(Options { shards: 1, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let maker = cluster.dir().join("maker.json");
         std::fs::write(&maker, MAKER)?;
         let (code, printed) = cluster.holdfast(0, &["policy", "set", "maker", &maker.display().to_string()]).await?;

@@ -28,7 +28,7 @@ const DEADLINE: Duration = Duration::from_millis(11_500);
 async fn proxied(options: Options, test: impl AsyncFnOnce(&mut Cluster, &Proxy) -> Test) {
     let mut proxy = Proxy::bind(options.nodes).await.unwrap_or_else(|error| panic!("{error}"));
     let options = Options { dialled: proxy.dialled(), ..options };
-    let mut cluster = Cluster::lay_out(options).await.unwrap_or_else(|error| panic!("{error}"));
+    let mut cluster = Cluster::lay_out(options).unwrap_or_else(|error| panic!("{error}"));
     proxy.serve(cluster.nodes().map(|node| node.at(node.ports.peer)).collect());
     let run = async {
         for at in 0..cluster.len() {

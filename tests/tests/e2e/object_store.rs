@@ -36,7 +36,7 @@ fn store(builder: AmazonS3Builder) -> AmazonS3 {
 async fn its_own_suite_passes() {
     // It wants one although it speaks plain HTTP here; another test of this process may have chosen one.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    on_cluster(Options::untimed(), async |cluster| -> Result<(), Failure> {
+    on_cluster(Options::default(), async |cluster| -> Result<(), Failure> {
         let mut raw =
             Raw::new(cluster.gateways()[0].clone(), cluster.keys().clone(), std::time::Duration::from_secs(20));
         for bucket in [BUCKET, OTHER] {

@@ -25,7 +25,7 @@ fn command(cluster: &mut Cluster, args: &[&str]) -> Command {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_shows_what_it_does() {
     let options =
-        Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_ACCESS_LOG".into(), "all".into())], ..Options::untimed() };
+        Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_ACCESS_LOG".into(), "all".into())], ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
         // Metrics: exactly the documented ones.
         let ops = format!("127.0.0.1:{}", cluster.node(0).ports.ops);
@@ -98,7 +98,7 @@ async fn long(authority: &str, path: &str, token: &str) -> Result<(String, Vec<u
 async fn profiles_are_for_who_is_configured_and_has_the_token() {
     const TOKEN: &str = "an-admin-token-for-tests";
     let env = vec![("HOLDFAST_PROFILES".to_owned(), "true".to_owned())];
-    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {
         let ops = format!("127.0.0.1:{}", cluster.node(0).ports.ops);
         assert_eq!(plain::get(&ops, "/debug/pprof/heap", None).await?.0, 401);
         let mut s3 = Raw::new(cluster.gateways()[0].clone(), cluster.keys().clone(), Duration::from_secs(30));

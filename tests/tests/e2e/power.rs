@@ -47,7 +47,7 @@ async fn power_cuts(kind: Kind) -> Test {
         }
     };
     let data = disks.iter().enumerate().map(|(at, disk)| (at, disk.path().join("data"))).collect();
-    let mut cluster = Cluster::lay_out(Options { data, ..Options::default() }).await?;
+    let mut cluster = Cluster::lay_out(Options { data, ..Options::default() })?;
     for at in 0..3 {
         let log = cluster.dir().join(format!("n{}.log", at + 1));
         cluster.node(at).log = log;

@@ -286,7 +286,7 @@ async fn what_is_not_configured_says_so(cluster: &Cluster) -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_naive_servers_get_wrong() {
-    on_cluster(Options { shards: 2, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { shards: 2, ..Options::default() }, async |cluster| -> Test {
         listings_page_as_s3(cluster).await?;
         buckets_are_named_and_owned_as_on_s3(cluster).await?;
         objects_keep_what_they_were_given(cluster).await?;

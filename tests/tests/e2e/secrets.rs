@@ -66,7 +66,7 @@ async fn ann(cluster: &Cluster) -> Result<Keys, Failure> {
 
 #[tokio::test]
 async fn the_cluster_secret_is_changed_and_everybodys_keys_go_on_working() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let ann = ann(cluster).await?;
         let (own, other) = ("HOLDFAST_CLUSTER_SECRET", "HOLDFAST_OTHER_CLUSTER_SECRET");
         roll(cluster, &[(own, OLD), (other, NEW)], &ann).await?;
@@ -91,7 +91,7 @@ async fn the_cluster_secret_is_changed_and_everybodys_keys_go_on_working() {
 
 #[tokio::test]
 async fn root_key_and_admin_token_are_changed_node_by_node() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let ann = ann(cluster).await?;
         let (root, token) = ("another-root-secret-for-tests", "another-admin-token-for-tests");
         for at in 0..cluster.len() {

@@ -10,7 +10,7 @@ use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::node::Node;
 use holdfast_tests::cluster::ports::{NodePorts, Ports};
-use holdfast_tests::cluster::{Options, binary};
+use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
@@ -230,7 +230,7 @@ async fn a_server_that_is_told_to_stop_serves_on_until_balancers_have_turned_awa
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_another_cluster_is_refused_in_one_line() {
     on_cluster(Options { nodes: 1, ..Options::default() }, async |own| -> Test {
-        let mut other = own.beside(Options { nodes: 1, ..Options::default() }).await?;
+        let mut other = Cluster::start_with(Options { nodes: 1, ..Options::default() }).await?;
         let node = own.node(0);
         let address = node.at(node.ports.peer);
         let stray = other.node(0);

@@ -136,7 +136,7 @@ async fn service_accounts_and_users_take_on_roles() {
         ("HOLDFAST_OIDC_CA".to_owned(), server.authority.clone()),
         ("HOLDFAST_DEFAULT_BUCKETS".to_owned(), "data".to_owned()),
     ];
-    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {
         let write = |name: &str, value: Value| -> Result<String, Failure> {
             let path = cluster.dir().join(name);
             std::fs::write(&path, value.to_string())?;

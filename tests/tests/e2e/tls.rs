@@ -22,7 +22,7 @@ struct Secured {
 impl Secured {
     /// Everything in place, nothing started.
     async fn lay_out() -> Result<Secured, Failure> {
-        let mut cluster = Cluster::lay_out(Options::untimed()).await?;
+        let mut cluster = Cluster::lay_out(Options::default())?;
         let certs = cluster.dir().join("certs");
         let mut init = Command::new(cluster.binary());
         init.args(["certs", "init"]).arg(&certs).args(["--name", "n1", "--name", "n2", "--name", "n3"]);

@@ -25,7 +25,7 @@ pub fn python() -> PathBuf {
 async fn what_tools_wrote_comes_back_byte_for_byte() {
     // SSE-S3 is something that one of them looks at.
     let ring = ("HOLDFAST_ENCRYPTION_KEYS".to_owned(), format!("of-a-test:{}=", "A".repeat(43)));
-    let options = Options { env: vec![ring], ..Options::untimed() };
+    let options = Options { env: vec![ring], ..Options::default() };
     on_cluster(options, async |cluster: &mut Cluster| -> Result<(), Failure> {
         let python = python();
         let beside = python.parent().expect("it lies in a directory");

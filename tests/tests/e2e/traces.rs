@@ -164,7 +164,7 @@ async fn a_request_is_followed_through_gateway_and_replicas() {
         ("HOLDFAST_LOG_FORMAT", "json".to_owned()),
     ];
     let env = env.map(|(name, value)| (name.to_owned(), value)).to_vec();
-    on_cluster(Options { env, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { env, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
         assert_eq!(s3.call(Call::bucket(Method::PUT, "traced")).await?.status, StatusCode::OK);
         // Whichever node leads: of several directories one is led elsewhere.

@@ -75,7 +75,7 @@ async fn versions(s3: &Client, page: i32) -> Result<Vec<(String, String, bool, b
 
 #[tokio::test]
 async fn versions_are_kept_covered_and_revived() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let (s3, other) = (client(cluster, 0), client(cluster, 1));
         s3.create_bucket().bucket(BUCKET).send().await?;
         assert!(s3.get_bucket_versioning().bucket(BUCKET).send().await?.status().is_none());
@@ -154,7 +154,7 @@ async fn versions_are_kept_covered_and_revived() {
 
 #[tokio::test]
 async fn copies_parts_tags_and_renames_know_versions() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = client(cluster, 0);
         s3.create_bucket().bucket(BUCKET).send().await?;
         // A rename is one step, and only where both keys live together.
@@ -245,7 +245,7 @@ async fn copies_parts_tags_and_renames_know_versions() {
 
 #[tokio::test]
 async fn locked_versions_stay() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = client(cluster, 0);
         s3.create_bucket().bucket("plain").send().await?;
         refused(

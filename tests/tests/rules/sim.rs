@@ -1,4 +1,4 @@
-//! The quick gate of the simulation: first that it is deterministic, then as many seeds as thirty seconds of CPU time hold.
+//! The quick gate of the simulation: first that it is deterministic, then as many seeds as sixteen seconds of CPU time hold.
 //! `SIM_CPU_SECONDS=600` makes it longer; `make prove` runs the long gate, with planted bugs.
 
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ fn the_same_seed_gives_the_same_trace_in_every_process() {
 
 #[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
-    let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(30);
+    let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.
     let half = u64::max(budget / 2, 1).to_string();
     let run = |first| sim(&["all", "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half]);

@@ -78,7 +78,7 @@ async fn compare(mut client: Raw, keys: &[Known]) -> Test {
 }
 
 async fn moved_under_load(here: &mut Cluster, objects: usize) -> Test {
-    let mut there = here.beside(one()).await?;
+    let mut there = Cluster::start_with(one()).await?;
     add(here, &there.endpoint(0), there.keys()).await?;
     works(here, &["bucket", "create", B, "--on", "old"], "").await?;
     done(&mut client(here), versioning(B, "Enabled")).await?;
@@ -116,7 +116,7 @@ async fn moved_under_load(here: &mut Cluster, objects: usize) -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn some_objects_move_under_load() {
-    on_cluster(Options { shards: 2, ..Options::untimed() }, async |here: &mut Cluster| -> Test {
+    on_cluster(Options { shards: 2, ..Options::default() }, async |here: &mut Cluster| -> Test {
         moved_under_load(here, 160).await
     })
     .await;
@@ -125,5 +125,5 @@ async fn some_objects_move_under_load() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: for an optimised program"]
 async fn ten_thousand_objects_move_under_load() {
-    on_cluster(Options::untimed(), async |here: &mut Cluster| -> Test { moved_under_load(here, 10_000).await }).await;
+    on_cluster(Options::default(), async |here: &mut Cluster| -> Test { moved_under_load(here, 10_000).await }).await;
 }

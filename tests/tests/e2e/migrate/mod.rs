@@ -54,7 +54,7 @@ async fn reads(client: &mut Raw, call: Call, body: impl AsRef<[u8]>) -> Test {
 
 /// A second Holdfast with an empty bucket, as the remote `old` behind a front that holds the background copy up.
 async fn other_store(here: &mut Cluster) -> Result<(Cluster, Front), Failure> {
-    let there = here.beside(one()).await?;
+    let there = Cluster::start_with(one()).await?;
     let front = Front::before(&there.endpoint(0)).await?;
     add(here, &front.endpoint, there.keys()).await?;
     done(&mut client(&there), Call::bucket(Method::PUT, B)).await?;

@@ -108,7 +108,7 @@ fn with_key(call: Call) -> Call {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_arrives_from_another_holdfast() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
-        let there = here.beside(one()).await?;
+        let there = Cluster::start_with(one()).await?;
         everything_arrives(here, &there.endpoint(0)).await
     })
     .await;
@@ -131,7 +131,7 @@ let [cert, key, ca] = ["n1.crt", "n1.key", "ca.crt"].map(|name| here.dir().join(
 let mut options = sealing();
 let tls = [("CERT", cert), ("KEY", key), ("PLAIN", "admin,ops".to_owned())];
 options.env.extend(tls.map(|(name, value)| (format!("HOLDFAST_TLS_{name}"), value)));
-let (mut there, mut keyless) = (here.beside(options).await?, here.beside(one()).await?);
+let (mut there, mut keyless) = (Cluster::start_with(options).await?, Cluster::start_with(one()).await?);
 let (endpoint, keys) = (there.endpoint(0).replace("http:", "https:"), there.keys().clone());
 let remote = ["remote", "add", "old", "--endpoint", &endpoint, "--endpoint-ca", &ca, "--access-key", &keys.access, "--secret-key-file", "-"];
 works(here, &remote, &keys.secret).await?;

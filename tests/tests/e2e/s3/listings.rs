@@ -8,7 +8,7 @@ use super::{Test, client, refused, with_bucket};
 
 #[tokio::test]
 async fn buckets() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let (s3, other) = (client(cluster, 0), client(cluster, 1));
         assert_eq!(s3.list_buckets().send().await?.buckets().len(), 0);
         s3.create_bucket().bucket("one").send().await?;
@@ -43,7 +43,7 @@ async fn buckets() {
 
 #[tokio::test]
 async fn listings() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "lists").await?;
         // Many directories, so that every shard holds some of the keys.
         let mut keys: Vec<String> = (0..30).flat_map(|d| (0..3).map(move |k| format!("d{d:02}/k{k}"))).collect();

@@ -12,7 +12,7 @@ use super::{MIB, Test, bytes_of, client, refused, with_bucket};
 
 #[tokio::test]
 async fn multipart() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "parts").await?;
         let whole = body::make(5, 11 * MIB);
         let (key, slices) =
@@ -125,7 +125,7 @@ async fn multipart() {
 
 #[tokio::test]
 async fn copies_and_bulk_deletes() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "copies").await?;
         for (at, size) in [100, 70_000, 3 * MIB].into_iter().enumerate() {
             let body = body::make(at as u64, size);

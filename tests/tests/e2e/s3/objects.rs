@@ -16,7 +16,7 @@ use super::{MIB, Test, bytes_of, client, refused, with_bucket};
 
 #[tokio::test]
 async fn objects() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "objects").await?;
         // Around the size up to which bodies travel inside the log entry, and above.
         for size in [0, 1, 4096, 65_535, 65_536, 65_537, MIB, 8 * MIB + 1] {
@@ -96,7 +96,7 @@ async fn objects() {
 
 #[tokio::test]
 async fn conditions() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "conditions").await?;
         let put = |key: &str, body: &'static str| {
             s3.put_object().bucket("conditions").key(key).body(ByteStream::from_static(body.as_bytes()))
@@ -149,7 +149,7 @@ async fn conditions() {
 
 #[tokio::test]
 async fn checksums() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "sums").await?;
         for size in [10, 200_000] {
             for algorithm in [

@@ -17,7 +17,7 @@ use super::{Test, bytes_of, client, refused, with_bucket};
 #[tokio::test]
 async fn presigned_urls_and_virtual_hosts() {
     let domains = vec![("HOLDFAST_S3_DOMAINS".to_owned(), "s3.test".to_owned())];
-    on_cluster(Options { env: domains, ..Options::untimed() }, async |cluster| -> Test {
+    on_cluster(Options { env: domains, ..Options::default() }, async |cluster| -> Test {
         let s3 = with_bucket(cluster, "hosts").await?;
         s3.put_object().bucket("hosts").key("dir/k").body(ByteStream::from_static(b"here")).send().await?;
         let minute = || PresigningConfig::expires_in(Duration::from_secs(60));
@@ -53,7 +53,7 @@ async fn presigned_urls_and_virtual_hosts() {
 
 #[tokio::test]
 async fn modes_and_what_is_not_configured() {
-    on_cluster(Options::untimed(), async |cluster| -> Test {
+    on_cluster(Options::default(), async |cluster| -> Test {
         let s3 = with_bucket(cluster, "modes").await?;
         refused(s3.get_bucket_tagging().bucket("modes").send().await, "NoSuchTagSet");
         let tag = |name: &str, value: &str| Tag::builder().key(name).value(value).build();

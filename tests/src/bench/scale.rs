@@ -1,0 +1,83 @@
+//! Whether an operation costs more in a cluster that holds a hundred times as much: two clusters side by side, in turns.
+
+use std::time::{Duration, Instant};
+
+use super::Measured;
+use super::compare::quartiles;
+use super::load::{Case, Kind};
+use super::subject::Subject;
+use crate::cluster::{Cluster, Options, READY_WITHIN};
+
+/// Bytes of an object: it is rows that count.
+const SIZE: u64 = 100;
+
+/// What the larger cluster holds.
+pub struct Shape {
+    /// What there is much of.
+    pub name: &'static str,
+    objects: u64,
+    directories: u64,
+    buckets: u64,
+}
+
+/// All of them.
+pub const SHAPES: [Shape; 3] = [
+    Shape { name: "100,000 objects in a folder", objects: 100_000, directories: 1, buckets: 1 },
+    Shape { name: "10,000 buckets", objects: 100_000, directories: 1, buckets: 10_000 },
+    Shape { name: "a million objects", objects: 1_000_000, directories: 97, buckets: 1 },
+];
+
+/// The head of the table.
+pub const HEAD: &str = "µs of CPU an operation: with a hundredth → with all (ratio)\n\n\
+    | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
+
+/// The line of a shape.
+pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<String> {
+    let large = Cluster::start_with(options.clone()).await?;
+    let mut clusters = [Cluster::start_with(options.clone()).await?, large];
+    let mut subjects = clusters.each_ref().map(|cluster| Subject::of(cluster, SIZE));
+    let parts = [100, 1];
+    let case = |kind, at: usize| Case {
+        kind,
+        size: SIZE,
+        clients: if kind == Kind::List { 1 } else { 32 },
+        objects: shape.objects / parts[at],
+        span,
+        // No more than the smaller one has.
+        operations: (kind == Kind::Delete).then_some(shape.objects / parts[0] / turns as u64),
+    };
+    let mut filling = [0.0; 2];
+    for (at, subject) in subjects.iter_mut().enumerate() {
+        (subject.target.buckets, subject.target.directories) = (shape.buckets.div_ceil(parts[at]), shape.directories);
+        subject.make_buckets().await?;
+        filling[at] = subject.fill(&case(Kind::Create, at)).await?.cpu_us_per_op;
+    }
+    let mut figures = vec![filling];
+    for kind in [Kind::Get, Kind::List, Kind::Put, Kind::Delete] {
+        figures.push(medians(turns, async |at| Ok(subjects[at].run(&case(kind, at)).await?.cpu_us_per_op)).await?);
+    }
+    let peak =
+        |at: usize| subjects[at].usage().map(|all| all.iter().map(|usage| usage.peak_rss >> 20).max().unwrap_or(0));
+    let memory = [peak(0)? as f64, peak(1)? as f64];
+    figures.extend([medians(turns, async |at| restart(&mut clusters[at]).await).await?, memory]);
+    let cells: Vec<_> =
+        figures.iter().map(|[small, large]| format!("{small:.0} → {large:.0} ({:.1})", large / small)).collect();
+    Ok(format!("| {} | {} |", shape.name, cells.join(" | ")))
+}
+
+async fn medians(turns: usize, mut measure: impl AsyncFnMut(usize) -> Measured<f64>) -> Measured<[f64; 2]> {
+    let mut figures = [Vec::new(), Vec::new()];
+    for at in [0, 1, 1, 0].into_iter().cycle().take(2 * turns) {
+        figures[at].push(measure(at).await?);
+    }
+    Ok(figures.map(|figures| quartiles(figures)[1]))
+}
+
+/// Milliseconds from a node's start until it is ready.
+async fn restart(cluster: &mut Cluster) -> Measured<f64> {
+    cluster.node(2).terminate(READY_WITHIN).await?;
+    let began = Instant::now();
+    cluster.node(2).start()?;
+    cluster.node_ready(2).await?;
+    Ok(began.elapsed().as_secs_f64() * 1e3)
+}
