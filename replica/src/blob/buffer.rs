@@ -2,51 +2,68 @@
 //! wants them to.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes, BytesMut};
 use parking_lot::Mutex;
 
 use crate::file::ALIGNED;
 
 /// Bytes of a buffer: whole blocks, and a multiple of [`ALIGNED`].
 pub(super) const RUN: usize = 256 << 10;
+/// Bytes of the buffers that are used again. The system gives memory only for those that ever were.
+const KEPT: usize = 16 << 20;
+const HUGE_PAGE: usize = 2 << 20;
 
 /// Buffers of [`RUN`] bytes.
 pub(super) struct Buffers {
-    /// How many are kept for later.
-    keep: usize,
-    free: Mutex<Vec<Box<[u8]>>>,
+    /// Made with the first blob; the next to be used is the last.
+    free: LazyLock<Mutex<Vec<BytesMut>>>,
 }
 
 impl Buffers {
-    pub fn new(keep: usize) -> Arc<Self> {
-        Arc::new(Self { keep, free: Mutex::default() })
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self { free: LazyLock::new(Self::make) })
     }
 
-    /// A buffer whose content is whatever was last in it. Small ones are made to measure and not kept.
+    fn make() -> Mutex<Vec<BytesMut>> {
+        let mut all = aligned(KEPT, HUGE_PAGE);
+        // Each page of a direct write is pinned and named to the device by itself.
+        #[cfg(target_os = "linux")]
+        // SAFETY: the memory is ours, and this advice changes none of it. Where it is not taken, pages stay small.
+        unsafe {
+            libc::madvise(all.as_mut_ptr().cast(), KEPT, libc::MADV_HUGEPAGE);
+        }
+        Mutex::new((0..KEPT / RUN).rev().map(|number| all.split_off(number * RUN)).collect())
+    }
+
+    /// A buffer whose content is whatever was last in it. Small ones are made to measure, as all are while none is free.
     pub fn take(self: &Arc<Self>, len: usize) -> Buffer {
         debug_assert!(len <= RUN);
-        if len < RUN / 2 {
-            return Buffer { bytes: vec![0; len].into(), start: 0, len, home: None };
+        match (len >= RUN / 2).then(|| self.free.lock().pop()).flatten() {
+            Some(bytes) => Buffer { bytes, len, home: Some(self.clone()) },
+            None => Buffer { bytes: aligned(len, ALIGNED), len, home: None },
         }
-        let bytes = self.free.lock().pop().unwrap_or_else(|| vec![0; RUN + ALIGNED].into());
-        let start = bytes.as_ptr().align_offset(ALIGNED);
-        Buffer { bytes, start, len, home: Some(self.clone()) }
     }
+}
+
+fn aligned(len: usize, to: usize) -> BytesMut {
+    let mut bytes = BytesMut::zeroed(len + to);
+    bytes.advance(bytes.as_ptr().align_offset(to));
+    bytes.truncate(len);
+    bytes
 }
 
 /// A buffer; goes back when the last [`Bytes`] of it is dropped.
 pub(super) struct Buffer {
-    bytes: Box<[u8]>,
-    start: usize,
+    bytes: BytesMut,
     len: usize,
     home: Option<Arc<Buffers>>,
 }
 
 impl Buffer {
     pub fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.bytes[self.start..][..self.len]
+        &mut self.bytes[..self.len]
     }
 
     pub fn freeze(self) -> Bytes {
@@ -56,16 +73,14 @@ impl Buffer {
 
 impl AsRef<[u8]> for Buffer {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes[self.start..][..self.len]
+        &self.bytes[..self.len]
     }
 }
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        let Some(home) = &self.home else { return };
-        let mut free = home.free.lock();
-        if free.len() < home.keep {
-            free.push(std::mem::take(&mut self.bytes));
+        if let Some(home) = &self.home {
+            home.free.lock().push(std::mem::take(&mut self.bytes));
         }
     }
 }

@@ -106,7 +106,7 @@ impl BlobStore {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
             syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
-            buffers: Buffers::new(64),
+            buffers: Buffers::new(),
             files,
             clock,
             dir,
