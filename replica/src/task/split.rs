@@ -30,7 +30,7 @@ const SOON: Duration = Duration::from_millis(50);
 /// After something went wrong.
 const AGAIN: Duration = Duration::from_secs(10);
 /// Preparing rests so many times as long as it works: clients go first.
-const REST: u32 = 3;
+const REST: u32 = 5;
 /// Blobs that get their second name together.
 const TOGETHER: usize = 4096;
 /// A split that does not come nearer for so long is given up.

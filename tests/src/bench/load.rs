@@ -151,7 +151,7 @@ impl Target {
     }
 
     fn call(&self, method: Method, size: u64, number: u64) -> Call {
-        let key = format!("d{}-{}/obj{number:07}", number % self.directories, size_name(size));
+        let key = format!("d{}/{}-{number:07}", number % self.directories, size_name(size));
         let call = Call::object(method, &self.bucket_of(number), &key);
         self.headers.iter().fold(call, |call, (name, value)| call.header(name, value))
     }
@@ -203,7 +203,7 @@ impl Client {
                 90..=94 => self.head().await,
                 _ => {
                     self.token = None;
-                    let prefix = format!("d{}-{}/", self.rng.below(self.target.directories), size_name(self.case.size));
+                    let prefix = format!("d{}/{}-", self.rng.below(self.target.directories), size_name(self.case.size));
                     self.list(&prefix).await
                 }
             },

@@ -1,37 +1,38 @@
 //! Whether an operation costs more in a cluster that holds a hundred times as much: two clusters side by side, in turns.
 
+use futures::future::try_join;
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use super::Measured;
 use super::compare::quartiles;
-use super::load::{Case, Kind};
+use super::load::{self, Case, Kind, Target};
 use super::subject::Subject;
 use crate::cluster::{Cluster, Options, READY_WITHIN};
 
 /// Bytes of an object: it is rows that count.
 const SIZE: u64 = 100;
 
-/// What the larger cluster holds.
+/// What the larger cluster holds. Each bucket has one folder, which lies in one shard: the hardest case.
 pub struct Shape {
     /// What there is much of.
     pub name: &'static str,
     objects: u64,
-    directories: u64,
     buckets: u64,
 }
 
 /// All of them.
 pub const SHAPES: [Shape; 3] = [
-    Shape { name: "100,000 objects in a folder", objects: 100_000, directories: 1, buckets: 1 },
-    Shape { name: "10,000 buckets", objects: 100_000, directories: 1, buckets: 10_000 },
-    Shape { name: "a million objects", objects: 1_000_000, directories: 97, buckets: 1 },
+    Shape { name: "100,000 objects in a folder", objects: 100_000, buckets: 1 },
+    Shape { name: "10,000 buckets", objects: 100_000, buckets: 10_000 },
+    Shape { name: "a million objects", objects: 1_000_000, buckets: 1 },
 ];
 
 /// The head of the table.
 pub const HEAD: &str = "µs of CPU an operation: with a hundredth → with all (ratio)\n\n\
     | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
 
-/// The line of a shape.
+/// The line of a shape, and with one bucket what a split of its shard costs.
 pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<String> {
     let large = Cluster::start_with(options.clone()).await?;
     let mut clusters = [Cluster::start_with(options.clone()).await?, large];
@@ -48,7 +49,7 @@ pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options
     };
     let mut filling = [0.0; 2];
     for (at, subject) in subjects.iter_mut().enumerate() {
-        (subject.target.buckets, subject.target.directories) = (shape.buckets.div_ceil(parts[at]), shape.directories);
+        (subject.target.buckets, subject.target.directories) = (shape.buckets.div_ceil(parts[at]), 1);
         subject.make_buckets().await?;
         filling[at] = subject.fill(&case(Kind::Create, at)).await?.cpu_us_per_op;
     }
@@ -62,7 +63,58 @@ pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options
     figures.extend([medians(turns, async |at| restart(&mut clusters[at]).await).await?, memory]);
     let cells: Vec<_> =
         figures.iter().map(|[small, large]| format!("{small:.0} → {large:.0} ({:.1})", large / small)).collect();
-    Ok(format!("| {} | {} |", shape.name, cells.join(" | ")))
+    let mut lines = format!("| {} | {} |", shape.name, cells.join(" | "));
+    if shape.buckets == 1 {
+        for (cluster, subject) in clusters.iter_mut().zip(&subjects) {
+            cluster.ready().await?;
+            lines += &format!("\n{}", split(cluster, options.shards, &subject.target).await?);
+        }
+    }
+    Ok(lines)
+}
+
+/// Splits the shard that holds something, while clients put into it without a pause.
+async fn split(cluster: &Cluster, shards: u32, target: &Target) -> Measured<String> {
+    let command = async |words: &[&str]| -> Measured<String> {
+        let (code, said) = cluster.holdfast(0, &[&["cluster", "split"], words].concat()).await?;
+        if code == Some(0) { Ok(said) } else { Err(said.into()) }
+    };
+    let mut holder = None;
+    for shard in (1..=shards).map(|shard| shard.to_string()) {
+        let said = command(&[&shard, "--dry-run"]).await?;
+        holder = holder.or((!said.contains("about 0 ")).then_some((shard, said)));
+    }
+    let (shard, halves) = holder.ok_or("no shard holds anything")?;
+    let rest = async {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        Ok(())
+    };
+    let before = p99_ms(target, rest).await?;
+    let began = Instant::now();
+    let during = p99_ms(target, command(&[&shard])).await?;
+    Ok(format!(
+        "  {}: {:.0?}, the cut {:?} ms; p99 of a 4 KiB PUT {during:.1} ms, before {before:.1}",
+        halves.trim(),
+        began.elapsed(),
+        cluster.cuts()
+    ))
+}
+
+/// Of PUTs by one client at each gateway, until `event` is over.
+async fn p99_ms<T>(target: &Target, event: impl Future<Output = Measured<T>>) -> Measured<f64> {
+    let (clients, span) = (target.gateways.len() as u32, Duration::from_millis(500));
+    let case = Case { kind: Kind::Put, size: 4096, clients, objects: 100, span, operations: None };
+    let over = Cell::new(false);
+    let putting = async {
+        let mut all = load::run(target, &case).await;
+        while !over.get() && all.first_error.is_none() {
+            let next = load::run(target, &case).await;
+            all.latency += next.latency;
+            all.first_error = next.first_error;
+        }
+        all.first_error.map_or(Ok(all.latency.value_at_quantile(0.99) as f64 / 1e3), |error| Err(error.into()))
+    };
+    Ok(try_join(putting, async { event.await.map(|_| over.set(true)) }).await?.0)
 }
 
 async fn medians(turns: usize, mut measure: impl AsyncFnMut(usize) -> Measured<f64>) -> Measured<[f64; 2]> {

@@ -327,6 +327,13 @@ impl Cluster {
         Ok((output.status.code(), String::from_utf8_lossy(&printed).into_owned()))
     }
 
+    /// Of each split, the milliseconds from proposing its entry until the map shows it: the half that moves waits less.
+    pub fn cuts(&self) -> Vec<u64> {
+        let logs: String = self.nodes().map(|node| node.log_tail(usize::MAX)).collect();
+        let numbers = logs.lines().filter_map(|line| line.split_once("a shard was split")?.1.split_once("ms"));
+        numbers.filter_map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).find_map(|n| n.parse().ok())).collect()
+    }
+
     /// The sum of the samples of a metric on node number `at`; `None` if it has none.
     pub async fn metric(&self, at: usize, name: &str) -> Result<Option<f64>, ClusterError> {
         self.metrics(at, |metric| metric == name).await

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use crate::client::raw::{Call, Raw};
 use crate::client::sign::Keys;
+use crate::storm::rounds;
 
 /// Moments at which writes to each group succeeded.
 type Successes = Arc<Mutex<BTreeMap<GroupId, Vec<Instant>>>>;
@@ -143,7 +144,9 @@ async fn probe(
             }
             _ => {}
         }
-        tokio::time::sleep(if gateways.len() > 1 { PAUSE } else { PAUSE_OF_MANY }).await;
+        let pause = if gateways.len() > 1 { PAUSE } else { PAUSE_OF_MANY };
+        // The long form reports the gaps; the short one only bounds them, beside other tests.
+        tokio::time::sleep(if rounds(1) > 1 { pause } else { 5 * pause }).await;
     }
 }
 

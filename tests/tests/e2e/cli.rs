@@ -97,12 +97,11 @@ async fn files_of_every_size_go_up_and_come_back() {
         let aws = Aws::new(cluster)?;
         aws.run(0, &["s3", "mb", "s3://files"]).await?;
         for (at, size) in [0, 1, 65_535, 65_536, 65_537, 8 << 20, (8 << 20) + 1].into_iter().enumerate() {
-            let (up, down, url) = (format!("up{size}"), format!("down{size}"), format!("s3://files/dir{at}/f{size}"));
-            aws.file(&up, at as u64, size)?;
-            aws.run(at, &["s3", "cp", &up, &url, "--no-progress"]).await?;
-            aws.run(at + 1, &["s3", "cp", &url, &down, "--no-progress"]).await?;
-            aws.same(&up, &down).await?;
+            aws.file(&format!("up/dir{at}/f{size}"), at as u64, size)?;
         }
+        aws.run(1, &["s3", "cp", "--recursive", "up", "s3://files", "--no-progress"]).await?;
+        aws.run(2, &["s3", "cp", "--recursive", "s3://files", "down", "--no-progress"]).await?;
+        assert!(tree(&aws.dir.join("up"))? == tree(&aws.dir.join("down"))?, "other files have come back");
         let listed = aws.run(1, &["s3", "ls", "--recursive", "s3://files"]).await?;
         assert_eq!(listed.lines().count(), 7, "{listed}");
         assert!(listed.contains("65536 dir3/f65536"), "{listed}");
@@ -111,7 +110,7 @@ async fn files_of_every_size_go_up_and_come_back() {
 
         aws.run(0, &["s3", "mv", "s3://files/dir2/f65535", "s3://files/moved/f"]).await?;
         aws.run(1, &["s3", "cp", "s3://files/moved/f", "moved"]).await?;
-        aws.same("up65535", "moved").await?;
+        aws.same("up/dir2/f65535", "moved").await?;
         assert!(aws.run(2, &["s3", "ls", "s3://files/dir2/f65535"]).await.is_err());
 
         let url = aws.run(0, &["s3", "presign", "s3://files/dir4/f65537"]).await?;
@@ -122,7 +121,7 @@ async fn files_of_every_size_go_up_and_come_back() {
         assert_eq!(status, StatusCode::OK, "{url}");
         let fetched = Command::new("curl").args(["-sf", "-o", "fetched", url.trim()]).current_dir(&aws.dir).status();
         assert!(fetched.await?.success());
-        aws.same("up65537", "fetched").await?;
+        aws.same("up/dir4/f65537", "fetched").await?;
 
         aws.run(0, &["s3", "rm", "--recursive", "s3://files"]).await?;
         assert_eq!(aws.run(1, &["s3", "ls", "--recursive", "s3://files"]).await.unwrap_or_default(), "");

@@ -10,8 +10,8 @@ use holdfast_tests::cluster::ports::Ports;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// It takes 35 s on a quiet machine.
-const WITHIN: Duration = Duration::from_secs(240);
+/// Ends one that hangs: it takes a minute alone, and two beside other tests.
+const WITHIN: Duration = Duration::from_secs(600);
 
 #[tokio::test]
 async fn the_documented_life_of_a_cluster() {

@@ -2,16 +2,13 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::try_join;
-use holdfast_tests::bench::load::{self, Target};
-use holdfast_tests::client::meanwhile::meanwhile;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::history::gap::percentile;
 use holdfast_tests::storm::Storm;
 use http::Method;
 
@@ -76,13 +73,6 @@ async fn command(cluster: &Cluster, args: &[&str]) -> Result<String, Failure> {
     Ok(said)
 }
 
-/// Of each split, the milliseconds from proposing its entry until the map shows it: the half that moves waits less.
-fn cuts(cluster: &Cluster) -> Vec<u64> {
-    let logs: String = cluster.nodes().map(|node| node.log_tail(usize::MAX)).collect();
-    let numbers = logs.lines().filter_map(|line| line.split_once("a shard was split")?.1.split_once("ms"));
-    numbers.filter_map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).find_map(|n| n.parse().ok())).collect()
-}
-
 async fn bucket(cluster: &Cluster) -> Result<Raw, Failure> {
     let mut raw = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), TIMEOUT);
     let made = raw.call(Call::bucket(Method::PUT, "split")).await?;
@@ -118,7 +108,7 @@ async fn ten_splits_under_load_are_noticed_by_nobody() {
         assert_eq!(cluster.status(0).await?.groups.len(), 5 + SPLITS as usize);
         cluster.ready().await?;
         let answers = storm.judged_answers(cluster).await?;
-        println!("FIGURE ten splits under load: answers {answers}, {looks} listings, cuts in ms {:?}", cuts(cluster));
+        println!("FIGURE ten splits under load: answers {answers}, {looks} listings, cuts in ms {:?}", cluster.cuts());
         let failed: Vec<_> = answers
             .iter()
             .filter(|(told, _)| told.status >= 500 || told.status == 0 || told.code == "SlowDown")
@@ -127,29 +117,4 @@ async fn ten_splits_under_load_are_noticed_by_nobody() {
         Ok(())
     })
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "minutes, and only with an optimised program in TEST_BINARY"]
-async fn a_million_rows_split_as_a_thousand_do() {
-    for rows in [1000, 1_000_000] {
-        on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
-            bucket(cluster).await?;
-            let (gateways, keys) = (cluster.gateways(), cluster.keys().clone());
-            let filled = load::fill(&Target::new(gateways.clone(), keys.clone(), "split", 16), 16, rows).await;
-            assert!(filled.operations >= rows, "{} rows: {:?}", filled.operations, filled.first_error);
-            let (_, before) = meanwhile(&gateways, &keys, "split", tokio::time::sleep(Duration::from_secs(15))).await;
-            let began = Instant::now();
-            let (done, during) = meanwhile(&gateways, &keys, "split", command(cluster, &["cluster", "split", "1"])).await;
-            done?;
-            let [before, p99] = [&before, &during].map(|asked| percentile(&asked.puts(), 99));
-            println!(
-                "FIGURE {rows} rows split in {:.1?}, the cut in {:?} ms: p99 of a PUT {p99:.1?}, before {before:.1?}; longest {:.1?}",
-                began.elapsed(), cuts(cluster), percentile(&during.took, 100),
-            );
-            assert_eq!(during.failed, Vec::<String>::new());
-            Ok(())
-        })
-        .await;
-    }
 }

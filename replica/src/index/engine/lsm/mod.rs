@@ -11,6 +11,7 @@
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the engine opens its files itself")]
 
 mod litter;
+mod pace;
 mod pins;
 mod stored;
 mod upkeep;
@@ -20,7 +21,7 @@ use std::io;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use lsm_tree::config::CompressionPolicy;
@@ -30,6 +31,7 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
+use self::pace::Pace;
 use self::pins::{Pin, Pins};
 use self::upkeep::{Upkeep, Wait};
 use super::{Durability, Engine, EngineError, EngineStats, Mutation, Row, Space, Stored, Trouble, View};
@@ -74,6 +76,8 @@ struct Shared {
     /// Held while a batch goes in and while buffers are changed.
     writer: Mutex<()>,
     pins: Arc<Pins>,
+    /// Somebody waits for the merge that is under way.
+    closing: AtomicBool,
 }
 
 impl Shared {
@@ -116,6 +120,7 @@ impl Lsm {
         // Values that are kept apart are bodies, most of which do not compress. Tables of the first levels are soon merged.
         let separation =
             KvSeparationOptions::default().separation_threshold(SEPARATE_FROM).compression(CompressionType::None);
+        let pace = Arc::new(Pace::default());
         let tree = Config::new(directory.join("tree"), numbers.clone(), SequenceNumberCounter::default())
             .use_cache(cache.clone())
             .data_block_compression_policy(CompressionPolicy::new([
@@ -124,6 +129,7 @@ impl Lsm {
                 CompressionType::Lz4,
             ]))
             .with_kv_separation(Some(separation))
+            .with_compaction_filter_factory(Some(pace.clone()))
             .open()?;
         // Above every number in the tree, and above 0, at which nothing is seen.
         numbers.fetch_max(tree.get_highest_seqno().map_or(1, |highest| highest + 1));
@@ -136,7 +142,9 @@ impl Lsm {
             buffered: AtomicU64::new(0),
             writer: Mutex::default(),
             pins: Arc::new(Pins::default()),
+            closing: AtomicBool::new(false),
         });
+        pace.follow(&shared);
         let upkeep = Upkeep::start(shared.clone())?;
         Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
     }

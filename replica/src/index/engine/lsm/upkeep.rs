@@ -115,6 +115,7 @@ impl Upkeep {
 
     /// Ends both when they have finished what they are at.
     pub fn stop(&self) {
+        self.common.shared.closing.store(true, Ordering::Relaxed);
         self.common.state.lock().stopped = true;
         self.common.changed.notify_all();
         for thread in self.threads.lock().drain(..) {
