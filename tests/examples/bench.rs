@@ -193,7 +193,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Some(Figure::Scale) => {
             println!("{}", scale::HEAD);
             for shape in scale::SHAPES.iter().filter(|shape| asked(shape.name)) {
-                println!("{}", scale::line(shape, span, arguments.turns, &options).await?);
+                scale::print(shape, span, arguments.turns, &options).await?;
             }
             return Ok(());
         }

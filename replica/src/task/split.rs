@@ -30,7 +30,7 @@ const SOON: Duration = Duration::from_millis(50);
 /// After something went wrong.
 const AGAIN: Duration = Duration::from_secs(10);
 /// Preparing rests so many times as long as it works: clients go first.
-const REST: u32 = 5;
+const REST: u32 = 3;
 /// Blobs that get their second name together.
 const TOGETHER: usize = 4096;
 /// A split that does not come nearer for so long is given up.
@@ -101,7 +101,10 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
     while group.index().planned() == Some(split) {
         host.blobs().check_space().map_err(|error| error.to_string())?;
         let began = Instant::now();
-        let Some(prepared) = group.index().prepare().map_err(|error| error.to_string())? else { break };
+        // Rows and bodies may have to come from the disk.
+        let index = group.index().clone();
+        let prepared = host.tasks().lane.run(move || index.prepare()).await;
+        let Some(prepared) = prepared.map_err(|error| error.to_string())? else { break };
         blobs.append(&mut group.index().to_be_shared());
         if blobs.len() >= TOGETHER || prepared.ready && !blobs.is_empty() {
             let together = std::mem::take(&mut blobs);

@@ -1,6 +1,7 @@
 //! Whether an operation costs more in a cluster that holds a hundred times as much: two clusters side by side, in turns.
 
 use futures::future::try_join;
+use hdrhistogram::Histogram;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,8 @@ use crate::cluster::{Cluster, Options, READY_WITHIN};
 
 /// Bytes of an object: it is rows that count.
 const SIZE: u64 = 100;
+/// Bytes of those that are put during a split.
+const PUT: u64 = 4096;
 
 /// What the larger cluster holds. Each bucket has one folder, which lies in one shard: the hardest case.
 pub struct Shape {
@@ -32,11 +35,11 @@ pub const SHAPES: [Shape; 3] = [
 pub const HEAD: &str = "µs of CPU an operation: with a hundredth → with all (ratio)\n\n\
     | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
 
-/// The line of a shape, and with one bucket what a split of its shard costs.
-pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<String> {
+/// Prints the line of a shape, and with one bucket what a split of its shard costs.
+pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<()> {
     let large = Cluster::start_with(options.clone()).await?;
     let mut clusters = [Cluster::start_with(options.clone()).await?, large];
-    let mut subjects = clusters.each_ref().map(|cluster| Subject::of(cluster, SIZE));
+    let mut subjects = clusters.each_ref().map(|cluster| Subject::of(cluster, PUT));
     let parts = [100, 1];
     let case = |kind, at: usize| Case {
         kind,
@@ -44,8 +47,8 @@ pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options
         clients: if kind == Kind::List { 1 } else { 32 },
         objects: shape.objects / parts[at],
         span,
-        // No more than the smaller one has.
-        operations: (kind == Kind::Delete).then_some(shape.objects / parts[0] / turns as u64),
+        // Most of what the smaller one has.
+        operations: (kind == Kind::Delete).then_some(shape.objects / parts[0] / (turns as u64 + 1)),
     };
     let mut filling = [0.0; 2];
     for (at, subject) in subjects.iter_mut().enumerate() {
@@ -63,18 +66,18 @@ pub async fn line(shape: &Shape, span: Duration, turns: usize, options: &Options
     figures.extend([medians(turns, async |at| restart(&mut clusters[at]).await).await?, memory]);
     let cells: Vec<_> =
         figures.iter().map(|[small, large]| format!("{small:.0} → {large:.0} ({:.1})", large / small)).collect();
-    let mut lines = format!("| {} | {} |", shape.name, cells.join(" | "));
+    println!("| {} | {} |", shape.name, cells.join(" | "));
     if shape.buckets == 1 {
-        for (cluster, subject) in clusters.iter_mut().zip(&subjects) {
+        for (cluster, subject) in clusters.iter_mut().zip(&mut subjects) {
             cluster.ready().await?;
-            lines += &format!("\n{}", split(cluster, options.shards, &subject.target).await?);
+            println!("{}", split(cluster, options.shards, &mut subject.target).await?);
         }
     }
-    Ok(lines)
+    Ok(())
 }
 
 /// Splits the shard that holds something, while clients put into it without a pause.
-async fn split(cluster: &Cluster, shards: u32, target: &Target) -> Measured<String> {
+async fn split(cluster: &Cluster, shards: u32, target: &mut Target) -> Measured<String> {
     let command = async |words: &[&str]| -> Measured<String> {
         let (code, said) = cluster.holdfast(0, &[&["cluster", "split"], words].concat()).await?;
         if code == Some(0) { Ok(said) } else { Err(said.into()) }
@@ -101,18 +104,19 @@ async fn split(cluster: &Cluster, shards: u32, target: &Target) -> Measured<Stri
 }
 
 /// Of PUTs by one client at each gateway, until `event` is over.
-async fn p99_ms<T>(target: &Target, event: impl Future<Output = Measured<T>>) -> Measured<f64> {
+async fn p99_ms<T>(target: &mut Target, event: impl Future<Output = Measured<T>>) -> Measured<f64> {
     let (clients, span) = (target.gateways.len() as u32, Duration::from_millis(500));
-    let case = Case { kind: Kind::Put, size: 4096, clients, objects: 100, span, operations: None };
+    let case = Case { kind: Kind::Create, size: PUT, clients, objects: 0, span, operations: None };
     let over = Cell::new(false);
     let putting = async {
-        let mut all = load::run(target, &case).await;
-        while !over.get() && all.first_error.is_none() {
-            let next = load::run(target, &case).await;
-            all.latency += next.latency;
-            all.first_error = next.first_error;
+        let mut latency = Histogram::<u64>::new(3)?;
+        while !over.get() {
+            let outcome = load::run(target, &case).await;
+            outcome.first_error.map_or(Ok(()), Err)?;
+            target.first += outcome.operations;
+            latency += outcome.latency;
         }
-        all.first_error.map_or(Ok(all.latency.value_at_quantile(0.99) as f64 / 1e3), |error| Err(error.into()))
+        Ok(latency.value_at_quantile(0.99) as f64 / 1e3)
     };
     Ok(try_join(putting, async { event.await.map(|_| over.set(true)) }).await?.0)
 }

@@ -32,7 +32,7 @@ use half::Half;
 use home::Placements;
 pub use middle::middle;
 
-/// Rows looked at in one step, which takes a thread from clients for half a millisecond. Tests have few, and are to see what changes in the middle of it.
+/// Rows looked at in one step, which takes a core for half a millisecond. Tests have few, and are to see what changes in the middle of it.
 const ROWS: usize = if cfg!(test) { 3 } else { 48 };
 /// Bytes of their values, at which a step ends.
 const BYTES: usize = 256 << 10;
@@ -55,6 +55,8 @@ pub(super) struct Halving {
     rows: u64,
     /// Those that had come when the last view was taken.
     renewed_at: u64,
+    /// More had changed by then than was copied from the view before.
+    outrun: bool,
     /// How much had changed when that was last looked at.
     behind: usize,
     /// What the child names and may have no bytes of under its own name yet.
@@ -98,6 +100,7 @@ impl Halving {
             newer: None,
             rows: 0,
             renewed_at: 0,
+            outrun: false,
             behind: usize::MAX,
             blobs: Vec::new(),
             torn: false,
@@ -106,6 +109,7 @@ impl Halving {
 
     /// What the halves show from now on, but for these rows.
     fn renew(&mut self, newer: Reader, mut touched: BTreeSet<Suffix>) {
+        self.outrun = touched.len() as u64 > self.rows - self.renewed_at;
         (self.behind, self.renewed_at) = (touched.len(), self.rows);
         if let Some(next) = &self.next {
             // Those are still to come, and come as they are then. A blob has its row as soon as something names it.
@@ -126,6 +130,14 @@ impl Halving {
     /// Whether it is time for the next view, with so many rows changed since the last.
     fn wants_view(&self, touched: usize) -> bool {
         self.newer.is_none() && (self.next.is_none() || touched >= FEW || self.rows - self.renewed_at >= PER_VIEW)
+    }
+
+    fn is_urgent(&self) -> bool {
+        match self.next {
+            // Copying goes at least as fast as rows change, or it would never reach the end of a table that grows.
+            Some(_) => self.outrun,
+            None => self.newer.is_some(),
+        }
     }
 
     /// Does a little. After an error the halves are worth nothing.
@@ -268,8 +280,7 @@ impl Index {
     /// Whether the next step of [`prepare`](Self::prepare) must not wait: writes would outrun it, and what is missing at the split
     /// clients wait for.
     pub fn is_catching_up(&self) -> bool {
-        let urgent = |halving: &Halving| halving.newer.is_some() && (halving.next.is_none() || halving.behind >= FEW);
-        self.0.halving.lock().as_ref().is_some_and(urgent)
+        self.0.halving.lock().as_ref().is_some_and(Halving::is_urgent)
     }
 
     /// For a group that begins empty here, to be filled by its leader: a parent that comes to its split later, replaying its

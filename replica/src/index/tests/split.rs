@@ -241,6 +241,24 @@ fn a_body_that_passes_from_row_to_row_stays_however_many_rows_lie_between() {
 }
 
 #[test]
+fn the_copy_ends_although_more_is_written_in_each_rest_than_a_step_brings() {
+    let mut member = Member::new();
+    member.apply(Command::PlanSplit(PLAN));
+    let mut keys = (0..).map(|number| format!("key-{number:05}"));
+    let mut write =
+        |member: &mut Member| keys.by_ref().take(5).for_each(|key| drop(member.apply(put(&key, inline("1")))));
+    (0..10).for_each(|_| write(&mut member));
+    let mut copied = Vec::new();
+    for _ in 0..500 {
+        copied.push(member.index.prepare().unwrap().unwrap().rows);
+        if !member.index.is_catching_up() {
+            write(&mut member);
+        }
+    }
+    assert!(copied[400] >= 50 && copied[400] == copied[499], "{copied:?}");
+}
+
+#[test]
 fn an_old_map_gives_no_range_back() {
     let mut member = Member::new();
     member.apply(Command::PlanSplit(PLAN));
