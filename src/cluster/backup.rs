@@ -1,10 +1,12 @@
 //! What a backup reads of the cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::try_join_all;
-use holdfast_cluster::membership::Link;
+use holdfast_cluster::membership::{Link, View};
 use holdfast_wire::backup::BackupRequest;
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Answer, Body};
@@ -12,10 +14,13 @@ use tokio::time::Instant;
 
 use super::{Cluster, OperationError};
 
+/// Long enough for an election, and for a node that has died to count as dead: a backup of hours meets both.
+const AGAIN_FOR: Duration = Duration::from_secs(6);
+
 impl Cluster {
     /// All rows of a group as of now, from any of its members: the log index of which they are, and the framed chunks.
     pub async fn cut(&self, group: GroupId) -> Result<(u64, Body), OperationError> {
-        match self.ask_member(group, BackupRequest::Cut { group }).await? {
+        match self.ask_member(group, &BackupRequest::Cut { group }).await? {
             (Response::Cut { index }, body) => Ok((index, body)),
             _ => Err(OperationError::OtherAnswer),
         }
@@ -23,7 +28,7 @@ impl Cluster {
 
     /// A whole blob, from any holder.
     pub async fn blob(&self, group: GroupId, blob: BlobId) -> Result<Body, OperationError> {
-        match self.ask_member(group, BackupRequest::Blob { group, blob }).await? {
+        match self.ask_member(group, &BackupRequest::Blob { group, blob }).await? {
             (Response::Done, body) => Ok(body),
             _ => Err(OperationError::OtherAnswer),
         }
@@ -31,24 +36,31 @@ impl Cluster {
 
     /// Has every living node keep its blobs for so long.
     pub async fn hold_blobs(&self, for_ms: u32) -> Result<(), OperationError> {
-        let view = self.heard()?;
-        let living = view.nodes().filter(|node| node.alive(Instant::now()));
-        let asked: Vec<_> = living.map(|node| ask(&node.link, BackupRequest::Hold { for_ms })).collect();
-        try_join_all(asked).await.map(drop).map_err(|error| OperationError::of(GroupId::ROOT, error))
+        self.heard()?;
+        let hold = |view: Arc<View>| async move {
+            let living = view.nodes().filter(|node| node.alive(Instant::now()));
+            let asked: Vec<_> = living.map(|node| ask(&node.link, BackupRequest::Hold { for_ms })).collect();
+            try_join_all(asked).await.map(drop)
+        };
+        let held = self.router.until_answered(Instant::now() + AGAIN_FOR, hold).await;
+        held.map_err(|error| OperationError::of(GroupId::ROOT, error))
     }
 
     /// Asks one living member after the other, until one answers.
-    async fn ask_member(&self, group: GroupId, request: BackupRequest) -> Result<(Response, Body), OperationError> {
-        let view = self.heard()?;
-        view.map().group(group).ok_or(OperationError::NoSuchGroup(group))?;
-        let mut last = OperationError::NoLeader(group);
-        for member in view.members(group, Instant::now()).collect::<Vec<_>>() {
-            match ask(member, request.clone()).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => last = OperationError::of(group, error),
+    async fn ask_member(&self, group: GroupId, request: &BackupRequest) -> Result<(Response, Body), OperationError> {
+        self.heard()?.map().group(group).ok_or(OperationError::NoSuchGroup(group))?;
+        let round = |view: Arc<View>| async move {
+            let mut last = CallError::NotLeader { leader: None };
+            for member in view.members(group, Instant::now()).collect::<Vec<_>>() {
+                match ask(member, request.clone()).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(error) => last = error,
+                }
             }
-        }
-        Err(last)
+            Err(last)
+        };
+        let answer = self.router.until_answered(Instant::now() + AGAIN_FOR, round).await;
+        answer.map_err(|error| OperationError::of(group, error))
     }
 }
 

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::lead::Lead;
-use super::retry::Backoff;
-use crate::membership::Link;
+use super::retry::{Backoff, Next, after_leader};
+use crate::membership::{Link, View};
 
 impl Router {
     /// Does `call` with whoever leads the group, and again as leaders change: it must bear repetition. It is told how long it
@@ -48,6 +48,24 @@ impl Router {
             self.core.call(&link, request.clone(), Body::empty(), within).await.map(|(response, ..)| response)
         };
         self.at_leader(group, Duration::MAX, deadline, call).await
+    }
+
+    /// Does `call` by the newest view, and again while its error may pass: it must bear repetition.
+    ///
+    /// # Errors
+    /// The first that would not pass, or that comes after `deadline`.
+    pub async fn until_answered<T, F>(&self, deadline: Instant, call: impl Fn(Arc<View>) -> F) -> Result<T, CallError>
+    where
+        F: Future<Output = Result<T, CallError>>,
+    {
+        let mut backoff = Backoff::new();
+        loop {
+            match call(self.core.view()).await {
+                Err(error) if after_leader(&error) != Next::GiveUp && Instant::now() < deadline => {}
+                answer => return answer,
+            }
+            tokio::time::sleep(backoff.pause(self.core.chance())).await;
+        }
     }
 
     /// The answers of all shards' leaders to one strong read; together they cover every key once.

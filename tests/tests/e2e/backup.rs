@@ -76,6 +76,22 @@ async fn whole(cluster: &Cluster, at: usize) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_outlasts_the_death_of_a_leader() {
+    on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
+        let mut s3 = client(cluster, 0);
+        s3.call(Call::bucket(Method::PUT, "photos")).await?;
+        put(&mut s3, &mut Objects::new(), "photos", "large".to_owned(), vec![7; 100_000]).await?;
+        let leader = cluster.leader(1, Duration::from_secs(10)).await?;
+        let place = cluster.dir().join("backups").display().to_string();
+        cluster.node(leader).kill();
+        let made = holdfast(cluster, (leader + 1) % 3, &["backup", "create", &place]).await?;
+        assert_eq!(made["copied_blobs"], 1, "{made}");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_cluster_comes_back_from_its_backup() {
     on_cluster(Options { shards: 2, ..Options::default() }, async |cluster| -> Test {
         let (mut objects, mut rng) = (Objects::new(), Rng::new(5));
