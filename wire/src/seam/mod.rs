@@ -8,6 +8,7 @@ mod gated;
 mod memory;
 mod net;
 mod random;
+mod trickle;
 pub mod turns;
 
 use std::sync::Arc;

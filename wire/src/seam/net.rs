@@ -71,6 +71,7 @@ mod tcp {
     use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 
     use super::*;
+    use crate::seam::trickle::Trickle;
 
     fn alive() -> TcpKeepalive {
         TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6)
@@ -140,7 +141,7 @@ mod tcp {
     fn taken(stream: TcpStream, from: SocketAddr) -> io::Result<Accepted> {
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&alive())?;
-        Ok((Box::new(stream), (from.ip().to_canonical(), from.port()).into()))
+        Ok((Box::new(Trickle::new(stream)), (from.ip().to_canonical(), from.port()).into()))
     }
 
     impl Listener for TcpListener {
@@ -196,7 +197,6 @@ mod tests {
     }
 
     #[tokio::test]
-
     async fn who_has_connected_is_there_at_once() {
         let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
         assert!(listener.accepted().is_none());
