@@ -85,7 +85,9 @@ pub enum SplitRefusal {
     #[error("shard {0} is being split: one shard at a time")]
     UnderWay(GroupId),
     /// All that it holds belongs together.
-    #[error("shard {0} holds nothing that could be divided: directories of older buckets stay whole")]
+    #[error(
+        "shard {0} holds nothing that could be divided: that takes two keys, or two directories of an older bucket"
+    )]
     Indivisible(GroupId),
     /// Somebody could not read what it would store.
     #[error("{0}")]

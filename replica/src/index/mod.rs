@@ -8,6 +8,7 @@ mod anew;
 pub mod apply;
 mod chunk;
 pub mod command;
+mod decide;
 mod deleted;
 mod due;
 pub mod engine;
@@ -46,12 +47,13 @@ use holdfast_wire::usage::BucketUsage;
 use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::Xxh3;
 
-use self::apply::{Changes, Draft, Place};
-use self::command::{Envelope, Outcome};
+use self::apply::Changes;
+use self::command::Outcome;
+use self::decide::{Decided, chain, decide};
 use self::engine::{Durability, Engine, EngineError, Mutation, Space, Trouble};
 use self::key::{PREFIX, Suffix, Table};
 use self::leftover::Leftovers;
-use self::record::{Progress, Seen};
+use self::record::Progress;
 use self::requests::Requests;
 use self::resident::Resident;
 use self::rows::Rows;
@@ -115,7 +117,7 @@ pub enum Entry<'a> {
     Blank,
     /// A membership, as the raft adapter encodes it.
     Membership(Bytes),
-    /// The bytes of an [`Envelope`].
+    /// The bytes of an [`Envelope`](command::Envelope).
     Command(&'a [u8]),
 }
 
@@ -457,75 +459,6 @@ impl Index {
         };
         self.replace(state, Requests::default())
     }
-}
-
-/// What is to become of an entry.
-struct Decided {
-    outcome: Outcome,
-    changes: Changes,
-    /// The request to remember, with its time.
-    entering: Option<(holdfast_wire::id::RequestId, u64)>,
-    /// How many of the oldest requests to forget.
-    leaving: usize,
-}
-
-fn decide(
-    rows: Rows<'_>,
-    resident: &Resident,
-    requests: &Requests,
-    group: GroupId,
-    position: Position,
-    entry: &Entry<'_>,
-) -> Result<Decided, IndexError> {
-    let bytes = match entry {
-        Entry::Command(bytes) => bytes,
-        Entry::Blank | Entry::Membership(_) => {
-            return Ok(Decided { outcome: Outcome::None, changes: Changes::default(), entering: None, leaving: 0 });
-        }
-    };
-    let envelope = Envelope::decode(bytes).map_err(|_| IndexError::Undecodable { index: position.index })?;
-    let Envelope { request, now_ms, command } = envelope;
-    let form = command.form();
-    let mut draft = Draft::new(Place { group, position, now_ms }, rows, resident);
-    let Some(request) = request else {
-        let outcome = apply::apply(&mut draft, command)?;
-        draft.need(form);
-        return Ok(Decided { outcome, changes: draft.finish(), entering: None, leaving: 0 });
-    };
-    if let Some(first) = requests.find(request) {
-        apply::name_blobs(&mut draft, &command)?;
-        let seen: Option<Seen> = rows.record(&key::request(first))?;
-        let outcome = seen.ok_or(IndexError::Corrupt { table: Table::Requests as u8 })?.outcome;
-        return Ok(Decided { outcome, changes: draft.finish(), entering: None, leaving: 0 });
-    }
-    let outcome = apply::apply(&mut draft, command)?;
-    draft.need(form);
-    let mut leaving = 0;
-    for index in requests.leaving(now_ms) {
-        draft.remove(key::request(index));
-        leaving += 1;
-    }
-    let seen = Seen { request, at_ms: now_ms, outcome };
-    draft.put(key::request(position.index), &seen);
-    Ok(Decided { outcome: seen.outcome, changes: draft.finish(), entering: Some((request, now_ms)), leaving })
-}
-
-/// The state hash behind an entry.
-fn chain(hash: u64, index: u64, changes: &Changes) -> u64 {
-    let mut hasher = Xxh3::with_seed(hash);
-    hasher.update(&index.to_le_bytes());
-    let mut add = |space: Space, suffix: &[u8], value: Option<&Bytes>| {
-        hasher.update(&[space as u8, u8::from(value.is_some())]);
-        hasher.update(&(suffix.len() as u32).to_le_bytes());
-        hasher.update(suffix);
-        if let Some(value) = value {
-            hasher.update(&(value.len() as u32).to_le_bytes());
-            hasher.update(value);
-        }
-    };
-    changes.records.iter().for_each(|(suffix, value)| add(Space::Records, suffix, value.as_ref()));
-    changes.bodies.iter().for_each(|(number, value)| add(Space::Bodies, &number.to_le_bytes(), value.as_ref()));
-    hasher.digest()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use holdfast_wire::object::{NewBody, Source};
 use holdfast_wire::request::ListFrom;
 
-use super::command::Command;
+use super::command::{Command, Envelope};
 use super::engine::Memory;
 use super::*;
 
