@@ -43,9 +43,8 @@ AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
 build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
 # Tests of real processes wait for much of their time.
 TEST_THREADS ?= $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 2 : 8)))
-# But these need the machine to themselves. The proxy of `network` searches all processes for each connection; the namespaces of
-# `packets` would keep file systems mounted that `power` and `images` take off; `life` runs the manual's commands, which do not retry.
-ALONE := network:: packets:: power:: images:: life::
+# But these bound how long writes stand still under faults, which a crowded machine would add to: they run afterwards, two at a time.
+TIMED := network:: packets:: power:: images:: life::
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0
@@ -178,7 +177,7 @@ build-tests:
 
 # The last line says how many tests there were.
 check-tests: build-tests
-	.ci/count bash -c '"$$@" --test-threads $(TEST_THREADS) $(ALONE:%=--skip %); first=$$?; "$$@" --test-threads 1 $(ALONE) && exit $$first' - \
+	.ci/count bash -c '"$$@" --test-threads $(TEST_THREADS) $(TIMED:%=--skip %); first=$$?; "$$@" --test-threads 2 $(TIMED) && exit $$first' - \
 	  cargo test --workspace --tests --locked --no-fail-fast $(AS_PACKAGED) --
 
 search: toolchain

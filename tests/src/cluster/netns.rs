@@ -1,6 +1,6 @@
 //! A network of the test's own: a namespace for each node, joined by a bridge that this process reaches too. The bridge has
 //! a namespace of its own: in the machine's, its packets would pass rules that are not the test's (a Docker engine lets
-//! nothing be forwarded). Packets can be dropped, slowed and cut for real. Takes root, `ip`, `iptables` and `tc`; dropping
+//! nothing be forwarded). Packets can be dropped, slowed and cut for real. Takes root, `ip`, `nsenter`, `iptables` and `tc`; dropping
 //! it removes all of it.
 //!
 //! ```text
@@ -35,6 +35,15 @@ fn run(program: &str, arguments: &str) -> io::Result<String> {
     tool::run(program, &arguments.split_whitespace().collect::<Vec<_>>())
 }
 
+/// What has `nsenter` enter a namespace. `ip netns exec` would copy all mounts too, and keep disks mounted that other tests take off.
+fn entering(namespace: &str) -> String {
+    format!("--net=/run/netns/{namespace}")
+}
+
+fn run_in(namespace: &str, program: &str, arguments: &str) -> io::Result<String> {
+    run("nsenter", &format!("{} {program} {arguments}", entering(namespace)))
+}
+
 impl Network {
     /// Makes places for so many nodes.
     ///
@@ -64,7 +73,7 @@ impl Network {
     }
 
     fn on_switch(&self, words: &str) -> io::Result<()> {
-        run("ip", &format!("-n {} {words}", self.switch)).map(drop)
+        run_in(&self.switch, "ip", words).map(drop)
     }
 
     fn place(&mut self, at: usize, net: &str) -> io::Result<()> {
@@ -74,7 +83,7 @@ impl Network {
         self.on_switch(&format!("link add {port} type veth peer name net0 netns {namespace}"))?;
         self.on_switch(&format!("link set {port} master bridge up"))?;
         for words in ["link set lo up", &format!("addr add {address}/24 dev net0"), "link set net0 up"] {
-            run("ip", &format!("-n {namespace} {words}"))?;
+            run_in(&namespace, "ip", words)?;
         }
         self.iptables(self.nodes.len() - 1, "-L INPUT").map(drop)
     }
@@ -86,12 +95,12 @@ impl Network {
 
     /// What makes each node's process live in its place.
     pub fn wraps(&self) -> Vec<(usize, Vec<String>)> {
-        let words = |node: &Place| ["ip", "netns", "exec", &node.namespace].map(str::to_owned).to_vec();
+        let words = |node: &Place| vec!["nsenter".to_owned(), entering(&node.namespace)];
         self.nodes.iter().map(words).enumerate().collect()
     }
 
     fn inside(&self, at: usize, program: &str, arguments: &str) -> io::Result<String> {
-        run("ip", &format!("netns exec {} {program} {arguments}", self.nodes[at].namespace))
+        run_in(&self.nodes[at].namespace, program, arguments)
     }
 
     fn iptables(&self, at: usize, arguments: &str) -> io::Result<String> {
