@@ -21,7 +21,7 @@ use super::store::Store;
 use super::trailer::Trailer;
 use super::{BackupError, progress, remove};
 use crate::admin::backup::{Hold, INDEX};
-use crate::command::client::AdminClient;
+use crate::command::client::{AdminClient, ClientError};
 
 /// Blobs under way at once.
 const PARALLEL: usize = 8;
@@ -29,6 +29,8 @@ const PARALLEL: usize = 8;
 const HOLD_SECONDS: u32 = 600;
 /// A split that has begun is over, and shown to everybody, after so long.
 const SPLIT_WITHIN: Duration = Duration::from_secs(2);
+/// How often a stream is begun that breaks off.
+const ATTEMPTS: usize = 3;
 /// The longest chunk of rows.
 const CHUNK_MAX: usize = 64 << 20;
 
@@ -76,7 +78,7 @@ async fn make(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Ma
     let (mut held_ranges, mut given) = (BTreeMap::new(), Vec::new());
     let bar = progress::counter("rows");
     for id in ids {
-        let Cut { group, blobs, form, ranges } = cut(client, store, &name, id, &bar).await?;
+        let Cut { group, blobs, form, ranges } = anew(|| cut(client, store, &name, id, &bar)).await?;
         match ranges {
             Some(Ranges::Held(range)) => drop(held_ranges.insert(GroupId(id), range)),
             Some(Ranges::Given(map)) => given = map,
@@ -100,7 +102,7 @@ async fn make(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Ma
     wanted.retain(|blob, _| !held.contains(&manifest::blob_path(&blob.to_string())));
     let copied_bytes = wanted.values().map(|(_, len)| len).sum();
     let bar = progress::bar("blobs", copied_bytes);
-    let copies = wanted.iter().map(|(blob, (group, len))| copy(client, store, *group, *blob, *len, &bar));
+    let copies = wanted.iter().map(|(blob, (group, len))| anew(|| copy(client, store, *group, *blob, *len, &bar)));
     futures::stream::iter(copies).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     bar.finish_and_clear();
     let manifest = Manifest {
@@ -115,6 +117,17 @@ async fn make(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Ma
     };
     manifest.save(store).await?;
     Ok(manifest)
+}
+
+/// Copies something, and from its start again if the stream breaks: the node that it came from may have died, and others have the same.
+async fn anew<T, F: Future<Output = Result<T, BackupError>>>(copy: impl Fn() -> F) -> Result<T, BackupError> {
+    for _ in 1..ATTEMPTS {
+        match copy().await {
+            Err(BackupError::Cluster(ClientError::Unreachable { .. })) => {}
+            copied => return copied,
+        }
+    }
+    copy().await
 }
 
 /// `2026-11-20T16-59-03Z`.
@@ -229,6 +242,18 @@ mod tests {
     #[test]
     fn backups_are_named_by_their_time() {
         assert_eq!(name_of(1_795_191_543_999), "2026-11-20T16-19-03Z");
+    }
+
+    #[tokio::test]
+    async fn only_what_broke_off_is_copied_anew_and_not_for_ever() {
+        let broken: fn() -> ClientError = || ClientError::Unreachable { url: String::new(), reason: String::new() };
+        let refused = || ClientError::Refused(String::new());
+        for (error, failures, expected) in [(broken, 2, (true, 3)), (broken, 9, (false, 3)), (refused, 1, (false, 1))] {
+            let begun = std::cell::Cell::new(0);
+            let copy =
+                || async { if begun.replace(begun.get() + 1) < failures { Err(error().into()) } else { Ok(()) } };
+            assert_eq!((anew(copy).await.is_ok(), begun.get()), expected);
+        }
     }
 
     #[test]
