@@ -27,18 +27,17 @@ impl Trickle {
     }
 
     fn or_what_fits(&mut self, polled: Poll<io::Result<usize>>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        if polled.is_pending() && self.blocked_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
+        if polled.is_ready() {
+            self.blocked_since = None;
+            return polled;
+        }
+        if self.blocked_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
             return Poll::Pending;
         }
-        let written = match polled {
-            Poll::Ready(written) => written,
-            Poll::Pending => match SockRef::from(&self.stream).send_vectored(bytes) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
-                written => written,
-            },
-        };
-        self.blocked_since = None;
-        Poll::Ready(written)
+        match SockRef::from(&self.stream).send_vectored(bytes) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
+            written => Poll::Ready(written),
+        }
     }
 }
 
