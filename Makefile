@@ -43,8 +43,9 @@ AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
 build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
 # Tests of real processes wait for much of their time.
 TEST_THREADS ?= $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 2 : 8)))
-# But these bound how long writes stand still under faults, which a crowded machine would add to: they run afterwards, two at a time.
-TIMED := network:: packets:: power:: images:: life::
+# But these bound pauses and elections under faults, which a crowded machine would add to: they run afterwards, two at a time.
+TIMED := network:: packets:: power:: images:: life:: hosts::scarce faults::leaders faults::followers \
+  syscalls::a_node_whose syscalls::a_slow fault_api::a_leader
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0

@@ -118,7 +118,7 @@ async fn groups_begin_although_whoever_should_begin_them_lost_its_disk_after_it_
         cluster.start_node(at).await;
     }
     cluster.start_node(0).await;
-    cluster.wait_ready().await;
+    cluster.whole_again(3).await;
     let id = cluster.nodes[0].as_ref().unwrap().inner.host().unwrap().id();
     assert!(id.0 > 3, "a new id, not {id}");
     let bucket = cluster.create_bucket("photos").await;

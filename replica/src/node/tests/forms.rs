@@ -9,7 +9,7 @@ use holdfast_wire::transport::{Client, Remote, Target};
 use super::*;
 use crate::file;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     let secret = ClusterSecret::new("secret");
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;

@@ -148,6 +148,22 @@ impl Cluster {
         self.until("every node is ready", || self.running().all(|node| node.not_ready().is_none())).await;
     }
 
+    /// Until every node votes in its groups, and has their blobs. One that has joined is ready before that: it can ask others.
+    async fn whole_again(&self, voters: usize) {
+        let whole = |host: Arc<super::Host>| {
+            let groups = host.groups();
+            let everywhere = self.running().count() == voters;
+            let least = if everywhere { host.layout().borrow().map.groups.len() } else { 0 };
+            groups.len() >= least.max(1)
+                && groups.iter().all(|group| {
+                    let voting = group.status().voters;
+                    voting.len() == voters && voting.contains(&host.id()) && host.repair().missing(group.id()) == 0
+                })
+        };
+        self.until("all hold everything", || self.running().all(|node| node.inner.host().is_ok_and(whole))).await;
+        self.wait_ready().await;
+    }
+
     async fn until(&self, what: &str, condition: impl Fn() -> bool) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while !condition() {

@@ -136,19 +136,7 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
         new.start_node(at).await;
     }
     let host = |at: usize| new.nodes[at].as_ref().unwrap().inner.host().ok();
-    new.until("all three hold everything", || {
-        (0..3).all(|at| {
-            host(at).is_some_and(|host| {
-                let groups = host.groups();
-                groups.len() == 3
-                    && groups
-                        .iter()
-                        .all(|group| group.status().voters.len() == 3 && host.repair().missing(group.id()) == 0)
-            })
-        })
-    })
-    .await;
-    new.wait_ready().await;
+    new.whole_again(3).await;
     assert_ne!(
         host(0).unwrap().identity().cluster,
         old.nodes[0].as_ref().unwrap().inner.host().unwrap().identity().cluster

@@ -33,22 +33,6 @@ impl Cluster {
             }
         }
     }
-
-    pub(super) async fn whole_again(&self, voters: usize) {
-        self.until("all hold everything", || {
-            self.running().all(|node| {
-                node.inner.host().is_ok_and(|host| {
-                    let groups = host.groups();
-                    !groups.is_empty()
-                        && groups.iter().all(|group| {
-                            group.status().voters.len() == voters && host.repair().missing(group.id()) == 0
-                        })
-                })
-            })
-        })
-        .await;
-        self.wait_ready().await;
-    }
 }
 
 #[tokio::test(start_paused = true)]
