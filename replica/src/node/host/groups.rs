@@ -30,8 +30,20 @@ pub(super) struct Leaving {
 }
 
 impl Host {
+    /// The indexes of the log's groups, read while the node has to be silent anyway. Left to the start of its group is one that
+    /// fails, and an empty one, which its parent may still fill by replaying a split.
+    pub(super) fn open_indexes(&self) -> BTreeMap<GroupId, Index> {
+        let opened = self.log.groups().into_iter().filter_map(|group| Index::open(self.engine.clone(), group).ok());
+        opened.filter(|index| index.applied().position.is_some()).map(|index| (index.group(), index)).collect()
+    }
+
     /// Starts the groups that the map gives to this node, and removes those that it has left.
-    pub(super) async fn follow_layout(self: &Arc<Self>, tasks: &TaskTracker, stop: &CancellationToken) {
+    pub(super) async fn follow_layout(
+        self: &Arc<Self>,
+        mut opened: BTreeMap<GroupId, Index>,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) {
         let mut leaving = self.changing.lock().await;
         let layout = self.layout.borrow().clone();
         // What the log holds was promised to others: such a group is left only with its members' consent.
@@ -42,7 +54,7 @@ impl Host {
             if self.group(group).is_err()
                 && (here.contains(&group) || !layout.map.group(group).is_some_and(|place| self.is_to_be_born(place)))
                 && !leaving.swept.contains(&group)
-                && let Err(reason) = self.start_group(group, tasks, stop).await
+                && let Err(reason) = self.start_group(group, opened.remove(&group), tasks, stop).await
             {
                 return self.fail(reason);
             }
@@ -101,12 +113,13 @@ impl Host {
     async fn start_group(
         self: &Arc<Self>,
         id: GroupId,
+        opened: Option<Index>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Result<(), String> {
         let newborn = self.newborn.lock().remove(&id);
-        let index = match &newborn {
-            Some(newborn) => newborn.clone(),
+        let index = match newborn.clone().or(opened) {
+            Some(index) => index,
             None => Index::open(self.engine.clone(), id).map_err(|error| error.to_string())?,
         };
         let founded = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());

@@ -287,8 +287,10 @@ impl Host {
     /// Starts the groups and all tasks; returns when `stop` is ordered.
     pub(super) async fn run(self: &Arc<Self>, tasks: TaskTracker, stop: CancellationToken) {
         // A restarted member may have granted a lease that it has forgotten: it stays silent until that has run out.
+        let silence = sleep(self.config.timings.silence());
+        let opened = self.open_indexes();
         if !self.log.groups().is_empty() && self.config.guards.silence_after_restart {
-            sleep(self.config.timings.silence()).await;
+            silence.await;
         }
         let spawn = |task: futures::future::BoxFuture<'static, ()>| {
             let stop = stop.clone();
@@ -303,7 +305,7 @@ impl Host {
             let stray = stray::watch(&host.identity, &host.config, &host.seams, met).await;
             host.fail(stray.to_string());
         }));
-        self.follow_layout(&tasks, &stop).await;
+        self.follow_layout(opened, &tasks, &stop).await;
         self.sweep_left(&tasks, &stop).await;
         self.started.send_replace(true);
         // Not before the groups of the log run: a newer map may name shards that those have yet to bear.
@@ -320,7 +322,7 @@ impl Host {
                 () = sleep(Duration::from_secs(2)) => {}
             }
             self.announce_births().await;
-            self.follow_layout(&tasks, &stop).await;
+            self.follow_layout(BTreeMap::new(), &tasks, &stop).await;
         }
     }
 
