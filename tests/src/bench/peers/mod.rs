@@ -97,6 +97,8 @@ async fn in_turns(subjects: &mut [Subject], case: &Case, turns: usize) -> Measur
     let mut rows = vec![Vec::new(); subjects.len()];
     for turn in 0..turns {
         for at in (0..subjects.len()).cycle().skip(turn).take(subjects.len()) {
+            // A store that does not sync leaves gigabytes behind, for which the syncs of the next would wait.
+            rustix::fs::sync();
             rows[at].push(subjects[at].run(case).await?);
         }
     }
