@@ -1,6 +1,6 @@
 """What people do with the web console, by a real browser against a real cluster.
 
-    check.py --browser /usr/bin/chromium --console http://127.0.0.1:9004 --s3 http://127.0.0.1:9000
+    check.py --console http://127.0.0.1:9004 --s3 http://127.0.0.1:9000
 
 Keys come from CONSOLE_ACCESS_KEY and CONSOLE_SECRET_KEY. With `--binary` in place of the addresses it starts a node of its own. Each
 check is a function below, in the order of the list at the end.

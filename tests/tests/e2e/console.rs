@@ -24,6 +24,9 @@ type Test = Result<(), Failure>;
 const SPREAD: Duration = Duration::from_secs(5);
 /// For all that a browser is let do.
 const LIMIT: Duration = Duration::from_secs(900);
+/// The first opens no window for each session, which is most of the CPU time of the others.
+const BROWSERS: [&str; 4] =
+    ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
 
 /// Somebody's browser.
 #[derive(Clone, Default)]
@@ -322,8 +325,7 @@ async fn a_refusal_is_found_at_every_gateway_once() {
 
 /// Runs a script of `tests/console` with a real browser.
 async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test {
-    let browsers = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
-    let Some(browser) = browsers.into_iter().find(|path| Path::new(path).exists()) else {
+    let Some(browser) = BROWSERS.into_iter().find(|path| Path::new(path).exists()) else {
         println!("skipped: there is no chromium here (`make tools` installs it where there is a package)");
         return Ok(());
     };
