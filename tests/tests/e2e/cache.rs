@@ -1,5 +1,7 @@
 //! A cache in a folder and a Redis, and all that can become of them: clients read what was written.
 
+use std::fs::File;
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -47,8 +49,14 @@ async fn count(cluster: &mut Cluster, what: &str, tier: &str) -> Result<u64, Fai
 
 /// Reads again and again until a counter rises: blocks are stored behind clients' backs, and slow tiers are left alone for a while.
 async fn read_until(cluster: &mut Cluster, body: &Bytes, what: &str, tier: &str) -> Test {
+    harm_until(cluster, body, what, tier, || Ok(())).await
+}
+
+/// The same with harm before each read: a block that was on its way into a tier undoes it.
+async fn harm_until(cluster: &mut Cluster, body: &Bytes, what: &str, tier: &str, harm: impl Fn() -> Test) -> Test {
     let (before, began) = (count(cluster, what, tier).await?, Instant::now());
     while count(cluster, what, tier).await? == before {
+        harm()?;
         read(cluster, body).await?;
         if began.elapsed() > WITHIN {
             return Err(Failure::new(format!("{what} of {tier} never rose")));
@@ -57,11 +65,15 @@ async fn read_until(cluster: &mut Cluster, body: &Bytes, what: &str, tier: &str)
     Ok(())
 }
 
-/// Does something to every file of the folder; how many there were.
-fn each_block(folder: &Path, work: impl Fn(&Path) -> std::io::Result<()>) -> Result<usize, Failure> {
-    let files: Vec<_> = std::fs::read_dir(folder)?.collect::<Result<_, _>>()?;
-    files.iter().try_for_each(|file| work(&file.path()))?;
-    Ok(files.len())
+/// Does something to every file of the folder, but for one that the gateway is replacing.
+fn each_block(folder: &Path, work: impl Fn(&Path) -> io::Result<()>) -> Test {
+    for file in std::fs::read_dir(folder)? {
+        match work(&file?.path()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            done => done?,
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,20 +98,22 @@ async fn whatever_becomes_of_the_tiers_clients_read_what_was_written() {
         read_until(cluster, &first, "hits", "folder").await?;
 
         // Files are damaged: what they hold is not believed, and Redis has it, too.
-        let half = |path: &Path| std::fs::write(path, &std::fs::read(path)?[..1000]);
-        assert!(each_block(&folder, half)? >= 4);
-        read_until(cluster, &first, "hits", "redis").await?;
-        assert!(count(cluster, "unopened", "folder").await? > 0);
+        let damage = || each_block(&folder, |path| File::options().write(true).open(path)?.set_len(1000));
+        harm_until(cluster, &first, "unopened", "folder", damage).await?;
+        harm_until(cluster, &first, "hits", "redis", damage).await?;
 
         // The folder is emptied, and somebody writes into Redis.
-        each_block(&folder, |path| std::fs::remove_file(path))?;
-        let forge = b"local keys = redis.call('KEYS', '*') for _, key in ipairs(keys) do redis.call('APPEND', key, 'x') end return #keys";
-        redis.command(&[b"EVAL", forge, b"0"]);
-        read_until(cluster, &first, "unopened", "redis").await?;
+        let empty = || each_block(&folder, |path| std::fs::remove_file(path));
+        let forge = || {
+            let script = b"local keys = redis.call('KEYS', '*') for _, key in ipairs(keys) do redis.call('APPEND', key, 'x') end return #keys";
+            redis.command(&[b"EVAL", script, b"0"]);
+            empty()
+        };
+        harm_until(cluster, &first, "unopened", "redis", forge).await?;
 
         // Redis hangs, then forgets everything.
         read_until(cluster, &first, "hits", "folder").await?;
-        each_block(&folder, |path| std::fs::remove_file(path))?;
+        empty()?;
         redis.pause();
         let began = Instant::now();
         for _ in 0..10 {
