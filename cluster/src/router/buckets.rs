@@ -28,6 +28,8 @@ use super::{RouteError, Router};
 const FRESH_FOR: Duration = Duration::from_secs(5);
 /// How long that question may hold up the request that asks it.
 const REFRESH_WITHIN: Duration = Duration::from_millis(250);
+/// How soon it is asked again where no answer has come: the record may have been changed, and its policy with it.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// How long root may take to say what a bucket is that nobody has asked for before: longer than it takes to find a new
 /// leader. Then any replica's word is taken.
 const ROOT_WITHIN: Duration = Duration::from_millis(1500);
@@ -51,7 +53,8 @@ struct Entries {
 
 struct Entry {
     bucket: Arc<Bucket>,
-    checked: Instant,
+    /// Until then nobody asks root.
+    until: Instant,
 }
 
 /// What the cache knows.
@@ -66,10 +69,10 @@ impl BucketCache {
     fn look(&self, name: &BucketName, now: Instant) -> Cached {
         let mut entries = self.entries.lock();
         let Some(entry) = entries.by_name.get_mut(name) else { return Cached::Nothing };
-        if now.duration_since(entry.checked) <= FRESH_FOR {
+        if now <= entry.until {
             return Cached::Fresh(entry.bucket.clone());
         }
-        entry.checked = now;
+        entry.until = now + ASK_AGAIN;
         Cached::Stale(entry.bucket.clone())
     }
 
@@ -85,7 +88,7 @@ impl BucketCache {
         let unchecked = Fault::CacheUnchecked.is_planted();
         let newest = known.is_none_or(|known| age(&known.bucket) <= age(&bucket));
         if unchecked || entries.removals == removals && newest {
-            entries.by_name.insert(bucket.name.clone(), Entry { bucket, checked: now });
+            entries.by_name.insert(bucket.name.clone(), Entry { bucket, until: now + FRESH_FOR });
         } else if newest {
             // It cannot be kept, and what was known is older than it: the next request asks root.
             entries.by_name.remove(&bucket.name);

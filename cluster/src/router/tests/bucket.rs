@@ -57,6 +57,19 @@ async fn a_known_bucket_is_used_while_root_does_not_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_question_without_an_answer_does_not_make_a_record_fresh() {
+    let bench = bench(1).await;
+    bench.router.bucket(&name("bucket")).await.unwrap();
+    bench.fleet.put_bucket(Bucket { revision: 2, tags: tagged("new"), ..bench.bucket.clone() });
+    bench.fleet.script(|_, _| Reply::Never);
+    sleep(Duration::from_secs(6)).await;
+    assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().revision, bench.bucket.revision);
+    bench.fleet.script(|_, _| Reply::Soundly);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().tags, tagged("new"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bucket_that_was_never_asked_for_is_what_a_replica_knows_while_root_does_not_answer() {
     let bench = bench(1).await;
     let fleet = bench.fleet.clone();
