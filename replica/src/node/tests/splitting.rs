@@ -213,6 +213,27 @@ async fn a_split_waits_for_a_backup_and_is_given_up_when_it_stands_still() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_split_is_given_up_while_a_disk_is_short_and_done_when_there_is_room() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    let split = || (0..3).filter_map(|at| cluster.group(at)?.index().last_split()).count();
+    let short = &cluster.disks[2];
+    short.set_capacity(short.used() + short.used() / 50);
+    cluster.order_split(PARENT).await.unwrap();
+    cluster.until("all prepare", || cluster.preparing() == 3).await;
+    cluster.until("root has given up", || cluster.running().all(|node| node.split_step().is_none())).await;
+    assert_eq!((cluster.preparing(), split()), (0, 0));
+
+    short.set_capacity(1 << 40);
+    cluster.order_split(PARENT).await.unwrap();
+    cluster.until("all have split", || split() == 3).await;
+    cluster.until("root has ended it", || cluster.running().all(|node| node.split_step().is_none())).await;
+    cluster.whole_again(3).await;
+    for key in (0..OBJECTS).map(key) {
+        assert_eq!(cluster.get(2, bucket.id, &key, ReadMode::Strong).await, Ok(Some(key.into())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_salvage_keeps_both_halves_whichever_log_is_further() {
     for shard_is_further in [true, false] {
         let (mut cluster, bucket) = filled(NodeConfig::default()).await;
