@@ -5,10 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_wire::id::Seq;
 use http::Method;
 use tempfile::TempDir;
 
 use crate::client::plain::{self, HttpError};
+use crate::client::raw::Reply;
 use crate::client::sign::Keys;
 use crate::wait::{self, TimedOut};
 
@@ -188,6 +190,26 @@ impl Cluster {
             Ok(())
         };
         Ok(wait::until("a cluster without problems", READY_WITHIN, probe).await?)
+    }
+
+    /// Waits until every voter has applied the writes that were answered so, and has their blobs. An answer says that of a
+    /// majority only, and [`ready`](Self::ready) goes by heartbeats that may be older than it.
+    pub async fn everywhere(&self, answers: &[Reply]) -> Result<(), ClusterError> {
+        for answer in answers {
+            let seq = answer.header("x-holdfast-seq").and_then(|seq| seq.parse::<Seq>().ok());
+            let seq = seq.ok_or_else(|| io::Error::other(format!("no write: {} {}", answer.status, answer.text())))?;
+            let probe = || async {
+                let status = self.status(0).await.map_err(|error| error.to_string())?;
+                let group = status.groups.iter().find(|group| group.id == seq.group.0).ok_or("no such group")?;
+                let whole = || group.members.iter().filter(|it| it.applied >= seq.index && it.missing_blobs == 0);
+                match group.voters.iter().all(|voter| whole().any(|it| it.node == *voter)) {
+                    true => Ok(()),
+                    false => Err(format!("{:?}", group.members)),
+                }
+            };
+            wait::until(&format!("write {seq} to be on every voter"), READY_WITHIN, probe).await?;
+        }
+        Ok(())
     }
 
     /// Waits until node number `at` says that it is ready; an exit of its process ends the wait at once.

@@ -110,7 +110,11 @@ async fn a_node_with_a_corrupt_log_refuses_to_start_and_the_others_go_on() {
         expect(&mut s3, Call::bucket(Method::PUT, "logs"), StatusCode::OK).await?;
         for number in 0..60 {
             let call = Call::object(Method::PUT, "logs", &format!("d{number}/k")).body(body::make(number, 4096));
-            expect(&mut s3, call, StatusCode::OK).await?;
+            let put = expect(&mut s3, call, StatusCode::OK).await?;
+            // What is damaged below, and a later batch: damage in the last one would be a torn end.
+            if matches!(number, 5 | 59) {
+                cluster.everywhere(&[put]).await?;
+            }
         }
         cluster.node(2).kill();
         // The body of an early write, inside its log entry: small bodies travel there. The state machine has a copy

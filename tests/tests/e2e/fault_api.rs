@@ -80,9 +80,11 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         expect(&mut s3, Call::bucket(Method::PUT, "bkt"), StatusCode::OK).await?;
         let body = |number: usize| vec![number as u8; if number.is_multiple_of(2) { 100 } else { 70_000 }];
         let put = |number: usize| Call::object(Method::PUT, "bkt", &format!("d{number}/k")).body(body(number));
+        let mut written = Vec::new();
         for number in 0..10 {
-            expect(&mut s3, put(number), StatusCode::OK).await?;
+            written.push(expect(&mut s3, put(number), StatusCode::OK).await?);
         }
+        cluster.everywhere(&written).await?;
         // It leads something, or it follows: both end.
         order(cluster, 0, &["crash", "n2"]).await?;
         assert!(cluster.node(1).log_tail(1000).contains("FAULT INJECTION: an order"), "nobody was told");

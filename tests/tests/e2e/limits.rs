@@ -99,11 +99,16 @@ async fn counters_are_exact(cluster: &Cluster) -> Test {
     }
     let all = holdfast(cluster, 0, &["bucket", "usage"]).await?;
     must(all.as_array().is_some_and(|all| all.len() == 2) && all[1] == expected, all.to_string())?;
-    let mut sum = 0.0;
-    for at in 0..3 {
-        sum += cluster.metric(at, "holdfast_bucket_bytes").await?.unwrap_or_default();
-    }
-    must(sum as usize == 18 * KB + 7, format!("metrics say {sum}"))?;
+    // Leaders tell it, and they may change between two looks.
+    let counted = || async {
+        let mut sum = 0.0;
+        for at in 0..3 {
+            let told = cluster.metric(at, "holdfast_bucket_bytes").await.map_err(|error| error.to_string())?;
+            sum += told.unwrap_or_default();
+        }
+        if sum as usize == 18 * KB + 7 { Ok(()) } else { Err(format!("they say {sum}")) }
+    };
+    wait::until("the leaders' metrics", WITHIN, counted).await?;
     let (code, printed) = cluster.holdfast(0, &["bucket", "usage", "no-such-bucket"]).await?;
     must(code == Some(1) && printed.contains("there is no bucket"), printed)
 }

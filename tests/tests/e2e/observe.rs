@@ -7,6 +7,7 @@ use holdfast_tests::client::plain;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::wait;
 use http::Method;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -46,24 +47,26 @@ async fn a_node_shows_what_it_does() {
         let mut lines = BufReader::new(trace.stdout.take().expect("it is piped")).lines();
         let mut s3 = Raw::new(cluster.gateways()[0].clone(), cluster.keys().clone(), Duration::from_secs(30));
         // The trace begins when its command has connected: ask until a request is in it.
+        let mut ids = Vec::new();
         let line = loop {
             let put = s3.call(Call::bucket(Method::PUT, "photos")).await?;
-            let Ok(line) = tokio::time::timeout(Duration::from_millis(500), lines.next_line()).await else { continue };
-            let line: serde_json::Value =
-                serde_json::from_str(&line?.unwrap_or_default()).map_err(|error| Failure::new(error.to_string()))?;
-            if put.header("x-amz-request-id") == line["id"].as_str() {
-                break line;
+            ids.push(put.header("x-amz-request-id").map(str::to_owned));
+            assert!(ids.len() < 120, "no request is in the trace");
+            if let Ok(line) = tokio::time::timeout(Duration::from_millis(500), lines.next_line()).await {
+                break serde_json::from_str::<serde_json::Value>(&line?.unwrap_or_default())?;
             }
         };
+        let id = line["id"].as_str().unwrap_or_default();
+        assert!(ids.contains(&Some(id.to_owned())), "{line} is none of {ids:?}");
         assert_eq!((&line["operation"], &line["method"]), (&"CreateBucket".into(), &"PUT".into()), "{line}");
         assert!(line["duration_us"].as_u64() >= line["first_byte_us"].as_u64(), "{line}");
         trace.kill().await?;
-        let log = std::fs::read_to_string(&cluster.node(0).log)?;
-        let id = line["id"].as_str().unwrap_or_default();
-        assert!(
-            log.lines().any(|line| line.contains("gateway::access") && line.contains(id)),
-            "{id} is not in the log"
-        );
+        let logged = async || {
+            let log = cluster.node(0).log_tail(usize::MAX);
+            let there = log.lines().any(|line| line.contains("gateway::access") && line.contains(id));
+            if there { Ok(()) } else { Err(format!("{id} is not there")) }
+        };
+        wait::until("the request in the access log", Duration::from_secs(10), logged).await?;
         let (_, page) = plain::get(&ops, "/metrics", None).await?;
         assert!(page.contains("holdfast_s3_requests_total{operation=\"CreateBucket\",code=\"200\"}"), "{page}");
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::{fault, wait};
@@ -15,10 +15,10 @@ fn raw(cluster: &Cluster, at: usize) -> Raw {
     Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
 }
 
-async fn put(cluster: &Cluster, at: usize, key: &str, body: impl Into<Bytes>) -> Test {
+async fn put(cluster: &Cluster, at: usize, key: &str, body: impl Into<Bytes>) -> Result<Reply, Failure> {
     let reply = raw(cluster, at).call(Call::object(Method::PUT, "bkt", key).body(body)).await?;
     assert_eq!(reply.status, StatusCode::OK, "{key}: {}", reply.text());
-    Ok(())
+    Ok(reply)
 }
 
 async fn get(cluster: &Cluster, at: usize, key: &str) -> Result<(StatusCode, Bytes), Failure> {
@@ -90,16 +90,12 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
     on_cluster(Options::default(), async |cluster| -> Test {
         raw(cluster, 0).call(Call::bucket(Method::PUT, "bkt")).await?;
         let large = Bytes::from((0..3_000_000u32).map(|at| (at % 251) as u8).collect::<Vec<_>>());
+        let mut written = Vec::new();
         for number in 0..8 {
-            put(cluster, number % 3, &format!("d{number}/small"), format!("{number}")).await?;
-            put(cluster, number % 3, &format!("d{number}/large"), large.clone()).await?;
+            written.push(put(cluster, number % 3, &format!("d{number}/small"), format!("{number}")).await?);
+            written.push(put(cluster, number % 3, &format!("d{number}/large"), large.clone()).await?);
         }
-        let whole = || async {
-            let status = cluster.status(0).await.map_err(|error| error.to_string())?;
-            let missing: u64 = status.groups.iter().flat_map(|group| &group.members).map(|it| it.missing_blobs).sum();
-            if missing == 0 { Ok(()) } else { Err(format!("{missing} blobs are on their way")) }
-        };
-        wait::until("all three to have everything", CHANGE_WITHIN, whole).await?;
+        cluster.everywhere(&written).await?;
         let old = cluster.status(0).await?.cluster;
         cluster.node(0).kill();
         let (code, said) = salvage(cluster, 0, &["--yes"]).await?;

@@ -18,7 +18,7 @@ const OBJECTS: u64 = 12;
 
 fn blobs(cluster: &mut Cluster, at: usize) -> Vec<PathBuf> {
     let files = cluster.node(at).files();
-    let blob = |path: &Path| path.components().any(|part| part.as_os_str() == "blobs");
+    let blob = |path: &Path| path.iter().any(|part| part == "blobs") && path.extension().is_none();
     files.into_iter().map(|(path, _)| path).filter(|path| blob(path)).collect()
 }
 
@@ -40,17 +40,12 @@ async fn what_rots_is_found_and_repaired() {
     on_cluster(Options { env, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
         assert!(s3.call(Call::bucket(Method::PUT, "rotten")).await?.status.is_success());
+        let mut written = Vec::new();
         for number in 0..OBJECTS {
             let call = Call::object(Method::PUT, "rotten", &format!("d{number}/k")).body(body::make(number, 300_000));
-            assert!(s3.call(call).await?.status.is_success());
+            written.push(s3.call(call).await?);
         }
-        // Every copy is on every disk, in time.
-        let whole = |cluster: &mut Cluster| (0..3).all(|at| blobs(cluster, at).len() as u64 == OBJECTS);
-        let probe = || {
-            let whole = whole(cluster);
-            async move { if whole { Ok(()) } else { Err("copies are under way".to_owned()) } }
-        };
-        wait::until("all copies", Duration::from_secs(20), probe).await?;
+        cluster.everywhere(&written).await?;
 
         // A node that does not run: sound, then not. Flips of every third copy, a cut one, a lost one.
         cluster.node(1).terminate(Duration::from_secs(20)).await?;

@@ -207,7 +207,7 @@ async fn what_a_disk_cannot_read_is_served_from_elsewhere() {
         let bytes = body::make(3, 3 << 20);
         let put = s3.call(Call::object(Method::PUT, "unread", "d/k").body(bytes.clone())).await?;
         assert_eq!(put.status, StatusCode::OK, "{}", put.text());
-        cluster.ready().await?;
+        cluster.everywhere(&[put]).await?;
         let piece = bytes.slice(1_000_000..1_000_064);
         for at in 0..3 {
             let Some(path) = holder(cluster, at, &piece) else {

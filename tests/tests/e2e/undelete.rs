@@ -7,6 +7,7 @@ use holdfast_tests::body;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::wait;
 use http::{Method, StatusCode};
 use serde_json::Value;
 
@@ -90,8 +91,11 @@ async fn what_is_gone_comes_back_with_its_bytes() {
         let (code, printed) = cluster.holdfast(0, &["undelete", "no-such-bucket"]).await?;
         assert_eq!(code, Some(1), "{printed}");
 
-        let metric = cluster.metric(0, "holdfast_undelete_objects").await?;
-        assert_eq!(metric, Some(1.0), "the overwritten one that was replaced in turn");
+        let kept = || async {
+            let metric = cluster.metric(0, "holdfast_undelete_objects").await.map_err(|error| error.to_string())?;
+            if metric == Some(1.0) { Ok(()) } else { Err(format!("{metric:?}")) }
+        };
+        wait::until("only the overwritten one that was replaced in turn", Duration::from_secs(20), kept).await?;
         Ok(())
     })
     .await;
