@@ -12,6 +12,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::redis::RedisServer;
 use holdfast_tests::rng::Rng;
+use holdfast_tests::wait;
 use http::Method;
 
 type Test = Result<(), Failure>;
@@ -96,6 +97,12 @@ async fn whatever_becomes_of_the_tiers_clients_read_what_was_written() {
         cluster.node(0).start()?;
         cluster.ready().await?;
         read_until(cluster, &first, "hits", "folder").await?;
+        let whole = || async {
+            read(cluster, &first).await.unwrap_or_else(|failure| panic!("{failure}"));
+            let blocks = std::fs::read_dir(&folder).map_err(|error| error.to_string())?.count();
+            if blocks >= 4 { Ok(()) } else { Err(format!("{blocks} are there")) }
+        };
+        wait::until("every block in the folder", WITHIN, whole).await?;
 
         // Files are damaged: what they hold is not believed, and Redis has it, too.
         let damage = || each_block(&folder, |path| File::options().write(true).open(path)?.set_len(1000));

@@ -46,6 +46,7 @@ async fn what_rots_is_found_and_repaired() {
             written.push(s3.call(call).await?);
         }
         cluster.everywhere(&written).await?;
+        assert_eq!([0, 1, 2].map(|at| blobs(cluster, at).len() as u64), [OBJECTS; 3], "every copy is on every disk");
 
         // A node that does not run: sound, then not. Flips of every third copy, a cut one, a lost one.
         cluster.node(1).terminate(Duration::from_secs(20)).await?;
