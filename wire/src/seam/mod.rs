@@ -8,6 +8,7 @@ mod gated;
 mod memory;
 mod net;
 mod random;
+mod repoll;
 mod trickle;
 pub mod turns;
 

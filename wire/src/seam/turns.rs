@@ -11,6 +11,8 @@ use pin_project_lite::pin_project;
 use tokio::sync::Semaphore;
 use tokio_util::sync::PollSemaphore;
 
+use super::repoll::Repoll;
+
 /// Whoever takes turns with each other. Without any, as in simulations, nobody waits.
 #[derive(Clone, Debug, Default)]
 pub struct Turns(Option<Arc<Semaphore>>);
@@ -44,7 +46,7 @@ impl Turns {
 
     fn taking<F>(&self, task: F, heavy: bool) -> Taking<F> {
         let place = self.0.clone().map(|turns| Place { turns: PollSemaphore::new(turns), heavy });
-        Taking { task, place }
+        Taking { task, place, repoll: Repoll::new() }
     }
 }
 
@@ -85,6 +87,7 @@ pin_project! {
         #[pin]
         task: F,
         place: Option<Place>,
+        repoll: Repoll,
     }
 }
 
@@ -101,7 +104,7 @@ impl<F: Future> Future for Taking<F> {
         };
         PLACE.set(this.place.take());
         let _polled = Polled { own: this.place, around };
-        this.task.poll(cx)
+        this.repoll.poll(this.task, cx)
     }
 }
 

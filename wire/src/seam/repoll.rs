@@ -1,0 +1,126 @@
+//! A task that wakes itself is polled again on the spot. hyper does so for each piece of a body, which passes through a channel
+//! within the connection's task. Left to tokio that counts as yielding: another thread is woken, to find nothing or to take the
+//! task away from the cache that holds its bytes. `yield_now` and tokio's budget wake later, and still let others run.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use futures::task::AtomicWaker;
+
+/// Polls in a row before others have their turn.
+const IN_A_ROW: usize = 8;
+
+const WAITING: u8 = 0;
+const POLLED: u8 = 1;
+/// While it was polled.
+const WOKEN: u8 = 2;
+
+/// Stands between a task and its runtime.
+pub(super) struct Repoll {
+    relay: Arc<Relay>,
+    /// Wakes the relay.
+    waker: Waker,
+}
+
+#[derive(Default)]
+struct Relay {
+    state: AtomicU8,
+    runtime: AtomicWaker,
+}
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if self.state.swap(WOKEN, Ordering::AcqRel) == WAITING {
+            self.runtime.wake();
+        }
+    }
+}
+
+impl Repoll {
+    pub fn new() -> Self {
+        let relay = Arc::<Relay>::default();
+        Self { waker: relay.clone().into(), relay }
+    }
+
+    pub fn poll<F: Future>(&self, mut task: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let Relay { state, runtime } = &*self.relay;
+        runtime.register(cx.waker());
+        for _ in 0..IN_A_ROW {
+            state.swap(POLLED, Ordering::AcqRel);
+            let polled = task.as_mut().poll(&mut Context::from_waker(&self.waker));
+            if polled.is_ready() || state.compare_exchange(POLLED, WAITING, Ordering::AcqRel, Ordering::Acquire).is_ok()
+            {
+                return polled;
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::pin::pin;
+    use std::sync::atomic::AtomicUsize;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Wakes(AtomicUsize);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
+    /// How often the runtime polls, and is woken, for a task that wakes itself so many times.
+    fn trips(mut wakes: usize) -> (usize, usize) {
+        let mut task = pin!(poll_fn(|cx| match wakes.checked_sub(1) {
+            None => Poll::Ready(()),
+            Some(left) => {
+                wakes = left;
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            }
+        }));
+        let (repoll, woken) = (Repoll::new(), Arc::<Wakes>::default());
+        let waker = Waker::from(woken.clone());
+        let polls = (1..).find(|_| repoll.poll(task.as_mut(), &mut Context::from_waker(&waker)).is_ready());
+        (polls.unwrap(), woken.0.load(Ordering::SeqCst))
+    }
+
+    #[test]
+    fn the_runtime_hears_of_a_task_that_wakes_itself_only_when_others_are_due() {
+        assert_eq!(trips(IN_A_ROW - 1), (1, 0));
+        assert_eq!(trips(IN_A_ROW), (2, 1));
+        assert_eq!(trips(10 * IN_A_ROW), (11, 10));
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn no_wake_from_another_thread_is_lost() {
+        let (numbers, mut heard) = tokio::sync::mpsc::channel(1);
+        std::thread::spawn(move || (0..20_000).try_for_each(|number| numbers.blocking_send(number)));
+        let mut count = pin!(async {
+            let mut count = 0;
+            while heard.recv().await.is_some() {
+                count += 1;
+            }
+            count
+        });
+        let repoll = Repoll::new();
+        tokio::select! {
+            // Polled by the time-out, it would go on after a lost wake.
+            biased;
+            () = tokio::time::sleep(std::time::Duration::from_secs(60)) => panic!("the task sleeps"),
+            count = poll_fn(|cx| repoll.poll(count.as_mut(), cx)) => assert_eq!(count, 20_000),
+        }
+    }
+}
