@@ -31,6 +31,7 @@ pub mod moving;
 pub mod object;
 pub mod placement;
 pub mod planted;
+pub mod race;
 pub mod request;
 pub mod scrub;
 pub mod seal;

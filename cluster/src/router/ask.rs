@@ -4,11 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::race::Race;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
 use tokio::time::Instant;
@@ -63,7 +61,7 @@ impl Core {
         let mut backoff = Backoff::new();
         let mut tried = ask.avoid.to_vec();
         let mut candidates = Vec::new();
-        let mut pending: FuturesUnordered<BoxFuture<'static, Attempt>> = FuturesUnordered::new();
+        let mut pending = Race::default();
         let mut latest: Option<Arc<Link>> = None;
         let mut last: Option<CallError> = None;
         let mut hedged = false;
@@ -164,15 +162,15 @@ impl Core {
         group: GroupId,
         link: Arc<Link>,
         hedge: bool,
-    ) -> BoxFuture<'static, Attempt> {
+    ) -> impl Future<Output = Attempt> + Send + use<> {
         let started = Instant::now();
         let within = self.options.attempt.min(ask.deadline.saturating_duration_since(started));
         let request = (ask.request)(group, within.as_millis() as u32);
         let core = self.clone();
-        Box::pin(async move {
+        async move {
             let result = core.call(&link, request, Body::empty(), within).await;
             Attempt { link, group, started, hedge, result }
-        })
+        }
     }
 }
 

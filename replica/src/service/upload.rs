@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::race::Race;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::encode;
@@ -130,7 +129,7 @@ pub async fn ask_holders(
     voters.sort_by_cached_key(|voter| (*voter != host.id(), host.peer(*voter).is_none()));
     let first = quorum::missing(sets, &[], &voters).unwrap_or_default();
     voters.retain(|voter| !first.contains(voter));
-    let mut asked: FuturesUnordered<_> = first.into_iter().map(ask).collect();
+    let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
     let (mut holders, mut lens) = (Vec::new(), Vec::new());
     while !quorum::is_quorum(sets, &holders) {
         tokio::select! {

@@ -17,11 +17,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::{BoxStream, FuturesUnordered};
+use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Frames;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::race::Race;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, Target, decode, encode};
 use tokio::sync::Notify;
@@ -95,24 +96,21 @@ pub async fn receive(
 ) -> Result<(Vec<NodeId>, u64), CallError> {
     let writer = store.create(group, id)?;
     let moved = Arc::new(Notify::new());
-    let (mut feeds, answers) = (Vec::new(), FuturesUnordered::new());
+    let (mut feeds, mut answers) = (Vec::new(), Race::default());
     let head = encode(&WriteHead { group, id, created_ms: writer.created_ms() });
     for (index, (_, target)) in followers.iter().enumerate() {
         let (feed, fed) = feed(moved.clone());
         let dropped = Arc::new(Notify::new());
         feeds.push((feed, dropped.clone()));
         let (client, target, head) = (client.clone(), target.clone(), head.clone());
-        answers.push(
-            async move {
-                let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), WITHIN);
-                let answer = tokio::select! {
-                    answer = sending => answer.and_then(|(head, _)| decode::<WriteAnswer>(&head)),
-                    () = dropped.notified() => Err(CallError::Aborted),
-                };
-                (index, answer.map(|answer| answer.len))
-            }
-            .boxed(),
-        );
+        answers.push(async move {
+            let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), WITHIN);
+            let answer = tokio::select! {
+                answer = sending => answer.and_then(|(head, _)| decode::<WriteAnswer>(&head)),
+                () = dropped.notified() => Err(CallError::Aborted),
+            };
+            (index, answer.map(|answer| answer.len))
+        });
     }
     let course = Course::new(majority, followers.len(), Instant::now());
     let mut upload = Upload {
@@ -147,7 +145,7 @@ struct Upload {
     frames: Frames,
     /// By follower: its frames, and how its request is ended.
     feeds: Vec<(Feed, Arc<Notify>)>,
-    answers: FuturesUnordered<BoxFuture<'static, Answer>>,
+    answers: Race<'static, Answer>,
     course: Course,
     moved: Arc<Notify>,
     len: u64,
@@ -266,7 +264,7 @@ impl Upload {
         id: BlobId,
     ) {
         self.feeds.iter().for_each(|(feed, _)| feed.abort());
-        self.answers.clear();
+        self.answers = Race::default();
         // A copy that is being finished, or is finished, has its name or may get it; one being received does not.
         if let Own::Finishing(finishing) = &mut self.own {
             self.own = Own::after(&finishing.await);
