@@ -128,7 +128,9 @@ pub struct Parts<'a> {
     /// On, but in the tests that prove them.
     pub guards: Guards,
     /// Reads of the log that need a file.
-    pub lane: Lane,
+    pub log_reads: Lane,
+    /// Waits for the index to be on disk.
+    pub index_syncs: Lane,
     /// Of the data directory.
     pub format: Arc<Format>,
     /// Told what applied entries change outside the index.
@@ -158,7 +160,8 @@ impl Group {
             timings,
             guards,
             on_effects,
-            lane,
+            log_reads,
+            index_syncs,
             format,
             shown,
             newborn,
@@ -176,9 +179,10 @@ impl Group {
         }));
         let (applied_sender, applied) = watch::channel(0);
         let commits = Arc::new(CommitTracker::default());
-        let machine = Machine::new(index.clone(), applied_sender, commits.clone(), format.clone(), on_effects);
+        let machine =
+            Machine::new(index.clone(), applied_sender, commits.clone(), format.clone(), on_effects, index_syncs);
         let network = Network { group: id, client, peers, commits: commits.clone(), shown };
-        let store = LogStore::new(group_log.clone(), commits.clone(), format, lane);
+        let store = LogStore::new(group_log.clone(), commits.clone(), format, log_reads);
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
         {
@@ -316,6 +320,17 @@ impl Group {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(stopped()),
             Err(_) => Err(CallError::NotFresh),
+        }
+    }
+
+    /// As [`wait_applied`](Self::wait_applied), for an index that the leader has not given: it may be holding back the word that so
+    /// much is committed, until it is asked.
+    pub async fn catch_up(&self, index: u64, deadline: Instant) -> Result<(), CallError> {
+        let mut applied = std::pin::pin!(self.wait_applied(index, deadline));
+        tokio::select! {
+            biased;
+            applied = &mut applied => applied,
+            _ = self.read_index(deadline) => applied.await,
         }
     }
 

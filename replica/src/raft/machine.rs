@@ -12,6 +12,7 @@ use tokio::task::yield_now;
 
 use super::commit_tracker::CommitTracker;
 use super::types::{self, LogId, Members, StoredMembership, Types};
+use crate::file::Lane;
 use crate::index::{Applied, Effects, Entry, Index, IndexError, IndexSnapshot, Installer};
 use crate::node::format::Format;
 
@@ -33,19 +34,21 @@ pub struct Machine {
     commits: Arc<CommitTracker>,
     format: Arc<Format>,
     on_effects: OnEffects,
+    syncs: Lane,
 }
 
 impl Machine {
     /// The machine over `index`; `applied` follows its applied log index, and `commits` knows of it before. `format` is
-    /// told what the rows of snapshots need.
+    /// told what the rows of snapshots need. The disk is waited for on `syncs`.
     pub fn new(
         index: Index,
         applied: watch::Sender<u64>,
         commits: Arc<CommitTracker>,
         format: Arc<Format>,
         on_effects: OnEffects,
+        syncs: Lane,
     ) -> Self {
-        Self { index, applied, commits, format, on_effects }
+        Self { index, applied, commits, format, on_effects, syncs }
     }
 
     fn publish(&self) {
@@ -108,7 +111,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { index: self.index.clone(), frozen: Some(self.index.snapshot()) }
+        Builder { index: self.index.clone(), frozen: Some(self.index.snapshot()), syncs: self.syncs.clone() }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: SnapshotData) -> io::Result<()> {
@@ -138,6 +141,7 @@ impl RaftStateMachine<Types> for Machine {
 pub struct Builder {
     index: Index,
     frozen: Option<IndexSnapshot>,
+    syncs: Lane,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
@@ -146,7 +150,8 @@ impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
         let frozen = self.frozen.take().unwrap_or_else(|| self.index.snapshot());
         // The log may be purged up to a snapshot: what is in it must survive a power cut first.
-        self.index.persist().map_err(io_error)?;
+        let index = self.index.clone();
+        self.syncs.run(move || index.persist()).await.map_err(io_error)?;
         let meta = meta(frozen.applied())?;
         Ok(Snapshot { meta, snapshot: SnapshotData::Frozen(frozen) })
     }

@@ -57,6 +57,8 @@ pub struct Host {
     log: Log,
     /// Reads of the log for followers far behind.
     log_reads: Lane,
+    /// Waits for the index to be on disk, before a log is purged.
+    index_syncs: Lane,
     blobs: BlobStore,
     client: Client,
     peers: Peers,
@@ -105,6 +107,7 @@ impl Host {
             config,
             seams,
             log_reads: files.lane("log-read"),
+            index_syncs: files.lane("index-sync"),
             files,
             format,
             engine,
