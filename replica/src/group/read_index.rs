@@ -12,10 +12,9 @@
 
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::NodeId;
+use holdfast_wire::race::Race;
 use openraft::LinearizerOption;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -81,7 +80,10 @@ impl ReadIndex {
         let same = self.log.ballot().is_some_and(|own| (own.term, own.node) == (question.term, question.leader));
         match same {
             true if question.leader != self.own => RoundAnswer::Same(self.extent(&self.membership())),
-            true => self.here(Some(from)).await.map_or(RoundAnswer::No, RoundAnswer::Index),
+            true => {
+                let index = self.here(Some(from)).await.inspect(|index| self.commits.note_awaited(*index));
+                index.map_or(RoundAnswer::No, RoundAnswer::Index)
+            }
             false => RoundAnswer::No,
         }
     }
@@ -157,7 +159,7 @@ impl ReadIndex {
         let Some(first) = missing(sets, &have, &others) else { return Err(CallError::NotFresh) };
         let mut waiting: Vec<NodeId> = others.into_iter().filter(|voter| !first.contains(voter)).collect();
         let ask = |voter: NodeId| async move { (voter, self.rounds.ask(voter, &self.log).await) };
-        let mut asked: FuturesUnordered<_> = first.into_iter().map(ask).collect();
+        let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
         loop {
             tokio::select! {
                 answer = asked.next() => match answer {

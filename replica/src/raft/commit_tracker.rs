@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_wire::id::NodeId;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::position::Position;
 
@@ -21,12 +22,28 @@ pub struct CommitTracker {
     membership: Mutex<Option<Position>>,
     /// One more than the highest log index that a leader has said here is committed; 0 before one has spoken.
     leader_commit: AtomicU64,
+    /// The highest read index that this member has given to another.
+    awaited: watch::Sender<u64>,
 }
 
 impl CommitTracker {
     /// Called before anybody can see that everything up to `index` is committed.
     pub fn announce(&self, index: u64) {
         self.announced.fetch_max(index, Ordering::SeqCst);
+    }
+
+    /// Called for a read index that another member is given: it waits until it has heard that so much is committed.
+    pub fn note_awaited(&self, index: u64) {
+        self.awaited.send_if_modified(|awaited| {
+            let higher = index > *awaited;
+            *awaited = index.max(*awaited);
+            higher
+        });
+    }
+
+    /// Follows the highest of those.
+    pub fn awaited(&self) -> watch::Receiver<u64> {
+        self.awaited.subscribe()
     }
 
     /// Called for entries that are appended, in order.

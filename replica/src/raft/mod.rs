@@ -7,5 +7,6 @@ pub mod log;
 pub mod machine;
 pub mod message;
 pub mod network;
+mod piggyback;
 pub mod snapshot;
 pub mod types;

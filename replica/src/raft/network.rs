@@ -6,7 +6,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -14,10 +16,10 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, Target, decode, encode};
 use openraft::alias::SnapshotOf;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -27,6 +29,7 @@ use tokio::time::{Instant, sleep_until};
 use super::commit_tracker::CommitTracker;
 use super::machine::SnapshotData;
 use super::message::{APPEND, Append, Appended, SNAPSHOT, SnapshotHead, TRANSFER, Transfer, VOTE, VoteAnswer, VoteAsk};
+use super::piggyback::piggyback;
 use super::types::{self, Types, Vote};
 use crate::peers::Peers;
 
@@ -144,6 +147,18 @@ impl RaftNetworkV2<Types> for Link {
         }
         let answer: Appended = self.ask(APPEND, &head, payload, within).await.map_err(rpc_error)?;
         Ok(answer.into())
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        let requests = piggyback(requests, self.network.commits.awaited());
+        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(

@@ -59,7 +59,7 @@ async fn freshen(
     deadline: Instant,
 ) -> Result<(), CallError> {
     let (mode, session) = match freshness {
-        Freshness::AtLeast(index) => return group.wait_applied(index, deadline).await,
+        Freshness::AtLeast(index) => (ReadMode::Session, Some(index)),
         Freshness::Mode(mode) => (mode, None),
         Freshness::AsBucketSays(session) => {
             let bucket = bucket.and_then(|bucket| group.index().bucket(bucket));
@@ -67,12 +67,14 @@ async fn freshen(
             (bucket.map_or(ReadMode::Strong, |bucket| bucket.read()), session)
         }
     };
-    let index = match (mode, session) {
-        (ReadMode::Eventual, _) => return Ok(()),
-        (ReadMode::Session, Some(index)) => index,
-        (ReadMode::Session, None) | (ReadMode::Strong, _) => group.read_index(deadline).await?,
-    };
-    group.wait_applied(index, deadline).await
+    match (mode, session) {
+        (ReadMode::Eventual, _) => Ok(()),
+        (ReadMode::Session, Some(index)) if group.applied() >= index => Ok(()),
+        (ReadMode::Session, Some(index)) => Box::pin(group.catch_up(index, deadline)).await,
+        (ReadMode::Session, None) | (ReadMode::Strong, _) => {
+            group.wait_applied(group.read_index(deadline).await?, deadline).await
+        }
+    }
 }
 
 async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<HashRange>) -> Answer {

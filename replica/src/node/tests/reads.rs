@@ -113,6 +113,29 @@ async fn a_follower_needs_its_leader_only_for_what_it_has_not_applied() {
     assert!(index.as_ref().is_err(), "{index:?} without {second}, which only the leader and the neighbour have");
 }
 
+#[tokio::test(start_paused = true)]
+async fn no_read_waits_for_a_commit_that_a_busy_leader_holds_back() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let (leader, reader, _) = ring(&cluster).await;
+    let (writing, reading) = (cluster.group(leader).expect("it runs"), cluster.group(reader).expect("it runs"));
+    let first = commit(&writing).await;
+    let soon = || Instant::now() + Duration::from_millis(2);
+    reading.wait_applied(first, soon() + Duration::from_secs(1)).await.expect("it keeps up");
+    let mut held_back = [0, 0];
+    for round in 0..10 {
+        commit(&writing).await;
+        let (index, strong) = (commit(&writing).await, round % 2);
+        held_back[strong] += u32::from(reading.wait_applied(index, soon()).await.is_err());
+        let read = match strong {
+            0 => reading.catch_up(index, soon()).await,
+            _ => reading.wait_applied(reading.read_index(soon()).await.expect("a read index"), soon()).await,
+        };
+        assert!(read.is_ok() && reading.applied() >= index, "round {round}: {read:?}");
+    }
+    // A heartbeat tells of commits, too.
+    assert!(held_back.iter().all(|rounds| *rounds >= 4), "{held_back:?}");
+}
+
 /// Restarts the neighbour of [`ring`] where its leader cannot reach it.
 async fn restart_apart(cluster: &mut Cluster, leader: usize, neighbour: usize) {
     cluster.cut_power(neighbour);
