@@ -107,7 +107,11 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn no_wake_from_another_thread_is_lost() {
         let (numbers, mut heard) = tokio::sync::mpsc::channel(1);
-        std::thread::spawn(move || (0..20_000).try_for_each(|number| numbers.blocking_send(number)));
+        let sending = tokio::spawn(async move {
+            for number in 0..20_000 {
+                numbers.send(number).await.unwrap();
+            }
+        });
         let mut count = pin!(async {
             let mut count = 0;
             while heard.recv().await.is_some() {
@@ -122,5 +126,6 @@ mod tests {
             () = tokio::time::sleep(std::time::Duration::from_secs(60)) => panic!("the task sleeps"),
             count = poll_fn(|cx| repoll.poll(count.as_mut(), cx)) => assert_eq!(count, 20_000),
         }
+        sending.await.unwrap();
     }
 }
