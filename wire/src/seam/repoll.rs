@@ -1,6 +1,6 @@
 //! A task that wakes itself is polled again on the spot. hyper does so for each piece of a body, which passes through a channel
 //! within the connection's task. Left to tokio that counts as yielding: another thread is woken, to find nothing or to take the
-//! task away from the cache that holds its bytes. `yield_now` and tokio's budget wake later, and still let others run.
+//! task away from the cache that holds its bytes. tokio's budget of operations counts for all those polls together.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -48,7 +48,13 @@ impl Repoll {
         Self { waker: relay.clone().into(), relay }
     }
 
-    pub fn poll<F: Future>(&self, mut task: Pin<&mut F>, cx: &mut Context<'_>) -> Poll<F::Output> {
+    /// Polls `task`, and again while it wakes itself and `may` go on.
+    pub fn poll<F: Future>(
+        &self,
+        mut task: Pin<&mut F>,
+        cx: &mut Context<'_>,
+        may: impl Fn() -> bool,
+    ) -> Poll<F::Output> {
         let Relay { state, runtime } = &*self.relay;
         runtime.register(cx.waker());
         for _ in 0..IN_A_ROW {
@@ -57,6 +63,9 @@ impl Repoll {
             if polled.is_ready() || state.compare_exchange(POLLED, WAITING, Ordering::AcqRel, Ordering::Acquire).is_ok()
             {
                 return polled;
+            }
+            if !may() {
+                break;
             }
         }
         cx.waker().wake_by_ref();
@@ -93,7 +102,7 @@ mod tests {
         }));
         let (repoll, woken) = (Repoll::new(), Arc::<Wakes>::default());
         let waker = Waker::from(woken.clone());
-        let polls = (1..).find(|_| repoll.poll(task.as_mut(), &mut Context::from_waker(&waker)).is_ready());
+        let polls = (1..).find(|_| repoll.poll(task.as_mut(), &mut Context::from_waker(&waker), || true).is_ready());
         (polls.unwrap(), woken.0.load(Ordering::SeqCst))
     }
 
@@ -124,7 +133,7 @@ mod tests {
             // Polled by the time-out, it would go on after a lost wake.
             biased;
             () = tokio::time::sleep(std::time::Duration::from_secs(60)) => panic!("the task sleeps"),
-            count = poll_fn(|cx| repoll.poll(count.as_mut(), cx)) => assert_eq!(count, 20_000),
+            count = poll_fn(|cx| repoll.poll(count.as_mut(), cx, || true)) => assert_eq!(count, 20_000),
         }
         sending.await.unwrap();
     }

@@ -64,6 +64,13 @@ fn stand(heavy: bool) {
     PLACE.set(PLACE.take().map(|place| Place { heavy, ..place }));
 }
 
+fn is_heavy() -> bool {
+    let place = PLACE.take();
+    let heavy = place.as_ref().is_some_and(|place| place.heavy);
+    PLACE.set(place);
+    heavy
+}
+
 /// Whether another heavy task could run at this moment, beside this one.
 pub fn is_one_free() -> bool {
     let place = PLACE.take();
@@ -98,13 +105,14 @@ impl<F: Future> Future for Taking<F> {
         let this = self.project();
         // Given back when this piece is done. As a part of a task that takes turns itself, this one has its turn already.
         let around = PLACE.take();
-        let _turn = match this.place {
+        let turn = match this.place {
             Some(place) if place.heavy && around.is_none() => ready!(place.turns.poll_acquire(cx)),
             _ => None,
         };
+        let has_turn = turn.is_some() || around.is_some();
         PLACE.set(this.place.take());
         let _polled = Polled { own: this.place, around };
-        this.repoll.poll(this.task, cx)
+        this.repoll.poll(this.task, cx, || has_turn || !is_heavy())
     }
 }
 
@@ -170,6 +178,24 @@ mod tests {
         let long = beats.await.unwrap();
         assert_eq!(running[1].load(Ordering::SeqCst), 1, "heavy ones at once, on two threads");
         assert!(long < Duration::from_millis(20), "a light task waited for {long:?}");
+    }
+
+    #[tokio::test]
+    async fn who_becomes_heavy_goes_on_only_in_its_turn() {
+        let (turns, polls) = (Turns::of(1), AtomicUsize::new(0));
+        let _only = turns.0.clone().unwrap().acquire_owned().await.unwrap();
+        let task = turns.light(std::future::poll_fn(|cx| {
+            if polls.fetch_add(1, Ordering::SeqCst) == 1 {
+                heavy();
+            }
+            cx.waker().wake_by_ref();
+            Poll::<()>::Pending
+        }));
+        tokio::pin!(task);
+        for _ in 0..2 {
+            assert!(futures::poll!(task.as_mut()).is_pending());
+            assert_eq!(polls.load(Ordering::SeqCst), 2);
+        }
     }
 
     #[tokio::test]
