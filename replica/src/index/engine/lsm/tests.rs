@@ -27,6 +27,28 @@ fn write_buffers_stay_bounded_however_fast_the_writer() {
     assert_eq!(engine.range(Space::Records, b"", b"").count(), 40_000);
 }
 
+#[test]
+fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = small(directory.path());
+    engine.write(vec![put(Space::Bodies, 1, vec![7; 4096])], Durability::Buffered).unwrap();
+    thread::scope(|scope| {
+        // Holds the flush up between its tables and their names.
+        let writer = engine.shared.writer.lock();
+        engine.shared.tree.rotate_memtable();
+        engine.upkeep.wait(Wait::Room).unwrap();
+        while engine.shared.tree.sealed_memtable_count() > 0 {
+            assert_eq!(engine.upkeep.failed(), None);
+            thread::yield_now();
+        }
+        let synced = scope.spawn(|| engine.upkeep.wait(Wait::Flushed));
+        thread::sleep(std::time::Duration::from_millis(100));
+        assert!(!synced.is_finished());
+        drop(writer);
+        synced.join().unwrap().unwrap();
+    });
+}
+
 /// What is left after the process dies at this moment: the files as they are.
 fn killed(directory: &Path) -> tempfile::TempDir {
     fn copy(from: &Path, to: &Path) {

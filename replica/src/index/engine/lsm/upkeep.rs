@@ -57,6 +57,8 @@ struct State {
     /// Flushes since the last merging began.
     unmerged: bool,
     failed: Option<String>,
+    /// A flush is under way: its buffer is gone from the tree before the names of its files are on disk.
+    flushing: bool,
     /// The last flush found no room.
     full: bool,
 }
@@ -95,7 +97,7 @@ impl Upkeep {
             if let Some(failed) = &state.failed {
                 return Err(EngineError(Box::new(Stopped(failed.clone()))));
             }
-            if tree.sealed_memtable_count() <= most {
+            if tree.sealed_memtable_count() <= most && (wait == Wait::Room || !state.flushing) {
                 return Ok(());
             }
             if state.full && wait == Wait::End {
@@ -154,6 +156,7 @@ impl Common {
     fn flush(&self) -> lsm_tree::Result<()> {
         let tree = &self.shared.tree;
         while self.wait_until(|_| tree.sealed_memtable_count() > 0 && tree.l0_run_count() < UNMERGED) {
+            self.state.lock().flushing = true;
             let flushed = self.litter.without(tree, || {
                 let next = tree.next_table_id();
                 let flushed = tree.flush(&tree.get_flush_lock(), self.shared.watermark())?;
@@ -166,7 +169,7 @@ impl Common {
             self.release()?;
             let Some(flushed) = flushed else {
                 let mut state = self.state.lock();
-                state.full = true;
+                (state.flushing, state.full) = (false, true);
                 self.changed.notify_all();
                 self.leave_alone(&mut state);
                 continue;
@@ -176,7 +179,7 @@ impl Common {
             {
                 let mut state = self.state.lock();
                 state.unmerged = true;
-                state.full = false;
+                (state.flushing, state.full) = (false, false);
             }
             self.changed.notify_all();
         }
