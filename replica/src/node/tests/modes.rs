@@ -66,13 +66,9 @@ async fn a_repeated_request_is_applied_once_and_gets_the_first_answer() {
 async fn without_a_majority_only_eventual_reads_are_answered() {
     let mut cluster = Cluster::start(3, NodeConfig::default()).await;
     let bucket = cluster.create_bucket("photos").await.id;
-    cluster.put(bucket, "a/k", b"x").await;
-    cluster
-        .until("all have it", || {
-            let applied: Vec<_> = (0..3).filter_map(|at| cluster.group(at)).map(|group| group.applied()).collect();
-            applied.iter().all(|at| *at == applied[0])
-        })
-        .await;
+    let (index, shard) = (cluster.put(bucket, "a/k", b"x").await, cluster.shard_of(bucket, &"a/k".parse().unwrap()));
+    let has_it = |at| cluster.host(at).group(shard).is_ok_and(|group| group.applied() >= index);
+    cluster.until("all have it", || (0..3).all(has_it)).await;
     cluster.cut_power(0);
     cluster.cut_power(1);
     let strong = cluster.get(2, bucket, "a/k", ReadMode::Strong).await;
