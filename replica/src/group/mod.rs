@@ -28,9 +28,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::file::Lane;
+use crate::index::Index;
 use crate::index::command::Outcome;
 use crate::index::engine::Trouble;
-use crate::index::{Index, IndexError};
 use crate::log::{GroupLog, Log};
 use crate::node::Past;
 use crate::node::format::Format;
@@ -64,6 +64,7 @@ pub struct Group {
     own: NodeId,
     raft: Raft,
     index: Index,
+    index_syncs: Lane,
     log: GroupLog,
     applied: watch::Receiver<u64>,
     early: Early,
@@ -179,8 +180,14 @@ impl Group {
         }));
         let (applied_sender, applied) = watch::channel(0);
         let commits = Arc::new(CommitTracker::default());
-        let machine =
-            Machine::new(index.clone(), applied_sender, commits.clone(), format.clone(), on_effects, index_syncs);
+        let machine = Machine::new(
+            index.clone(),
+            applied_sender,
+            commits.clone(),
+            format.clone(),
+            on_effects,
+            index_syncs.clone(),
+        );
         let network = Network { group: id, client, peers, commits: commits.clone(), shown };
         let store = LogStore::new(group_log.clone(), commits.clone(), format, log_reads);
         if let Some(past) = &past
@@ -206,6 +213,7 @@ impl Group {
             own,
             raft,
             index,
+            index_syncs,
             log: group_log,
             applied,
             early,
@@ -378,7 +386,8 @@ impl Group {
             .map_err(|_| "no snapshot in time".to_owned())?
             .map_err(|error| error.to_string())?;
         // The snapshot that was waited for may be an older one: what is purged must be in the synced index, always.
-        self.persist().map_err(|error| error.to_string())?;
+        let index = self.index.clone();
+        self.index_syncs.run(move || index.persist()).await.map_err(|error| error.to_string())?;
         self.raft.trigger().purge_log(upto).await.map_err(|error| error.to_string())
     }
 
@@ -482,10 +491,6 @@ impl Group {
         if let Err(error) = synced {
             tracing::warn!(group = %self.id, error, "the index was not synced at the end; the log will replay it");
         }
-    }
-
-    fn persist(&self) -> Result<(), IndexError> {
-        self.index.persist()
     }
 }
 
