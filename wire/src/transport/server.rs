@@ -1,6 +1,7 @@
 //! The accepting side.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, copy, sink};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -31,6 +32,9 @@ use crate::service::Body;
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
 /// How long requests under way may take to end after the order to stop.
 const DRAIN_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long a closed connection is read on. A sender whose body was refused must find the refusal, not a reset.
+const LINGER: Duration = Duration::from_secs(2);
 
 /// Answers requests of other nodes.
 pub trait Handler: Send + Sync + 'static {
@@ -105,15 +109,19 @@ async fn connection(
     }
     let service = service_fn(move |request| answer(handler.clone(), request));
     let serving = async move {
-        let serving = http1::Builder::new().max_buf_size(256 << 10).serve_connection(TokioIo::new(stream), service);
-        let mut serving = std::pin::pin!(serving);
-        tokio::select! {
-            ended = serving.as_mut() => ended,
-            () = stop.cancelled() => {
-                serving.as_mut().graceful_shutdown();
-                serving.await
+        {
+            let socket = TokioIo::new(&mut stream);
+            let mut serving = pin!(http1::Builder::new().max_buf_size(256 << 10).serve_connection(socket, service));
+            tokio::select! {
+                ended = serving.as_mut() => ended?,
+                () = stop.cancelled() => {
+                    serving.as_mut().graceful_shutdown();
+                    return serving.await;
+                }
             }
         }
+        stop.run_until_cancelled(timeout(LINGER, copy(&mut stream, &mut sink()))).await;
+        Ok(())
     };
     seams.turns.light(serving).await.map_err(|error| error.to_string())
 }
