@@ -221,7 +221,9 @@ async fn a_split_is_given_up_while_a_disk_is_short_and_done_when_there_is_room()
     cluster.order_split(PARENT).await.unwrap();
     cluster.until("all prepare", || cluster.preparing() == 3).await;
     cluster.until("root has given up", || cluster.running().all(|node| node.split_step().is_none())).await;
-    assert_eq!((cluster.preparing(), split()), (0, 0));
+    assert_eq!(cluster.group(cluster.leading(PARENT).await).unwrap().index().planned(), None);
+    cluster.until("the followers have heard of it", || cluster.preparing() == 0).await;
+    assert_eq!(split(), 0);
 
     short.set_capacity(1 << 40);
     cluster.order_split(PARENT).await.unwrap();
