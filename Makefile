@@ -1,6 +1,6 @@
 # make dev     build and run a whole cluster in one process: S3 on http://127.0.0.1:9000
 # make test    install what the tests need, then run the gate and every test
-# make search  what CI runs besides, in six minutes: the compose file, and other seeds, suites or fuzz targets at each commit
+# make search  what CI runs besides, in five to ten minutes: the compose file, and other seeds, suites or fuzz targets at each commit
 # make verify  the gate alone: format, clippy, licences and sources, tests; changes nothing
 # make compat  real S3 tools against a cluster of three nodes; writes the table in docs/s3-compatibility.md
 # make fix     format, and let clippy repair what it can

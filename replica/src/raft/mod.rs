@@ -1,4 +1,4 @@
-//! Adapters to openraft; no decisions. [`types`] fixes the type configuration and is the one home of conversions between
+//! Adapters to openraft, which alone decides what is committed. [`types`] fixes the type configuration and is the one home of conversions between
 //! openraft's types and our own persisted and transmitted forms.
 
 pub mod commit_tracker;
