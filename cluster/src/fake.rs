@@ -252,6 +252,8 @@ impl FakeNode {
             groups: groups.collect(),
             layout: Arc::new(cluster.layout.clone()),
             full: false,
+            custody: true,
+            hashes: Vec::new(),
         }
     }
 

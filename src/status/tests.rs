@@ -53,6 +53,8 @@ pub fn healthy() -> ClusterView {
             .to_vec(),
         layout: layout.clone().into(),
         full: false,
+        custody: true,
+        hashes: Vec::new(),
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

@@ -96,6 +96,24 @@ pub struct Heartbeat {
     /// do not know it do not look.
     #[serde(skip)]
     pub full: bool,
+    /// Whether the node enforces the blob custody rules. Sent in a trailer, so it is false for older releases.
+    #[serde(skip)]
+    pub custody: bool,
+    /// Applied hashes of the node's groups. Sent in the same trailer, so it is empty for older releases.
+    #[serde(skip)]
+    pub hashes: Vec<AppliedHash>,
+}
+
+/// A running hash of all changes that a replica has applied up to a log index. Two replicas of a group with different
+/// hashes at the same index have diverged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppliedHash {
+    /// The group.
+    pub group: GroupId,
+    /// The last log index that the hash covers.
+    pub index: u64,
+    /// The hash.
+    pub hash: u64,
 }
 
 /// The time of a heartbeat that tells none.

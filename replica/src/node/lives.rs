@@ -99,5 +99,6 @@ impl Lives {
 
 /// The last words of a node that is crashed by order: who it is, and nothing that others could rely on.
 fn last_heartbeat(last: Heartbeat) -> Heartbeat {
-    Heartbeat { not_ready: Some(faults::CRASHED.to_owned()), groups: Vec::new(), clock_ms: UNSAID, ..last }
+    let not_ready = Some(faults::CRASHED.to_owned());
+    Heartbeat { not_ready, groups: Vec::new(), hashes: Vec::new(), clock_ms: UNSAID, ..last }
 }

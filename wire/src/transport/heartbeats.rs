@@ -1,8 +1,10 @@
 //! A stream of heartbeats as bytes.
 //!
 //! ```text
-//! length u32 LE | heartbeat | full | layout unchanged          postcard; protocol 1 ends behind the heartbeat
+//! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes          postcard
 //! ```
+//! Older releases end a record after the heartbeat or after `layout unchanged`, and ignore what follows.
+//!
 //! A layout grows with the cluster and rarely changes. A listener that asks for it gets each one once, and an empty one in
 //! the heartbeats between.
 
@@ -15,7 +17,7 @@ use futures::{Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::encode;
-use crate::heartbeat::{Heartbeat, Layout};
+use crate::heartbeat::{AppliedHash, Heartbeat, Layout};
 use crate::service::Body;
 
 /// The path of heartbeats.
@@ -34,6 +36,13 @@ struct Trailer {
     layout_unchanged: bool,
 }
 
+/// Follows [`Trailer`]. It is decoded separately, because a record of an older release ends before it.
+#[derive(Default, Serialize, Deserialize)]
+struct CustodyTrailer {
+    custody: bool,
+    hashes: Vec<AppliedHash>,
+}
+
 /// Answers a request to [`HEARTBEATS`] with this head.
 pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
     let remembers = head == LAYOUT_ONCE;
@@ -44,7 +53,8 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
         if layout_unchanged {
             heartbeat.layout = Arc::default();
         }
-        let record = encode(&(&heartbeat, Trailer { full: heartbeat.full, layout_unchanged }));
+        let custody = CustodyTrailer { custody: heartbeat.custody, hashes: std::mem::take(&mut heartbeat.hashes) };
+        let record = encode(&(&heartbeat, Trailer { full: heartbeat.full, layout_unchanged }, custody));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
     (Bytes::new(), Body::streamed(records))
@@ -75,9 +85,10 @@ pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + 
 
 fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbeat> {
     let (heartbeat, rest) = postcard::take_from_bytes::<Heartbeat>(record).ok()?;
-    let Trailer { full, layout_unchanged } = postcard::from_bytes(rest).unwrap_or_default();
+    let (Trailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let CustodyTrailer { custody, hashes } = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
-    Some(Heartbeat { full, layout, ..heartbeat })
+    Some(Heartbeat { full, custody, hashes, layout, ..heartbeat })
 }
 
 #[cfg(test)]
@@ -104,6 +115,8 @@ mod tests {
             groups: Vec::new(),
             layout: Arc::new(Layout { version, map, ..Layout::default() }),
             full: false,
+            custody: false,
+            hashes: Vec::new(),
         }
     }
 
@@ -121,6 +134,19 @@ mod tests {
         assert!(sent[2].len() > 100_000 && sent[3].len() == sent[1].len() && sent[3].len() < 100);
         let heard: Vec<_> = read_heartbeats(Bytes::from(sent.concat()).into()).collect().await;
         assert!(heard == said && Arc::ptr_eq(&heard[2].layout, &heard[3].layout));
+    }
+
+    #[tokio::test]
+    async fn the_custody_trailer_is_optional_for_senders_and_readers() {
+        let old = Heartbeat { full: true, ..heartbeat(1, 4) };
+        let hashes = vec![AppliedHash { group: GroupId(1), index: 7, hash: u64::MAX }];
+        let new = Heartbeat { custody: true, hashes, ..old.clone() };
+        let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
+        assert_eq!(read_heartbeat(&record[4..], None), Some(new));
+
+        let (_, trailer): (Heartbeat, Trailer) = postcard::from_bytes(&record[4..]).unwrap();
+        assert!(trailer.full && !trailer.layout_unchanged);
+        assert_eq!(read_heartbeat(&encode(&(&old, trailer)), None), Some(old));
     }
 
     #[tokio::test]

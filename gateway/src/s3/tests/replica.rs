@@ -456,5 +456,7 @@ fn heartbeat() -> Heartbeat {
         groups: statuses.collect(),
         layout: Arc::new(Layout { version: 1, draining: Vec::new(), nodes: vec![node], map, copies: 1 }),
         full: false,
+        custody: true,
+        hashes: Vec::new(),
     }
 }

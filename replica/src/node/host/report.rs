@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{Figures, GroupFigures, Pause};
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat};
+use holdfast_wire::heartbeat::{AppliedHash, ClusterView, GroupStatus, Heartbeat};
 use holdfast_wire::usage::Usage;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -64,6 +64,8 @@ impl Host {
             groups: self.groups().iter().map(|group| self.group_status(group)).collect(),
             layout: self.layout.borrow().clone(),
             full: self.full.load(Ordering::Relaxed),
+            custody: true,
+            hashes: self.groups().iter().filter_map(|group| applied_hash(group)).collect(),
         }
     }
 
@@ -132,4 +134,8 @@ impl Host {
         heartbeats.sort_by_key(|(heartbeat, _)| heartbeat.node.id);
         ClusterView { cluster: self.identity.cluster, layout: (**self.layout.borrow()).clone(), heartbeats }
     }
+}
+
+fn applied_hash(group: &Group) -> Option<AppliedHash> {
+    group.applied_hash().map(|(index, hash)| AppliedHash { group: group.id(), index, hash })
 }
