@@ -71,7 +71,7 @@ fn run(release: Release, cli: Cli) -> Done {
         Cli::Certs(action) => command::certs::run(&action, &sources()).map_err(misused).map(lines),
         Cli::CheckConfig { role, flags } => command::config::check(role, flags),
         Cli::ShowConfig { role, json, flags } => command::config::show(role, json, flags),
-        Cli::ConfigKeys => Ok(text(config::key::markdown())),
+        Cli::ConfigKeys => Ok(text(config::reference::markdown())),
         Cli::ConfigExample => Ok(text(config::example())),
         Cli::OpenApi => {
             let document = admin::openapi::document(admin::routes());

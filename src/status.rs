@@ -6,6 +6,7 @@ pub mod clusters;
 pub mod drain;
 mod facts;
 pub mod fit;
+mod identity;
 mod judge;
 pub mod removal;
 pub mod since;
@@ -192,6 +193,7 @@ impl Status {
         }
         since.update(&mut status, now_ms);
         status.judge();
+        status.judge_identities(view);
         status
     }
 

@@ -254,6 +254,8 @@ impl FakeNode {
             full: false,
             custody: true,
             hashes: Vec::new(),
+            durable: Vec::new(),
+            may_bootstrap: false,
         }
     }
 

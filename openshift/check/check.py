@@ -345,6 +345,25 @@ def named():
         told.notes(CHART, form, objects(helm(form, "shop") or ""))
 
 
+def bootstraps():
+    """Replicas may bootstrap on install and never after an upgrade, and that change alone restarts no pod."""
+    if not shutil.which("helm"):
+        return
+    pods = []
+    for words, wanted in (
+        ([], None),
+        (["--is-upgrade"], "never"),
+        (["--is-upgrade", "--set", "cluster.bootstrap=auto"], None),
+        (["--set", "cluster.bootstrap=never"], "never"),
+    ):
+        made = by_name(objects(run(["helm", "template", "holdfast", str(CHART), *words]) or ""))
+        pods.append(pod_template(made["StatefulSet", "holdfast"]))
+        sources = [made["ConfigMap", source["configMapRef"]["name"]] for source in pods[-1]["spec"]["containers"][0]["envFrom"]]
+        found = {name: value for source in sources for name, value in source["data"].items()}.get("HOLDFAST_BOOTSTRAP")
+        if found != wanted or pods[-1] != pods[0]:
+            complain(f"helm template {' '.join(words)}", f"must set HOLDFAST_BOOTSTRAP to {wanted} and keep the pod template; it is {found}")
+
+
 def self_test():
     """A check that finds nothing is worth nothing: every rule is shown an object that breaks it."""
     documents = objects((RENDERED / "openshift-monitored.yaml").read_text())
@@ -480,6 +499,7 @@ def main():
     containers.check()
     told.promised(VERSIONS)
     named()
+    bootstraps()
     mutants = self_test()
     for problem in problems:
         print(problem, file=sys.stderr)

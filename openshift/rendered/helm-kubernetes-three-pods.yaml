@@ -78,6 +78,20 @@ metadata:
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
+# Source: holdfast/templates/bootstrap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: replica
+data: {}
+---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
 kind: Service
@@ -185,6 +199,8 @@ spec:
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
           args: [server]
+          envFrom:
+            - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

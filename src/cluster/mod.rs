@@ -92,9 +92,16 @@ impl Cluster {
         }
     }
 
-    /// Why nobody answers at a peer address; `None` if somebody does.
+    /// Why no member answers at a peer address; `None` if one does.
     async fn unreachable(&self, address: &str) -> Option<String> {
-        let error = self.client.identify(address).await.err()?;
+        let error = match self.client.identify(address).await.map(|found| found.cluster) {
+            Ok(None) => return Some("it runs on an empty data directory; check that its volume is mounted".to_owned()),
+            Ok(Some(other)) if Some(other) != self.router.cluster() => {
+                return Some(format!("a node of another cluster ({other}) answers at this address"));
+            }
+            Ok(Some(_)) => return None,
+            Err(error) => error,
+        };
         let CallError::Unreachable { reason } = error else { return Some(error.to_string()) };
         Some(reason.strip_prefix(&format!("{address}: ")).unwrap_or(&reason).to_owned())
     }

@@ -12,6 +12,7 @@ mod log;
 mod memory;
 pub mod peers;
 mod reader;
+pub mod reference;
 mod secret;
 mod tls;
 
@@ -25,6 +26,7 @@ use holdfast_gateway::policy::value::Network;
 use holdfast_gateway::sampling::Sampling;
 use holdfast_gateway::seal::KeyRing;
 use holdfast_gateway::sts::oidc::OidcConfig;
+use holdfast_replica::node::Bootstrap;
 use holdfast_wire::id::BucketName;
 
 pub use cache::{BadCache, CacheTier};
@@ -72,6 +74,10 @@ pub struct Config {
     pub data: PathBuf,
     /// The first nodes.
     pub peers: Vec<Peer>,
+    /// Whether this node may create a new cluster.
+    pub bootstrap: Bootstrap,
+    /// How long it listens for an existing cluster before that.
+    pub bootstrap_wait: Duration,
     /// Where other nodes reach this one.
     pub peer_listen: String,
     /// What they dial.
@@ -256,6 +262,8 @@ impl Config {
             admin_listen,
             ops_listen: listen("ops-listen", "127.0.0.1:9002")?,
             console: console::config(&from, role)?,
+            bootstrap: from.bootstrap()?,
+            bootstrap_wait: Duration::from_secs(from.number("bootstrap-wait-seconds", 0, 3600)?),
             shards: from.number("shards", 1, 256)? as u32,
             replicas: from.number("replicas", 1, 7)? as u8,
             zone: from.text("zone"),

@@ -11,6 +11,7 @@ use holdfast_gateway::seal::KeyRing;
 use holdfast_gateway::sts::jwt::KeySet;
 use holdfast_gateway::sts::oidc::{Jwks, OidcConfig};
 use holdfast_replica::index::engine::check_url;
+use holdfast_replica::node::Bootstrap;
 
 use super::key::{Key, Role};
 use super::layer::{Layer, Value};
@@ -166,6 +167,16 @@ impl Reader<'_> {
             }
         };
         Ok(Some((name, text)))
+    }
+
+    pub(super) fn bootstrap(&self) -> Result<Bootstrap, ConfigError> {
+        match self.set("bootstrap") {
+            None | Some((_, "auto")) => Ok(Bootstrap::Auto),
+            Some((_, "never")) => Ok(Bootstrap::Never),
+            Some((name, found)) => {
+                Err(ConfigError::Choice { name, expected: "auto or never", found: found.to_owned() })
+            }
+        }
     }
 
     pub(super) fn access_log(&self) -> Result<AccessLog, ConfigError> {

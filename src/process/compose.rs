@@ -154,6 +154,8 @@ pub fn node_config(config: &Config) -> NodeConfig {
         name: config.name.clone(),
         data: config.data.clone(),
         peers: config.peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect(),
+        bootstrap: config.bootstrap,
+        bootstrap_wait: config.bootstrap_wait,
         listen: config.peer_listen.clone(),
         address: config.peer_address.clone(),
         secret: secret(config),
@@ -385,7 +387,8 @@ async fn start_node(
 ) -> Result<Node, StartError> {
     files.create_dir_all(&node.data).map_err(|error| StartError::Data { path: node.data.clone(), error })?;
     format::check(&**files, &node.data, config.release.format)?;
-    Node::is_at_home(&node, seams, files).await?;
+    // Opening the index may migrate it, so the directory of another node is refused first.
+    holdfast_replica::node::Identity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
     let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
     Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_gateway::seal::{BadKeyRing, KeyRing};
 use holdfast_replica::file::{self, Files};
-use holdfast_replica::node::NodeConfig;
+use holdfast_replica::node::{Bootstrap, NodeConfig};
 use holdfast_wire::seam::Random;
 use serde::{Deserialize, Serialize};
 
@@ -146,6 +146,9 @@ pub async fn plan(
             listen: peer.address.clone(),
             address: peer.address.clone(),
             faults: config.enable_faults.then(Arc::default),
+            // All members are in this process, so no other member can call.
+            bootstrap: Bootstrap::Auto,
+            bootstrap_wait: std::time::Duration::ZERO,
             ..common.clone()
         })
         .collect();

@@ -74,7 +74,9 @@ impl Status {
         }
         if let Some(reason) = &node.not_ready {
             self.problem(Health::Degraded, format!("node {name} is not ready: {reason}"));
-            self.doing(format!("{} is starting; it needs a majority of every group it is in", node.name));
+            if !reason.starts_with(holdfast_wire::heartbeat::DIVERGED) {
+                self.doing(format!("{} is starting; it needs a majority of every group it is in", node.name));
+            }
         }
         if node.draining
             && let Some(progress) = drain::progress(self, &node.id.to_string())

@@ -55,6 +55,8 @@ pub fn healthy() -> ClusterView {
         full: false,
         custody: true,
         hashes: Vec::new(),
+        durable: Vec::new(),
+        may_bootstrap: false,
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

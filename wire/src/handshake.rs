@@ -72,19 +72,23 @@ impl Versions {
 
 /// A connection that was accepted; counted while it lives if the other side is older.
 #[derive(Debug)]
-pub struct Accepted(Option<Arc<Versions>>);
+pub struct Accepted {
+    older: Option<Arc<Versions>>,
+    /// The cluster that the authenticated caller asked for, which is its own.
+    pub cluster: Option<ClusterId>,
+}
 
 impl Accepted {
-    fn from(versions: &Arc<Versions>, theirs: u8) -> Self {
+    fn from(versions: &Arc<Versions>, theirs: u8, cluster: Option<ClusterId>) -> Self {
         let older = theirs < versions.newest;
         older.then(|| versions.older.fetch_add(1, Ordering::Relaxed));
-        Self(older.then(|| versions.clone()))
+        Self { older: older.then(|| versions.clone()), cluster }
     }
 }
 
 impl Drop for Accepted {
     fn drop(&mut self) {
-        if let Some(versions) = &self.0 {
+        if let Some(versions) = &self.older {
             versions.older.fetch_sub(1, Ordering::Relaxed);
         }
     }
@@ -296,7 +300,7 @@ pub async fn accept(
     }
     stream.write_u8(WELCOME).await?;
     stream.flush().await?;
-    Ok(Accepted::from(&secret.versions, theirs))
+    Ok(Accepted::from(&secret.versions, theirs, wanted.cluster))
 }
 
 #[cfg(test)]

@@ -102,7 +102,28 @@ pub struct Heartbeat {
     /// Applied hashes of the node's groups. Sent in the same trailer, so it is empty for older releases.
     #[serde(skip)]
     pub hashes: Vec<AppliedHash>,
+    /// What the node has synced to disk, per group. Sent in the same trailer.
+    #[serde(skip)]
+    pub durable: Vec<DurableMark>,
+    /// Whether the node has `bootstrap = auto` although the cluster has nodes outside its `peers`. Sent in the same trailer.
+    #[serde(skip)]
+    pub may_bootstrap: bool,
 }
+
+/// A lower bound on a replica's Raft state that no crash or power cut can undo. A data directory that is below a mark which
+/// it once reported has been rolled back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DurableMark {
+    /// The group.
+    pub group: GroupId,
+    /// The term of the last synced vote.
+    pub term: u64,
+    /// The last log index that is both synced and committed.
+    pub index: u64,
+}
+
+/// The start of [`Heartbeat::not_ready`] on a node whose committed entries conflict with the log of a leader.
+pub const DIVERGED: &str = "diverged from the leader";
 
 /// A running hash of all changes that a replica has applied up to a log index. Two replicas of a group with different
 /// hashes at the same index have diverged.

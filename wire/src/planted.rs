@@ -58,11 +58,13 @@ pub enum Fault {
     DropForgotten,
     /// A version that is brought covers what a client has written.
     BroughtNewest,
+    /// An empty node ignores the calls of cluster members and bootstraps a second cluster.
+    Deaf,
 }
 
 impl Fault {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 27] = [
+    pub const ALL: [(&'static str, Self); 28] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -90,6 +92,7 @@ impl Fault {
         ("stale-block", Self::StaleBlock),
         ("drop-forgotten", Self::DropForgotten),
         ("brought-newest", Self::BroughtNewest),
+        ("deaf", Self::Deaf),
     ];
 
     /// Whether this process has the bug: `HOLDFAST_PLANTED` names it.

@@ -95,6 +95,11 @@ impl Membership {
         Arc::new(Self { shared })
     }
 
+    /// Also listens to `address`, until a layout arrives that does not name it.
+    pub fn listen_to(&self, address: &str) {
+        self.shared.listen_to(address, &mut self.shared.listening.lock());
+    }
+
     /// The newest view.
     pub fn view(&self) -> Arc<View> {
         self.shared.view.load_full()
@@ -268,12 +273,17 @@ impl Shared {
         });
         for info in &view.layout().nodes {
             let local = view.link(info.id).is_some_and(|link| link.local);
-            let address: Arc<str> = info.address.as_str().into();
-            if !local && !address.is_empty() && !listening.contains_key(&address) {
-                let stop = self.stop.child_token();
-                listening.insert(address.clone(), Some(stop.clone()));
-                self.tasks.spawn(self.clone().listen(Source::Address(address), stop));
+            if !local {
+                self.listen_to(&info.address, listening);
             }
+        }
+    }
+
+    fn listen_to(self: &Arc<Self>, address: &str, listening: &mut BTreeMap<Arc<str>, Option<CancellationToken>>) {
+        if !address.is_empty() && !listening.contains_key(address) {
+            let (address, stop) = (Arc::<str>::from(address), self.stop.child_token());
+            listening.insert(address.clone(), Some(stop.clone()));
+            self.tasks.spawn(self.clone().listen(Source::Address(address), stop));
         }
     }
 }

@@ -36,6 +36,10 @@ cluster:
   # Fixed when the cluster is founded.
   shards: 4
   copies: 3
+  # Whether pods with empty volumes may create a new cluster. Empty: `auto` on install, `never` on every upgrade. Set `never` once
+  # the cluster runs if you deploy with `helm template` or Argo CD. Set `auto` to upgrade a release that has never been ready, or
+  # one whose image does not know the setting.
+  bootstrap: ""
 
 log:
   level: info

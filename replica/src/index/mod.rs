@@ -6,6 +6,7 @@
 
 mod anew;
 pub mod apply;
+mod checkpoints;
 mod chunk;
 pub mod command;
 mod decide;
@@ -136,6 +137,7 @@ struct Inner {
     /// The halves that are being made of it. Locked behind `writer`.
     halving: Mutex<Option<Halving>>,
     newborn: Mutex<Option<Index>>,
+    checkpoints: Mutex<checkpoints::Checkpoints>,
 }
 
 struct Writer {
@@ -177,6 +179,7 @@ impl Index {
             leftovers,
             halving: Mutex::default(),
             newborn: Mutex::default(),
+            checkpoints: Mutex::default(),
         }))
     }
 
@@ -244,6 +247,7 @@ impl Index {
         }
         inner.engine.write(batch, Durability::Buffered)?;
 
+        inner.checkpoints.lock().applied(position.index, progress.hash);
         writer.requests.forget(leaving);
         if let Some((request, at_ms)) = entering {
             writer.requests.enter(position.index, request, at_ms);

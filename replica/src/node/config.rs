@@ -11,6 +11,16 @@ use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
 use crate::plan::Rests;
 
+/// Whether a node with an empty data directory may take part in creating a new cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Bootstrap {
+    /// If all peers are empty and no member of an existing cluster calls.
+    #[default]
+    Auto,
+    /// It only joins an existing cluster.
+    Never,
+}
+
 /// How a node is set up.
 #[derive(Clone)]
 pub struct NodeConfig {
@@ -20,6 +30,10 @@ pub struct NodeConfig {
     pub data: PathBuf,
     /// Name and address of every first node, this one included. Empty: a cluster of its own.
     pub peers: Vec<(String, String)>,
+    /// Whether it may create a new cluster.
+    pub bootstrap: Bootstrap,
+    /// How long the founder listens for members of an existing cluster after all peers have answered that they are empty.
+    pub bootstrap_wait: Duration,
     /// Where to listen for peers.
     pub listen: String,
     /// Where peers reach this node, `host:port`.
@@ -74,6 +88,8 @@ impl Default for NodeConfig {
             name: "n1".to_owned(),
             data: PathBuf::from("holdfast-data"),
             peers: Vec::new(),
+            bootstrap: Bootstrap::Auto,
+            bootstrap_wait: Duration::from_secs(3),
             listen: "127.0.0.1:9003".to_owned(),
             address: "127.0.0.1:9003".to_owned(),
             secret: ClusterSecret::new(Vec::new()),

@@ -5,8 +5,10 @@
 //!                  when all have: ── /begin ──▶ groups are initialized, each by its first leader or, when that does not come, the next
 //! somebody begun   Join through root: a new id, never the one that this name had before
 //! ```
+//! Empty `peers` do not prove that there is no cluster, which may have grown beyond them. Its members dial every address that they
+//! know twice a second, so the founder first listens for [`NodeConfig::bootstrap_wait`]. A node that has been called never bootstraps.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,13 +21,12 @@ use holdfast_wire::request::{Request, Response, RootRequest};
 use holdfast_wire::seam::Random;
 use holdfast_wire::service::{Body, Service};
 use holdfast_wire::transport::{Client, Remote, Target, decode, encode};
-use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::NodeConfig;
-use super::identity::{Founding, Identity, IdentityError, Past};
-use crate::file::Files;
+use super::identity::{Founding, Identity, IdentityError};
+use super::stamp::{Hello, Stamp};
+use crate::service::join::without_quorum;
 
 /// The path of a [`Hello`].
 pub const HELLO: &str = "/hello";
@@ -35,139 +36,17 @@ pub const FOUND: &str = "/found";
 pub const BEGIN: &str = "/begin";
 
 const ASK_WITHIN: Duration = Duration::from_secs(2);
-/// After this a node says for whom it waits; then each time after twice as long.
+/// Root's leader may have to ask every shard before it answers a join.
+const JOIN_WITHIN: Duration = Duration::from_secs(4);
+/// So long after a bootstrap could have ended, a node says for whom it waits; then each time after twice as long.
 const TELL_AFTER: Duration = Duration::from_secs(3);
-
-/// What a node says of itself before there is a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hello {
-    /// Its name.
-    pub name: String,
-    /// Its cluster, if its directory is stamped.
-    pub cluster: Option<ClusterId>,
-    /// Whether that cluster has begun.
-    pub begun: bool,
-}
-
-/// The identity that a node has or is about to get, and the only way to change it: on disk first.
-pub struct Stamp {
-    files: Arc<dyn Files>,
-    data: std::path::PathBuf,
-    name: String,
-    /// Read by every handshake: never held while the disk is written.
-    current: Mutex<Option<Identity>>,
-    /// Held from reading an identity to having saved its successor.
-    changing: Mutex<()>,
-    /// For whom this node waits, and why, while it has no identity in a cluster that has begun.
-    waiting: Mutex<Option<String>>,
-}
-
-impl Stamp {
-    /// The stamp of a data directory.
-    pub fn load(files: Arc<dyn Files>, config: &NodeConfig) -> Result<Self, IdentityError> {
-        let current = Identity::load(&*files, &config.data, &config.name)?;
-        Ok(Self {
-            files,
-            data: config.data.clone(),
-            name: config.name.clone(),
-            current: Mutex::new(current),
-            changing: Mutex::default(),
-            waiting: Mutex::default(),
-        })
-    }
-
-    /// For whom this node waits, and why, if it does.
-    pub fn waiting(&self) -> Option<String> {
-        self.waiting.lock().clone()
-    }
-
-    fn wait(&self, why: String) {
-        *self.waiting.lock() = Some(why);
-    }
-
-    /// The identity, if there is one.
-    pub fn identity(&self) -> Option<Identity> {
-        self.current.lock().clone()
-    }
-
-    fn set(&self, identity: Identity) -> Result<(), IdentityError> {
-        let _alone = self.changing.lock();
-        self.replace(identity)
-    }
-
-    fn replace(&self, identity: Identity) -> Result<(), IdentityError> {
-        identity.save(&*self.files, &self.data)?;
-        *self.current.lock() = Some(identity);
-        Ok(())
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Identity)) -> Result<(), IdentityError> {
-        let _alone = self.changing.lock();
-        let Some(mut identity) = self.identity() else { return Ok(()) };
-        change(&mut identity);
-        self.replace(identity)
-    }
-
-    /// This node forgets `group` but for its `past`. It must not take its next start for the cluster's first either: it would
-    /// begin groups anew that others remember.
-    pub fn leave(&self, group: GroupId, past: Past) -> Result<(), IdentityError> {
-        self.change(|identity| {
-            identity.founding = None;
-            identity.left.entry(group).and_modify(|before| *before = before.and(past)).or_insert(past);
-        })
-    }
-
-    /// This node has come back to `group`, and its log reaches as far again as the group had come.
-    pub fn come_back(&self, group: GroupId) -> Result<(), IdentityError> {
-        self.change(|identity| {
-            identity.left.remove(&group);
-        })
-    }
-
-    /// What is on disk is overwritten by the next identity, not before.
-    fn forget(&self) {
-        *self.current.lock() = None;
-    }
-
-    /// Answers [`HELLO`].
-    pub fn hello(&self) -> Hello {
-        let identity = self.identity();
-        let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
-        Hello { name: self.name.clone(), cluster: identity.map(|identity| identity.cluster), begun }
-    }
-
-    /// Answers [`FOUND`]: takes the identity if there is none yet. Repeating it does no harm.
-    pub fn found(&self, offered: Identity) -> Result<(), CallError> {
-        let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };
-        match self.identity() {
-            Some(own) if own.cluster == offered.cluster && own.node == offered.node => Ok(()),
-            Some(_) => Err(malformed("this node belongs to a cluster already")),
-            None if offered.name != self.name => Err(malformed("another name is expected here")),
-            None => self.set(offered).map_err(|error| CallError::Unavailable { reason: error.to_string() }),
-        }
-    }
-
-    /// Answers [`BEGIN`].
-    pub fn begin(&self) -> Result<(), CallError> {
-        let Some(mut identity) = self.identity() else {
-            return Err(CallError::Malformed { reason: "this node has no identity yet".to_owned() });
-        };
-        match &mut identity.founding {
-            Some(founding) if !founding.begun => {
-                founding.begun = true;
-                self.set(identity).map_err(|error| CallError::Unavailable { reason: error.to_string() })
-            }
-            _ => Ok(()),
-        }
-    }
-}
 
 /// Whether the cluster has removed this node: then a directory that holds nothing may join again, under a new id.
 async fn dismissed(config: &NodeConfig, client: &Client, identity: &Identity) -> bool {
     for (_, address) in config.peers.iter().filter(|(name, _)| *name != config.name) {
         let target = Target { address: address.clone(), cluster: Some(identity.cluster), node: None };
         let remote = Remote::new(client.clone(), target);
-        let asked = tokio::time::timeout(ASK_WITHIN, remote.call(Request::View, Body::empty())).await;
+        let asked = timeout(ASK_WITHIN, remote.call(Request::View, Body::empty())).await;
         if let Ok(Ok((Response::View(view), _))) = asked {
             let Layout { version, nodes, .. } = &view.layout;
             return *version > 0 && nodes.iter().all(|known| known.id != identity.node);
@@ -196,7 +75,8 @@ pub async fn settle(
     }
     let mut pause = Duration::from_millis(10);
     let request = RequestId(random.next_u128());
-    let (began, mut tell_after) = (Instant::now(), TELL_AFTER);
+    let mut listened = false;
+    let (began, mut tell_after) = (Instant::now(), config.bootstrap_wait + TELL_AFTER);
     loop {
         match stamp.identity() {
             Some(identity) => {
@@ -204,12 +84,29 @@ pub async fn settle(
                     finish_founding(stamp, config, client, &identity, founding).await?;
                 }
             }
-            None => start_founding_or_join(stamp, config, client, router, random, request).await?,
+            None => match next_step(stamp, config, client).await {
+                Step::Bootstrap if listened || config.bootstrap_wait.is_zero() => {
+                    let identity = draw(config, ClusterId(random.next_u128()));
+                    let nodes = config.peers.len().max(1);
+                    tracing::info!(cluster = %identity.cluster, nodes, "founding a cluster");
+                    stamp.set(identity)?;
+                }
+                Step::Bootstrap => {
+                    listen(stamp, config.bootstrap_wait).await;
+                    listened = true;
+                    continue;
+                }
+                Step::Join { through } => {
+                    listened = false;
+                    join(stamp, config, router, &through, request).await?;
+                }
+                Step::Wait => listened = false,
+            },
         }
         if let Some(identity) = stamp.identity()
             && identity.founding.as_ref().is_none_or(|founding| founding.begun)
         {
-            *stamp.waiting.lock() = None;
+            stamp.stop_waiting();
             return Ok(identity);
         }
         if began.elapsed() >= tell_after
@@ -218,7 +115,8 @@ pub async fn settle(
             tracing::warn!(why, "this node waits");
             tell_after *= 2;
         }
-        sleep(pause).await;
+        // The founder's messages end the pause, so that all first nodes start together.
+        let _ = timeout(pause, stamp.news()).await;
         pause = (pause * 3 / 2).min(Duration::from_millis(500));
     }
 }
@@ -229,42 +127,64 @@ async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
     decode(&head)
 }
 
-async fn start_founding_or_join(
-    stamp: &Stamp,
-    config: &NodeConfig,
-    client: &Client,
-    router: &Router,
-    random: &dyn Random,
-    request: RequestId,
-) -> Result<(), IdentityError> {
+/// What a node without an identity does next.
+enum Step {
+    /// All peers are empty and willing, and this node is the first of them.
+    Bootstrap,
+    /// The nodes at these addresses belong to a running cluster.
+    Join {
+        through: BTreeSet<String>,
+    },
+    Wait,
+}
+
+async fn next_step(stamp: &Stamp, config: &NodeConfig, client: &Client) -> Step {
     let others: Vec<_> = config.peers.iter().filter(|(name, _)| *name != config.name).collect();
     let hellos = futures::future::join_all(others.iter().map(|(_, address)| ask_hello(client, address))).await;
     // The founder may have stamped this node while it was asking, and begun: whoever begins has stamped all founding nodes.
     // To join now would be to replace oneself, and take the groups from the only node that is to begin them.
     if stamp.identity().is_some() {
-        return Ok(());
+        return Step::Wait;
     }
-    if let Some(at) = hellos.iter().position(|hello| hello.as_ref().is_ok_and(|hello| hello.begun)) {
-        return join(stamp, config, router, &others[at].1, request).await;
+    // Configured peers take precedence over invitations, which may come from what is left of a salvaged cluster.
+    let through = match hellos.iter().position(|hello| hello.as_ref().is_ok_and(|hello| hello.begun)) {
+        Some(at) => BTreeSet::from([others[at].1.clone()]),
+        None => stamp.inviters(),
+    };
+    if !through.is_empty() {
+        return Step::Join { through };
     }
-    let everybody_fresh = hellos.iter().all(|hello| hello.as_ref().is_ok_and(|hello| hello.cluster.is_none()));
-    let first = config.peers.iter().map(|(name, _)| name).min();
-    let silent: Vec<String> = others
+    let obstacles: Vec<String> = others
         .iter()
         .zip(&hellos)
-        .filter_map(|((name, address), hello)| Some(format!("{name} at {address} ({})", hello.as_ref().err()?)))
+        .filter_map(|((name, address), hello)| match hello {
+            Ok(hello) => Some(format!("{name}, which does not bootstrap because {}", hello.refusal.0.as_ref()?)),
+            Err(error) => Some(format!("{name} at {address} ({error})")),
+        })
         .collect();
-    stamp.wait(match (silent.is_empty(), first) {
-        (false, _) => format!("waiting for {}", silent.join(" and ")),
-        (true, Some(first)) => format!("waiting for {first} to found the cluster"),
-        (true, None) => "founding a cluster".to_owned(),
+    let everybody_fresh = hellos.iter().flatten().all(|hello| hello.cluster.is_none());
+    let first = config.peers.iter().map(|(name, _)| name).min().unwrap_or(&config.name);
+    stamp.wait(match stamp.refusal(None) {
+        Some(why) => format!(
+            "waiting for a member of the cluster: this node has an empty data directory and does not bootstrap because {why}. \
+             Check that its volume is mounted, start the other nodes, or add a running member to `peers`. To create a new \
+             cluster instead, stop all nodes and gateways of the old one and restart this node with `bootstrap = auto`"
+        ),
+        None if !obstacles.is_empty() => format!("waiting for {}", obstacles.join(" and ")),
+        None if everybody_fresh && *first == config.name => return Step::Bootstrap,
+        None => format!("waiting for {first} to found the cluster"),
     });
-    if everybody_fresh && first.is_none_or(|first| *first == config.name) {
-        let identity = draw(config, ClusterId(random.next_u128()));
-        tracing::info!(cluster = %identity.cluster, nodes = config.peers.len().max(1), "founding a cluster");
-        stamp.set(identity)?;
-    }
-    Ok(())
+    Step::Wait
+}
+
+/// Gives the members of an existing cluster time to call this node or its peers, which are all listening by now.
+async fn listen(stamp: &Stamp, wait: Duration) {
+    let why = format!("listening for {wait:?} for members of an existing cluster before bootstrapping a new one");
+    tracing::info!("{why}");
+    stamp.wait(why);
+    // The next step finds out whether a call has come.
+    let _ = timeout(wait, stamp.until_called()).await;
+    stamp.stop_waiting();
 }
 
 /// The founder's identity with the first layout.
@@ -348,14 +268,15 @@ async fn finish_founding(
     Ok(())
 }
 
-/// Asks root's leader for an identity. The node at `through` has said that there is a cluster; it need not be in root.
+/// Asks root's leader for an identity. The nodes at `through` have said that there is a cluster; they need not be in root.
 async fn join(
     stamp: &Stamp,
     config: &NodeConfig,
     router: &Router,
-    through: &str,
+    through: &BTreeSet<String>,
     request: RequestId,
 ) -> Result<(), IdentityError> {
+    through.iter().for_each(|address| router.membership().listen_to(address));
     let node = NodeInfo {
         id: NodeId(0),
         name: config.name.clone(),
@@ -363,7 +284,7 @@ async fn join(
         version: config.version.clone(),
     };
     let join = Request::Root(RootRequest::Join { request, node });
-    match router.ask_leader(GroupId::ROOT, &join, Instant::now() + ASK_WITHIN).await {
+    match router.ask_leader(GroupId::ROOT, &join, Instant::now() + JOIN_WITHIN).await {
         Ok(Response::Joined { cluster, node }) => {
             tracing::info!(%cluster, %node, name = config.name, "joined the cluster as a new node");
             stamp.set(Identity::joined(cluster, node, config.name.clone()))
@@ -374,7 +295,14 @@ async fn join(
             Ok(())
         }
         Err(error) => {
-            stamp.wait(format!("waiting to join through {through} ({error})"));
+            let through = Vec::from_iter(through.iter().cloned()).join(", ");
+            // Root may have no leader that could say why, so this node reads the heartbeats itself.
+            let view = router.membership().view();
+            let old = view.layout().nodes.iter().find(|node| node.name == config.name);
+            stamp.wait(match old.and_then(|old| without_quorum(&view, old, Instant::now())) {
+                Some(needed) => needed.to_string(),
+                None => format!("waiting to join through {through} ({error})"),
+            });
             tracing::info!(through, %error, "joining is not possible yet");
             Ok(())
         }
@@ -383,6 +311,8 @@ async fn join(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use futures::FutureExt;
     use futures::future::BoxFuture;
     use holdfast_cluster::membership::Membership;
@@ -393,7 +323,7 @@ mod tests {
     use tokio_util::task::AbortOnDropHandle;
 
     use super::*;
-    use crate::file::SimulatedFiles;
+    use crate::file::{Files, SimulatedFiles};
 
     fn deaf(client: &Client) -> Router {
         let membership = Membership::start(client.clone(), None, Vec::new(), Seams::real());
@@ -410,7 +340,12 @@ mod tests {
         fn handle(&self, path: &str, _: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
             assert_eq!(path, HELLO, "a founding node asks for nothing else");
             self.other.found(self.offer.clone()).expect("it is fresh");
-            let hello = Hello { name: "n1".to_owned(), cluster: Some(self.offer.cluster), begun: true };
+            let hello = Hello {
+                name: "n1".to_owned(),
+                cluster: Some(self.offer.cluster),
+                begun: true,
+                refusal: Default::default(),
+            };
             futures::future::ready(Ok((encode(&hello), Body::empty()))).boxed()
         }
     }
@@ -457,7 +392,7 @@ mod tests {
         let client = Client::new(seams, ClusterSecret::new("secret"));
         let router = deaf(&client);
         let settling = settle(&stamp, &config, &client, &router, &OsRandom, true);
-        assert!(tokio::time::timeout(Duration::from_secs(1), settling).await.is_err());
+        assert!(timeout(Duration::from_secs(1), settling).await.is_err());
         let why = stamp.waiting().unwrap();
         assert!(
             why.starts_with("waiting for n2 at n2:1 (cannot reach the node") && why.contains(" and n3 at n3:1 ("),

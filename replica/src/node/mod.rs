@@ -13,7 +13,9 @@ mod leave;
 mod lives;
 mod load;
 mod restore;
+mod rollback;
 mod salvage;
+mod stamp;
 mod stray;
 pub mod usage;
 
@@ -31,7 +33,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::fault::{FAULT, FaultAnswer};
 use holdfast_wire::handshake;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::request::Request;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::{Answer, Body, Service};
@@ -46,21 +48,24 @@ use crate::blob::BlobError;
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
+use crate::task::invite::INVITE;
 use crate::task::split;
 
 pub use audit::SplitStep;
-pub use config::NodeConfig;
-pub use founding::Hello;
+pub use config::{Bootstrap, NodeConfig};
+pub(crate) use host::witness::MARKS;
 pub use host::{Host, NodeMetrics};
 pub use identity::{Founding, Identity, IdentityError, Past};
 pub use restore::{Restore, RestoreError};
 pub use salvage::{Held, Lost, Remains, Salvage, SalvageError};
+pub use stamp::Hello;
 pub use stray::Stray;
 
 use faults::Faults;
 use format::{Format, FormatError};
-use founding::{BEGIN, FOUND, HELLO, Stamp};
+use founding::{BEGIN, FOUND, HELLO};
 use lives::{Lives, open};
+use stamp::Stamp;
 
 /// How often a node that is crashed by order says so.
 const LAST_HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
@@ -93,6 +98,9 @@ pub enum NodeError {
     /// The peers are another cluster's.
     #[error(transparent)]
     Stray(#[from] Stray),
+    /// A peer has found the data directory to be older than what this node had acknowledged.
+    #[error("{0}")]
+    RolledBack(String),
     /// The log.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -122,18 +130,6 @@ struct Inner {
 }
 
 impl Node {
-    /// Looks whether the peers are those of the data directory, before anything of it is served; at most half a second. A node
-    /// that runs looks again until it has met one of its own.
-    ///
-    /// # Errors
-    /// If all peers that answer are of another cluster.
-    pub async fn is_at_home(config: &NodeConfig, seams: &Seams, files: &Arc<dyn Files>) -> Result<(), NodeError> {
-        match Identity::load(&**files, &config.data, &config.name)? {
-            Some(identity) => Ok(stray::check(&identity, config, seams).await?),
-            None => Ok(()),
-        }
-    }
-
     /// Opens the data directory and the peer port, and goes on in the background: founding or joining a cluster,
     /// starting groups. Until then requests are answered with [`CallError::Unavailable`].
     pub fn start(
@@ -164,6 +160,11 @@ impl Node {
         files.create_dir_all(&config.data).map_err(data_error)?;
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
         let stamp = Arc::new(Stamp::load(files.clone(), &config)?);
+        if let Some(identity) = stamp.identity()
+            && let Some(reason) = rollback::recorded(&*files, &config.data, &identity).map_err(data_error)?
+        {
+            return Err(NodeError::RolledBack(reason));
+        }
         let salt = log_salt(&*files, &config, &seams).map_err(data_error)?;
         let config = NodeConfig { log: LogOptions { salt, ..config.log }, ..config };
         let (log, blobs) = open(&config, &seams, &files).await?;
@@ -191,6 +192,10 @@ impl Node {
             inner.clone(),
             serving.clone(),
         ));
+        // The peer port is open already, so that members which start at the same time find each other.
+        let refused = serving.clone().drop_guard();
+        stray::check(&inner.stamp, &config, &seams, &engine).await?;
+        refused.disarm();
         let client = Client::new(seams.clone(), config.secret.clone());
         let others = config.peers.iter().filter(|(name, _)| *name != config.name);
         let seeds = others.map(|(_, address)| address.clone()).collect();
@@ -352,6 +357,7 @@ impl Inner {
             HELLO => Some(Ok(transport::encode(&self.stamp.hello()))),
             FOUND => Some(transport::decode(&head).and_then(|offer| self.stamp.found(offer)).map(|()| Bytes::new())),
             BEGIN => Some(self.stamp.begin().map(|()| Bytes::new())),
+            INVITE => Some(transport::decode(&head).map(|address| self.invited_by(address)).map(|()| Bytes::new())),
             _ => None,
         };
         if let Some(answer) = early {
@@ -360,6 +366,14 @@ impl Inner {
         match self.host() {
             Ok(host) => crate::service::handle_peer(host, path, head, payload),
             Err(error) => futures::future::ready(Err(error)).boxed(),
+        }
+    }
+
+    /// A node with an identity needs the address too if none of its `peers` is a running member any more.
+    fn invited_by(&self, address: String) {
+        match self.host() {
+            Ok(host) => host.router().membership().listen_to(&address),
+            Err(_) => self.stamp.invited_by(address),
         }
     }
 
@@ -383,6 +397,10 @@ impl Inner {
 impl Identities for Inner {
     fn identity(&self) -> handshake::Identity {
         self.stamp.identity().map(|identity| identity.handshake()).unwrap_or_default()
+    }
+
+    fn called_by(&self, cluster: ClusterId) {
+        self.stamp.called_by(cluster);
     }
 }
 

@@ -1,27 +1,38 @@
-//! Whether a stamped node has gone astray: its data directory belongs to one cluster, and the peers that it was started with
-//! to another. Such a node would serve what it has to clients that mean the other cluster.
+//! Detects a node whose data directory belongs to one cluster and whose configured peers belong to another. Such a node would
+//! serve its data to clients that mean the other cluster, so it stops, unless a member of its own cluster answers: then the peers
+//! are the ones that are wrong, typically because they lost their disks and bootstrapped again.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use holdfast_wire::handshake::{self, HandshakeError};
-use holdfast_wire::id::ClusterId;
+use holdfast_wire::heartbeat::NodeInfo;
+use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::seam::Seams;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::stamp::Stamp;
 use super::{Identity, NodeConfig};
+use crate::index::Index;
+use crate::index::engine::Engine;
 
-/// A start waits so long for peers that say nothing.
+/// Timeout of one handshake, and the interval between attempts at start.
 const AT_START: Duration = Duration::from_millis(500);
+/// How long a start waits for the node's own members after it has met another cluster.
+const MEMBERS_WITHIN: Duration = Duration::from_secs(60);
+/// The same if the data directory says that the cluster has no other nodes. It may be out of date; then a member calls.
+const CALL_WITHIN: Duration = Duration::from_secs(3);
 /// Later looks, until one of its own is found.
 const AGAIN: Duration = Duration::from_secs(10);
 
 /// The data and the peers are of different clusters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the data directory is of cluster {cluster}, and the peers that answer ({peers}) are of another one: give this node its own \
-     peers, or an empty data directory to join theirs"
+    "the data directory is of cluster {cluster}, the peers that answer ({peers}) are of another one, and no member of cluster \
+     {cluster} answers. Keep this data directory: it may hold the only copy of its objects. Correct `peers`, or stop those peers \
+     if they have bootstrapped a second cluster by mistake (docs/runbooks.md, \"Two clusters\")"
 )]
 pub struct Stray {
     cluster: ClusterId,
@@ -37,24 +48,31 @@ enum Met {
     Nobody,
 }
 
+/// The cluster of the node at `address`, if it has one and answers in time.
+async fn shake(
+    identity: &Identity,
+    address: &str,
+    config: &NodeConfig,
+    seams: &Seams,
+) -> Result<Option<ClusterId>, HandshakeError> {
+    let wanted = handshake::Identity { cluster: Some(identity.cluster), node: None };
+    let asking = async {
+        let mut stream = seams.net.connect(address).await?;
+        Ok(handshake::connect(&mut *stream, &config.secret, &*seams.random, wanted).await?.cluster)
+    };
+    timeout(AT_START, asking).await.unwrap_or(Ok(None))
+}
+
 /// Asks all peers at once.
 async fn meet(identity: &Identity, config: &NodeConfig, seams: &Seams) -> Result<Met, Stray> {
     let others = config.peers.iter().filter(|(name, _)| *name != config.name);
-    let mut asked: FuturesUnordered<_> = others
-        .map(|(name, address)| async move {
-            let wanted = handshake::Identity { cluster: Some(identity.cluster), node: None };
-            let asking = async {
-                let mut stream = seams.net.connect(address).await?;
-                handshake::connect(&mut *stream, &config.secret, &*seams.random, wanted).await
-            };
-            (name, timeout(AT_START, asking).await)
-        })
-        .collect();
+    let mut asked: FuturesUnordered<_> =
+        others.map(|(name, address)| async move { (name, shake(identity, address, config, seams).await) }).collect();
     let mut foreign = Vec::new();
     while let Some((name, answer)) = asked.next().await {
         match answer {
-            Ok(Ok(found)) if found.cluster == Some(identity.cluster) => return Ok(Met::Kin),
-            Ok(Err(HandshakeError::OtherCluster)) => foreign.push(name.as_str()),
+            Ok(found) if found == Some(identity.cluster) => return Ok(Met::Kin),
+            Err(HandshakeError::OtherCluster) => foreign.push(name.as_str()),
             _ => {}
         }
     }
@@ -68,20 +86,41 @@ async fn meet(identity: &Identity, config: &NodeConfig, seams: &Seams) -> Result
 /// Which of the nodes `others` (names and addresses) run and belong to the cluster of `identity`.
 pub async fn kin(identity: &Identity, others: &[(String, String)], config: &NodeConfig, seams: &Seams) -> Vec<String> {
     let asked = others.iter().map(|(name, address)| async move {
-        let wanted = handshake::Identity { cluster: Some(identity.cluster), node: None };
-        let asking = async {
-            let mut stream = seams.net.connect(address).await?;
-            handshake::connect(&mut *stream, &config.secret, &*seams.random, wanted).await
-        };
-        let answer = timeout(AT_START, asking).await;
-        matches!(answer, Ok(Ok(found)) if found.cluster == Some(identity.cluster)).then(|| name.clone())
+        let answer = shake(identity, address, config, seams).await;
+        answer.is_ok_and(|found| found == Some(identity.cluster)).then(|| name.clone())
     });
     futures::future::join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// A first look, before anything is served.
-pub async fn check(identity: &Identity, config: &NodeConfig, seams: &Seams) -> Result<(), Stray> {
-    meet(identity, config, seams).await.map(drop)
+/// The check at start, before anything is served. It takes at most half a second unless a peer belongs to another cluster.
+pub async fn check(stamp: &Stamp, config: &NodeConfig, seams: &Seams, engine: &Arc<dyn Engine>) -> Result<(), Stray> {
+    let Some(identity) = stamp.identity() else { return Ok(()) };
+    let Err(Stray { peers, .. }) = meet(&identity, config, seams).await else { return Ok(()) };
+    tracing::warn!(
+        peers,
+        "configured peers belong to another cluster; waiting for a member of this node's own cluster"
+    );
+    let members = stored_members(&identity, engine);
+    let others = members.iter().filter(|node| node.id != identity.node);
+    let others: Vec<_> = others.map(|node| (node.name.clone(), node.address.clone())).collect();
+    let alone = !members.is_empty() && others.is_empty();
+    let deadline = Instant::now() + if alone { CALL_WITHIN } else { MEMBERS_WITHIN };
+    while !stamp.was_called_by(identity.cluster) && kin(&identity, &others, config, seams).await.is_empty() {
+        match meet(&identity, config, seams).await {
+            Ok(_) => break,
+            Err(stray) if Instant::now() >= deadline => return Err(stray),
+            Err(_) => sleep(AT_START).await,
+        }
+    }
+    Ok(())
+}
+
+/// The cluster's nodes as far as the data directory records them. A node that joined and holds no copy of root knows none.
+fn stored_members(identity: &Identity, engine: &Arc<dyn Engine>) -> Vec<NodeInfo> {
+    // An unreadable index is reported when its group starts.
+    let root = Index::open(engine.clone(), GroupId::ROOT).ok().and_then(|index| index.root());
+    let layout = root.as_ref().map(|root| &root.layout).or(identity.founding.as_ref().map(|first| &first.layout));
+    layout.map(|layout| layout.nodes.clone()).unwrap_or_default()
 }
 
 /// Looks again until one of its own cluster answers, or has `met` it otherwise: the peers of the configuration may have left

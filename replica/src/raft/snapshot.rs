@@ -25,6 +25,7 @@ const CHUNK_MAX: usize = 64 << 20;
 pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<Ballot, CallError> {
     let unavailable = |error: &dyn std::fmt::Display| CallError::Unavailable { reason: error.to_string() };
     let group = host.group(head.group)?;
+    host.divergence().compare(&group, head.ballot, [head.applied])?;
     let members = Members::decode(&head.members).map_err(|error| unavailable(&error))?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
     let mut installer = group.index().install();

@@ -2,6 +2,7 @@
 
 mod backup;
 pub(crate) mod form;
+pub(crate) mod join;
 mod peer;
 pub(crate) mod quota;
 mod read;
@@ -60,6 +61,7 @@ async fn answer(host: Arc<Host>, request: Request, body: Body) -> Answer {
         }
         Request::Read(read) => {
             let deadline = deadline(read.deadline_ms);
+            host.divergence().check(read.group)?;
             read::read(&host, read, deadline).await
         }
         Request::Root(request) => done(Box::pin(root::root(&host, request, Instant::now() + WITHIN)).await?),

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::upload::{self, BlobAsk, HOLDS, RECLAIM};
 use crate::blob::peer as blob_peer;
 use crate::index::command::Command;
-use crate::node::Host;
+use crate::node::{Host, MARKS};
 use crate::raft::message::{
     APPEND, Append, Appended, ROUND, RoundAnswer, RoundAsk, SNAPSHOT, TRANSFER, Transfer, VOTE, VoteAnswer, VoteAsk,
 };
@@ -64,6 +64,7 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
         }
         .boxed(),
         ROUND => round(host, head).boxed(),
+        MARKS => async move { Ok((encode(&host.marks_of(decode(&head)?)), Body::empty())) }.boxed(),
         SHARD => shard(host, head).boxed(),
         AUDIT_TELL => async move {
             let entries: Vec<Entry> = decode(&head)?;
@@ -122,6 +123,8 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
 async fn append(host: Arc<Host>, head: Bytes, payload: Body) -> Answered {
     let head: Append = decode(&head)?;
     let group = host.group_soon(head.group).await?;
+    let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
+    host.divergence().compare(&group, head.ballot, positions)?;
     let payload = payload.collect(ENTRIES_MAX).await?;
     let answer = group.append(head.request(payload)?).await.map_err(super::unavailable)?;
     Ok((encode(&Appended::from(answer)), Body::empty()))

@@ -15,7 +15,7 @@ use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
-use super::{SHARD, ShardAsk, form, quota};
+use super::{SHARD, ShardAsk, form, join, quota};
 use crate::index::command::{Command, Outcome, RootCommand};
 use crate::node::Host;
 
@@ -99,6 +99,9 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
         RootRequest::DeleteBucket { request, name } => delete_bucket(host, request, name, deadline).await,
         RootRequest::Join { request, node } => {
             let known = host.layout().borrow().nodes.iter().any(|known| known.id == node.id);
+            if !known {
+                Box::pin(join::check(host, &node, deadline)).await?;
+            }
             let command = if known { RootCommand::UpdateNode { node } } else { RootCommand::Join { node } };
             let outcome = propose(host, Some(request), command, deadline).await?;
             respond(host, outcome)

@@ -15,12 +15,14 @@
 //! | [`slow`] | whoever leads has a disk that keeps up |
 //! | [`full`] | whoever leads has room on its disk |
 //! | [`root`] | what root has begun is finished; the map follows the nodes |
+//! | [`invite`] | a node that has lost its disk or its peers finds the cluster |
 
 pub mod collect;
 mod each;
 pub mod engine;
 pub mod full;
 pub mod heir;
+pub mod invite;
 pub mod lifecycle;
 pub mod members;
 pub mod plan;
@@ -91,5 +93,6 @@ pub(crate) fn all(host: &Arc<Host>) -> Vec<BoxFuture<'static, ()>> {
         slow::run(host.clone()).boxed(),
         full::run(host.clone()).boxed(),
         root::run(host.clone()).boxed(),
+        invite::run(host.clone()).boxed(),
     ]
 }

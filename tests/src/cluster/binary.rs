@@ -24,3 +24,9 @@ pub fn later(binary: &Path) -> Result<PathBuf, NoBinary> {
     let path = binary.with_file_name("examples").join("later_release");
     if path.is_file() { Ok(path) } else { Err(NoBinary(path)) }
 }
+
+/// Whether `binary` knows an environment variable. Older releases refuse to start with one that they do not know.
+pub fn has_setting(binary: &Path, variable: &str) -> std::io::Result<bool> {
+    let keys = std::process::Command::new(binary).args(["config", "keys"]).env_clear().output()?;
+    Ok(String::from_utf8_lossy(&keys.stdout).contains(variable))
+}

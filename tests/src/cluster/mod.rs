@@ -39,6 +39,7 @@ pub const READY_WITHIN: Duration = Duration::from_secs(30);
 
 /// How long a change of members may take.
 pub const CHANGE_WITHIN: Duration = Duration::from_secs(60);
+const BOOTSTRAP_WAIT: &str = "HOLDFAST_BOOTSTRAP_WAIT_SECONDS";
 const SECRET: &str = "a-cluster-secret-for-tests";
 const TOKEN: &str = "an-admin-token-for-tests";
 
@@ -117,8 +118,12 @@ impl Cluster {
         let keys = Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() };
         let ports = Ports::take()?;
         let mut cluster = Self { nodes: Vec::new(), options, keys, binary, ports, dir };
+        // No cluster can exist before the first start, so there is nothing to listen for. Later starts keep the default.
+        let no_wait =
+            binary::has_setting(&cluster.binary, BOOTSTRAP_WAIT)?.then(|| (BOOTSTRAP_WAIT.into(), "0".into()));
         for at in 0..cluster.options.nodes {
-            let node = cluster.make(at, &cluster.name(at));
+            let mut node = cluster.make(at, &cluster.name(at));
+            node.env_once.extend(no_wait.clone());
             cluster.nodes.push(node);
         }
         Ok(cluster)

@@ -25,6 +25,8 @@ pub struct Node {
     pub args: Vec<String>,
     /// Environment of the next start, beside `PATH` and `HOME`.
     pub env: Vec<(String, String)>,
+    /// Further environment of the next start only.
+    pub env_once: Vec<(String, String)>,
     /// A program and its arguments that becomes the node's, from the next start on.
     pub wrap: Vec<String>,
     /// Where it listens.
@@ -44,6 +46,7 @@ impl Node {
             log,
             args: Vec::new(),
             env: Vec::new(),
+            env_once: Vec::new(),
             wrap: Vec::new(),
             host: "127.0.0.1".into(),
             binary: binary.into(),
@@ -75,7 +78,8 @@ impl Node {
                 command
             }
         };
-        command.args(&self.args).env_clear().envs(self.env.iter().map(|(name, value)| (name, value)));
+        command.args(&self.args).env_clear().envs(self.env_once.drain(..));
+        command.envs(self.env.iter().map(|(name, value)| (name, value)));
         for name in ["PATH", "HOME", "RUST_BACKTRACE", "HOLDFAST_LOG"] {
             if let Some(value) = std::env::var_os(name) {
                 command.env(name, value);

@@ -73,6 +73,7 @@ pub fn finder(fault: Fault) -> Finder {
         Fault::DropForgotten | Fault::BroughtNewest => {
             Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
         }
+        Fault::Deaf => Finder::Test("node::tests::bootstrap::wiped_founders_join_the_cluster_that_has_outgrown_them"),
         Fault::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
 }

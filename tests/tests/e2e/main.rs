@@ -48,3 +48,4 @@ mod traces;
 mod undelete;
 mod upgrade;
 mod versions;
+mod volumes;

@@ -1,9 +1,10 @@
 //! A stream of heartbeats as bytes.
 //!
 //! ```text
-//! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes          postcard
+//! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
 //! ```
-//! Older releases end a record after the heartbeat or after `layout unchanged`, and ignore what follows.
+//! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
+//! ignore what follows.
 //!
 //! A layout grows with the cluster and rarely changes. A listener that asks for it gets each one once, and an empty one in
 //! the heartbeats between.
@@ -17,7 +18,7 @@ use futures::{Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::encode;
-use crate::heartbeat::{AppliedHash, Heartbeat, Layout};
+use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout};
 use crate::service::Body;
 
 /// The path of heartbeats.
@@ -41,6 +42,8 @@ struct Trailer {
 struct CustodyTrailer {
     custody: bool,
     hashes: Vec<AppliedHash>,
+    durable: Vec<DurableMark>,
+    may_bootstrap: bool,
 }
 
 /// Answers a request to [`HEARTBEATS`] with this head.
@@ -53,7 +56,12 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
         if layout_unchanged {
             heartbeat.layout = Arc::default();
         }
-        let custody = CustodyTrailer { custody: heartbeat.custody, hashes: std::mem::take(&mut heartbeat.hashes) };
+        let custody = CustodyTrailer {
+            custody: heartbeat.custody,
+            hashes: std::mem::take(&mut heartbeat.hashes),
+            durable: std::mem::take(&mut heartbeat.durable),
+            may_bootstrap: heartbeat.may_bootstrap,
+        };
         let record = encode(&(&heartbeat, Trailer { full: heartbeat.full, layout_unchanged }, custody));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
@@ -86,9 +94,9 @@ pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + 
 fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbeat> {
     let (heartbeat, rest) = postcard::take_from_bytes::<Heartbeat>(record).ok()?;
     let (Trailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let CustodyTrailer { custody, hashes } = postcard::from_bytes(rest).unwrap_or_default();
+    let CustodyTrailer { custody, hashes, durable, may_bootstrap } = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
-    Some(Heartbeat { full, custody, hashes, layout, ..heartbeat })
+    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, layout, ..heartbeat })
 }
 
 #[cfg(test)]
@@ -117,6 +125,8 @@ mod tests {
             full: false,
             custody: false,
             hashes: Vec::new(),
+            durable: Vec::new(),
+            may_bootstrap: false,
         }
     }
 
@@ -140,7 +150,8 @@ mod tests {
     async fn the_custody_trailer_is_optional_for_senders_and_readers() {
         let old = Heartbeat { full: true, ..heartbeat(1, 4) };
         let hashes = vec![AppliedHash { group: GroupId(1), index: 7, hash: u64::MAX }];
-        let new = Heartbeat { custody: true, hashes, ..old.clone() };
+        let durable = vec![DurableMark { group: GroupId(1), term: 2, index: 6 }];
+        let new = Heartbeat { custody: true, hashes, durable, may_bootstrap: true, ..old.clone() };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 

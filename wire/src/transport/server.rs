@@ -25,6 +25,7 @@ use super::shared::serve_shared;
 use super::{ALONE, SHARED, encode, is_urgent, join, split};
 use crate::error::CallError;
 use crate::handshake::{self, ClusterSecret, Identity};
+use crate::id::ClusterId;
 use crate::seam::{Connection, Listener, Seams, turns};
 use crate::service::Body;
 
@@ -46,6 +47,9 @@ pub trait Handler: Send + Sync + 'static {
 pub trait Identities: Send + Sync + 'static {
     /// This process's identity.
     fn identity(&self) -> Identity;
+
+    /// Called when a process of `cluster` has connected and proved that it knows the cluster secret.
+    fn called_by(&self, _cluster: ClusterId) {}
 }
 
 /// Serves connections until `stop`, then waits for requests under way, up to ten seconds.
@@ -98,6 +102,9 @@ async fn connection(
     let shaking = async {
         let accepted = handshake::accept(&mut *stream, &secret, &*seams.random, own.identity()).await;
         let accepted = accepted.map_err(|error| error.to_string())?;
+        if let Some(cluster) = accepted.cluster {
+            own.called_by(cluster);
+        }
         Ok::<_, String>((accepted, stream.read_u8().await.map_err(|error| error.to_string())?))
     };
     let (_accepted, purpose) =

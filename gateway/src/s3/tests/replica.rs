@@ -458,5 +458,7 @@ fn heartbeat() -> Heartbeat {
         full: false,
         custody: true,
         hashes: Vec::new(),
+        durable: Vec::new(),
+        may_bootstrap: false,
     }
 }

@@ -40,6 +40,8 @@ spec:
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [{{ ternary "server" "replica" $servers }}]
+          envFrom:
+            - configMapRef: {name: {{ .Release.Name }}-bootstrap}
           env:
             {{- include "holdfast.env" . | nindent 12 }}
             - {name: HOLDFAST_NAME, value: $(POD_NAME)}

@@ -1,10 +1,12 @@
 //! A node that knows who it is: its groups, what it shares among them, and its tasks.
 
 mod birth;
+mod divergence;
 mod groups;
 mod metrics;
 mod peers;
 mod report;
+pub(crate) mod witness;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,9 +28,9 @@ use tokio_util::task::TaskTracker;
 
 use super::clock::ClusterClock;
 use super::format::Format;
-use super::founding::Stamp;
 use super::lives::Lives;
 use super::load::LoadMeter;
+use super::stamp::Stamp;
 use super::{Identity, NodeConfig, stray};
 use crate::blob::BlobStore;
 use crate::file::{Files, Lane};
@@ -42,8 +44,10 @@ use crate::service::root::RootLocks;
 use crate::task::repair::Repair;
 use crate::task::{self, Tasks};
 
+use divergence::Divergence;
 use groups::Leaving;
 pub use metrics::NodeMetrics;
+use witness::Witness;
 
 /// A node with an identity.
 pub struct Host {
@@ -78,6 +82,8 @@ pub struct Host {
     /// The audit records that gateways have told.
     activity: Mutex<Recent>,
     load: LoadMeter,
+    witness: Witness,
+    divergence: Divergence,
     /// Something that heartbeats tell has changed.
     news: watch::Sender<u64>,
     started: watch::Sender<bool>,
@@ -128,6 +134,8 @@ impl Host {
             tasks,
             activity: Mutex::default(),
             load: LoadMeter::default(),
+            witness: Witness::default(),
+            divergence: Divergence::default(),
             news: watch::channel(0).0,
             started: watch::channel(false).0,
             full: AtomicBool::new(false),
@@ -220,6 +228,10 @@ impl Host {
         &*self.files
     }
 
+    pub(crate) fn divergence(&self) -> &Divergence {
+        &self.divergence
+    }
+
     pub(crate) fn load_meter(&self) -> &LoadMeter {
         &self.load
     }
@@ -295,6 +307,9 @@ impl Host {
         if !self.log.groups().is_empty() && self.config.guards.silence_after_restart {
             silence.await;
         }
+        if !self.check_marks(&opened).await {
+            return;
+        }
         let spawn = |task: futures::future::BoxFuture<'static, ()>| {
             let stop = stop.clone();
             tasks.spawn(async move { stop.run_until_cancelled_owned(task).await });
@@ -304,7 +319,7 @@ impl Host {
         spawn(Box::pin(async move { host.fail(log_failed.await.to_string()) }));
         let host = self.clone();
         spawn(Box::pin(async move {
-            let met = || host.heard().peers().next().is_some();
+            let met = || host.heard().peers().next().is_some() || host.stamp.was_called_by(host.identity.cluster);
             let stray = stray::watch(&host.identity, &host.config, &host.seams, met).await;
             host.fail(stray.to_string());
         }));
@@ -313,6 +328,8 @@ impl Host {
         self.started.send_replace(true);
         // Not before the groups of the log run: a newer map may name shards that those have yet to bear.
         spawn(Box::pin(self.clone().follow_peers()));
+        spawn(Box::pin(self.clone().watch_marks()));
+        spawn(Box::pin(self.clone().watch_leaders()));
         task::all(self).into_iter().for_each(spawn);
 
         let mut layout = self.layout.subscribe();

@@ -7,13 +7,15 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{Figures, GroupFigures, Pause};
-use holdfast_wire::heartbeat::{AppliedHash, ClusterView, GroupStatus, Heartbeat};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
 use holdfast_wire::usage::Usage;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Host;
+use super::witness::durable_mark;
 use crate::group::Group;
 use crate::index::engine::Trouble;
+use crate::node::Bootstrap;
 use crate::task;
 
 /// Between heartbeats, unless something changes.
@@ -31,6 +33,9 @@ impl Host {
     pub fn not_ready(&self) -> Option<String> {
         if self.leaving.load(Ordering::Relaxed) {
             return Some("stopping".to_owned());
+        }
+        if let Some(reason) = self.divergence.reason() {
+            return Some(reason);
         }
         if !*self.started.borrow() {
             return Some("starting: waiting out leases that may have been granted before the restart".to_owned());
@@ -55,6 +60,8 @@ impl Host {
 
     /// One heartbeat.
     pub fn heartbeat(&self) -> Heartbeat {
+        // Borrowed in a statement of its own: a second borrow during this one would deadlock with a waiting writer.
+        let layout = self.layout.borrow().clone();
         Heartbeat {
             cluster: self.identity.cluster,
             node: self.info(),
@@ -62,11 +69,24 @@ impl Host {
             not_ready: self.not_ready(),
             load: self.load.load(&*self.files, &self.config.data, self.sync_us()),
             groups: self.groups().iter().map(|group| self.group_status(group)).collect(),
-            layout: self.layout.borrow().clone(),
             full: self.full.load(Ordering::Relaxed),
             custody: true,
-            hashes: self.groups().iter().filter_map(|group| applied_hash(group)).collect(),
+            hashes: self.groups().iter().flat_map(|group| group.index().hashes()).collect(),
+            durable: self.groups().iter().filter_map(|group| durable_mark(group)).collect(),
+            may_bootstrap: self.may_bootstrap(&layout),
+            layout,
         }
+    }
+
+    /// Whether this node and its peers would create a second cluster if they lost their disks while the other nodes are down.
+    fn may_bootstrap(&self, layout: &Layout) -> bool {
+        let in_peers = |name: &str| match &self.config.peers[..] {
+            [] => name == self.config.name,
+            peers => peers.iter().any(|(peer, _)| peer == name),
+        };
+        self.config.bootstrap == Bootstrap::Auto
+            && in_peers(&self.config.name)
+            && layout.nodes.iter().any(|node| !in_peers(&node.name))
     }
 
     /// Every group as it is.
@@ -134,8 +154,4 @@ impl Host {
         heartbeats.sort_by_key(|(heartbeat, _)| heartbeat.node.id);
         ClusterView { cluster: self.identity.cluster, layout: (**self.layout.borrow()).clone(), heartbeats }
     }
-}
-
-fn applied_hash(group: &Group) -> Option<AppliedHash> {
-    group.applied_hash().map(|(index, hash)| AppliedHash { group: group.id(), index, hash })
 }

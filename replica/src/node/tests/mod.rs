@@ -2,6 +2,7 @@
 
 mod balancing;
 mod basics;
+mod bootstrap;
 mod catching_up;
 mod collecting;
 mod documents;
@@ -12,12 +13,15 @@ mod leaving;
 mod life;
 mod modes;
 mod reads;
+mod replacing;
 mod restore;
 mod returning;
+mod rollback;
 mod salvaging;
 mod scrubbing;
 mod splitting;
 mod uploads;
+mod volumes;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -90,6 +94,10 @@ impl Cluster {
     }
 
     async fn start_node(&mut self, at: usize) {
+        self.nodes[at] = Some(self.starting(at).await.expect("the node starts"));
+    }
+
+    fn starting(&mut self, at: usize) -> futures::future::BoxFuture<'static, Result<Node, super::NodeError>> {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
@@ -100,8 +108,7 @@ impl Cluster {
         self.over[at] = Arc::default();
         let engine = Arc::new(Life::new(self.engines[at].clone(), self.over[at].clone()));
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
-        let node = Node::start(config, seams, Arc::new(self.disks[at].process()), engine).await;
-        self.nodes[at] = Some(node.expect("the node starts"));
+        Node::start(config, seams, Arc::new(self.disks[at].process()), engine)
     }
 
     async fn stop_node(&mut self, at: usize) {

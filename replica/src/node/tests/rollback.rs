@@ -1,0 +1,170 @@
+//! A node whose volume is restored from an old snapshot.
+
+use holdfast_wire::heartbeat::DIVERGED;
+
+use super::volumes::Volume;
+use super::*;
+
+const KEYS: usize = 8;
+
+/// Three nodes with a bucket, and a snapshot of n3 taken while it runs.
+async fn with_snapshot() -> (Cluster, BucketId, Volume) {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    sleep(Duration::from_secs(1)).await;
+    let snapshot = cluster.snapshot(2);
+    (cluster, bucket, snapshot)
+}
+
+async fn write(cluster: &Cluster, bucket: BucketId, prefix: &str) {
+    for key in 0..KEYS {
+        cluster.put(bucket, &format!("{prefix}{key}/k"), b"one").await;
+    }
+}
+
+async fn failure(cluster: &Cluster, at: usize) -> String {
+    let failed = tokio::time::timeout(Duration::from_secs(10), cluster.running_node(at).failed()).await;
+    failed.expect("the node is refused")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_volume_is_refused_before_it_votes_and_stays_refused() {
+    let (mut cluster, bucket, snapshot) = with_snapshot().await;
+    cluster.kill(1);
+    write(&cluster, bucket, "a").await;
+    cluster.mount(2, snapshot);
+    cluster.start_node(2).await;
+    let reason = failure(&cluster, 2).await;
+    assert!(reason.contains("n1 has seen it at log index") && reason.contains("snapshot"), "{reason}");
+    assert!(cluster.host(2).groups().is_empty(), "no group has started");
+
+    cluster.kill(2);
+    cluster.kill(0);
+    let again = cluster.starting(2).await.err().expect("the refusal outlives its witness");
+    assert_eq!(again.to_string(), reason);
+
+    cluster.mount(2, Volume::empty());
+    for at in 0..3 {
+        cluster.start_node(at).await;
+    }
+    cluster.whole_again(3).await;
+    assert_eq!(cluster.read(2, bucket, "a0/k").await.as_deref(), Some(&b"one"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_leads_nothing_refuses_a_restored_volume_once_it_is_reachable() {
+    let (mut cluster, bucket, snapshot) = with_snapshot().await;
+    write(&cluster, bucket, "a").await;
+    cluster.add_outside_peers().await;
+    cluster.wait_ready().await;
+    sleep(Duration::from_secs(1)).await;
+    assert!(cluster.host(3).groups().iter().all(|group| !group.leads()));
+    cluster.kill(0);
+    cluster.kill(1);
+    cluster.mount(2, snapshot);
+    cluster.net.cut(&name(2), &name(3));
+    cluster.start_node(2).await;
+    cluster.until("its groups run", || cluster.group(2).is_some()).await;
+    cluster.net.heal(&name(2), &name(3));
+    let reason = failure(&cluster, 2).await;
+    assert!(reason.contains("n4 has seen it"), "{reason}");
+}
+
+/// n3 has voted in a later term than its snapshot knows, but has acknowledged no entry of it.
+#[tokio::test(start_paused = true)]
+async fn a_forgotten_vote_is_enough_to_be_refused() {
+    use crate::position::Ballot;
+    use crate::raft::message::VoteAsk;
+
+    let (mut cluster, _, snapshot) = with_snapshot().await;
+    cluster.kill(0);
+    cluster.net.cut(&name(1), &name(2));
+    // Without a majority no entry is committed from here on.
+    cluster.host(1).groups().iter().for_each(|group| group.raft().runtime_config().elect(false));
+    cluster.host(2).groups().iter().for_each(|group| group.raft().runtime_config().elect(false));
+    sleep(Duration::from_secs(2)).await;
+    let root = cluster.host(2).group(GroupId::ROOT).unwrap();
+    let ballot = Ballot { term: 50, node: holdfast_wire::id::NodeId(1), committed: false };
+    let ask = VoteAsk { group: GroupId::ROOT, pre: false, ballot, last: root.log().state().last, transfer: true };
+    assert!(root.raft().vote(ask.request()).await.unwrap().vote_granted);
+    drop(root);
+    cluster.net.heal(&name(1), &name(2));
+    sleep(Duration::from_secs(2)).await;
+    cluster.mount(2, snapshot);
+    cluster.start_node(2).await;
+    let reason = failure(&cluster, 2).await;
+    assert!(reason.contains("n2 has seen it at term 50 of group 0"), "{reason}");
+}
+
+/// The only witness restarts, so n2 and the restored n3 elect leaders that lack what n1 and n3 had committed.
+#[tokio::test(start_paused = true)]
+async fn the_replica_with_the_lost_writes_keeps_them_and_reports_divergence() {
+    // With more new writes than lost ones, the new leader's log is the longer one.
+    for new_writes in [&[][..], &["b", "c", "d"]] {
+        let (mut cluster, bucket, snapshot) = with_snapshot().await;
+        cluster.kill(1);
+        write(&cluster, bucket, "a").await;
+        let objects = |cluster: &Cluster| [1, 2].map(|shard| cluster.running_node(0).objects_of(GroupId(shard)));
+        cluster.until("n1 has applied them", || objects(&cluster).iter().sum::<u64>() == KEYS as u64).await;
+        let before = objects(&cluster);
+        cluster.kill(0);
+        cluster.mount(2, snapshot);
+        cluster.start_node(1).await;
+        cluster.start_node(2).await;
+        cluster.wait_ready().await;
+        for prefix in new_writes {
+            write(&cluster, bucket, prefix).await;
+        }
+        cluster.start_node(0).await;
+        cluster.until("divergence is reported", || (0..3).any(|at| cluster.reason(at).starts_with(DIVERGED))).await;
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(objects(&cluster), before);
+        assert!(cluster.running().all(|node| node.inner.failed.borrow().is_none()));
+        assert!(cluster.get(0, bucket, "a0/k", ReadMode::Strong).await.is_err(), "neither history is the true one");
+    }
+}
+
+/// The restored node repeats its election, so the entries of its two lives have the same positions.
+#[tokio::test(start_paused = true)]
+async fn a_restored_leader_that_wins_the_same_term_again_is_noticed() {
+    const SHARD: GroupId = GroupId(1);
+    async fn elect_n3(cluster: &Cluster, voter: usize) -> u64 {
+        for at in [voter, 2] {
+            cluster.until("the shard runs", || cluster.group(at).is_some()).await;
+        }
+        cluster.group(voter).unwrap().raft().runtime_config().elect(false);
+        assert_eq!(cluster.leading(SHARD).await, 2);
+        cluster.group(2).unwrap().status().term
+    }
+    let (mut cluster, bucket, snapshot) = with_snapshot().await;
+    assert_eq!(cluster.leading(SHARD).await, 1);
+    cluster.kill(1);
+    let term = elect_n3(&cluster, 0).await;
+    write(&cluster, bucket, "a").await;
+    write(&cluster, bucket, "b").await;
+    sleep(Duration::from_secs(1)).await;
+    cluster.kill(0);
+    cluster.mount(2, snapshot);
+    cluster.start_node(1).await;
+    cluster.start_node(2).await;
+    assert_eq!(elect_n3(&cluster, 1).await, term);
+    cluster.start_node(0).await;
+    cluster.until("n1 runs", || cluster.group(0).is_some()).await;
+    cluster.until("n1 reports it", || cluster.host(0).divergence().check(SHARD).is_err()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_at_different_indexes_report_a_hash_that_can_be_compared() {
+    let (cluster, bucket, _) = with_snapshot().await;
+    let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
+    let mut reports = Vec::new();
+    for (at, writes) in [(0, 40), (1, 20)] {
+        for _ in 0..writes {
+            cluster.put(bucket, "a/k", b"one").await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        reports.push(Vec::from_iter(cluster.host(at).heartbeat().hashes.into_iter().filter(|it| it.group == shard)));
+    }
+    assert_ne!(reports[0].last(), reports[1].last());
+    assert!(reports[0].iter().any(|hash| reports[1].contains(hash)), "{reports:?}");
+}

@@ -1,0 +1,80 @@
+//! Whether a node with an empty data directory may replace the member that has its name.
+//!
+//! Replacing a member retires its id for good. If a group needs that member for its quorum, the group can never elect a leader or
+//! change its voters again, even when the old volume turns out to have been merely unmounted.
+
+use std::time::Duration;
+
+use holdfast_cluster::membership::View;
+use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::{NodeInfo, Role};
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::placement::GroupPlace;
+use holdfast_wire::request::Read;
+use tokio::time::Instant;
+
+use super::unavailable;
+use crate::node::Host;
+
+/// Timeout for the shards to confirm their quorums.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(3);
+/// Groups that a message lists.
+const LISTED_MAX: usize = 8;
+
+/// Some groups have no quorum without a member.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{name} has an empty data directory and needs its old volume: without node {node} there is no quorum in {groups}. The volume \
+     may only be unmounted: mount it and restart {name}, and start any other node that is down. If a majority of the volumes is \
+     lost for good, run `holdfast salvage` on a remaining node or restore a backup (docs/runbooks.md, \"A node needs its old \
+     volume\")"
+)]
+pub struct NeedsOldVolume {
+    name: String,
+    node: NodeId,
+    groups: String,
+}
+
+/// Refuses `node` if it would replace a member that a group cannot do without. Only the leader of root decides.
+pub async fn check(host: &Host, node: &NodeInfo, deadline: Instant) -> Result<(), CallError> {
+    let root = host.group(GroupId::ROOT)?;
+    root.leadership()?;
+    // This confirms root's own quorum and makes the list of names current.
+    root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+    let layout = root.index().layout();
+    let Some(old) = layout.nodes.iter().find(|known| known.name == node.name) else { return Ok(()) };
+    if let Some(needed) = without_quorum(&host.heard(), old, Instant::now()) {
+        return Err(unavailable(needed));
+    }
+    // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A strong read
+    // is answered only after a quorum of the actual voters has responded.
+    let probe = Read::Usage { bucket: None };
+    let confirmed = host.router().every_shard(&probe, CONFIRM_WITHIN).await;
+    confirmed
+        .map(drop)
+        .map_err(|(shard, error)| unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
+}
+
+/// The groups that, by their heartbeats, have no live majority without `old`, if there are any.
+pub fn without_quorum(view: &View, old: &NodeInfo, now: Instant) -> Option<NeedsOldVolume> {
+    let places = view.layout().map.groups.iter();
+    let stuck: Vec<GroupId> = places.filter(|place| !has_quorum(view, place, old.id, now)).map(|it| it.group).collect();
+    let title =
+        |group: &GroupId| if *group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {group}") };
+    let mut groups = stuck.iter().take(LISTED_MAX).map(title).collect::<Vec<_>>().join(", ");
+    if stuck.len() > LISTED_MAX {
+        groups += &format!(" and {} more shards", stuck.len() - LISTED_MAX);
+    }
+    (!stuck.is_empty()).then(|| NeedsOldVolume { name: old.name.clone(), node: old.id, groups })
+}
+
+/// The voters are those that the members report. The map names the voters that a group is moving to, such as an earlier
+/// replacement that is still a learner.
+fn has_quorum(view: &View, place: &GroupPlace, without: NodeId, now: Instant) -> bool {
+    let live = view.nodes().filter(|node| node.link.node != without && node.alive(now));
+    let members: Vec<_> = live.filter_map(|node| Some((node.link.node, node.status(place.group)?))).collect();
+    let reports = members.iter().map(|(_, status)| status).filter(|status| !status.voters.is_empty());
+    let newest = reports.max_by_key(|status| (status.term, status.role == Role::Leader, status.committed));
+    let voters = newest.map_or(&place.voters, |status| &status.voters);
+    2 * members.iter().filter(|(node, _)| voters.contains(node)).count() > voters.len()
+}
