@@ -91,6 +91,9 @@ pub struct Node {
     pub draining: bool,
     /// Software version.
     pub version: String,
+    /// Whether it has reported that it follows the rules that keep objects safe during drains, removals and splits.
+    #[serde(default)]
+    pub custody: bool,
     /// How far its clock is ahead of the others', milliseconds; `None`: not alive.
     pub clock_ahead_ms: Option<i64>,
     /// How busy it was; `None`: never heard.
@@ -129,7 +132,7 @@ pub struct Group {
     /// Nodes that get a copy in place of voters that leave.
     #[serde(default)]
     pub arriving: Vec<u64>,
-    /// How many copies take part: voters that live and serve it.
+    /// How many copies take part: voters that live, serve it and lack no old blob.
     #[serde(default)]
     pub copies: usize,
     /// How many should: as many as the cluster keeps of everything, or as it was founded with if those were fewer.
@@ -159,6 +162,9 @@ pub struct Member {
     pub applied: u64,
     /// Blobs that it has yet to fetch.
     pub missing_blobs: u64,
+    /// Up to this log index it lacks no blob.
+    #[serde(default)]
+    pub whole_to: u64,
 }
 
 impl Group {
@@ -188,13 +194,16 @@ impl Status {
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
             clusters: Vec::new(),
         };
-        for at in 0..status.groups.len() {
-            status.groups[at].copies = status.living(&status.groups[at]);
-        }
         since.update(&mut status, now_ms);
         status.judge();
         status.judge_identities(view);
         status
+    }
+
+    /// A node by name or, if no node has that name, by id.
+    pub fn node(&self, text: &str) -> Option<&Node> {
+        let by_name = self.nodes.iter().find(|node| node.name == text);
+        by_name.or_else(|| self.nodes.iter().find(|node| node.id.to_string() == text))
     }
 
     /// Adds what is wrong.

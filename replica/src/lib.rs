@@ -2,9 +2,10 @@
 //!
 //! From the bottom up: [`file`] (the file seam), [`log`] (the write-ahead log), [`index`] (the pure state machine and its
 //! tables), [`blob`] (immutable bytes), [`raft`] (adapters to openraft, no decisions), [`group`] (one Raft group),
-//! [`plan`] (where groups should be), [`service`] (what is answered), [`task`] (what is done unasked), [`node`] (the process).
+//! [`custody`] (who has which blobs, and when one may go), [`plan`] (where groups should be), [`service`] (what is answered), [`task`] (what is done unasked), [`node`] (the process).
 
 pub mod blob;
+pub mod custody;
 pub mod file;
 mod gather;
 pub mod group;

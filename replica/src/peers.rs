@@ -38,6 +38,13 @@ impl Peers {
         Some(Target { address, cluster: Some(self.cluster), node: Some(node) })
     }
 
+    /// Every node that is known, including those that have left the cluster, ascending.
+    pub fn known(&self) -> Vec<NodeId> {
+        let mut nodes: Vec<NodeId> = self.book.read().keys().copied().collect();
+        nodes.sort_unstable();
+        nodes
+    }
+
     /// Takes over the nodes of a newer layout. Nodes that left stay known: they may still be asked for blobs.
     pub fn learn(&self, layout: &Layout) {
         let mut book = self.book.write();

@@ -93,9 +93,6 @@ pub async fn verify(files: Arc<dyn Files>, data: &Path, engine: Arc<dyn Engine>,
             }
             Err(error) => report.problems.push(format!("group {id}: the index: {error}")),
         }
-        if let Some((parent, _)) = index.lineage().parent {
-            blobs.descends(id, parent);
-        }
         if let Err(error) = check_blobs(&blobs, &index, &mut report).await {
             report.problems.push(format!("group {id}: {error}"));
         }

@@ -9,17 +9,22 @@ use holdfast_wire::split::SplitOrder;
 use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Context;
 use super::route::{Answer, Ask, Right, Route};
-use crate::cluster::OperationError;
+use crate::cluster::{OperationError, Removal};
 use crate::http::{Content, error, json};
 use crate::status::Status;
 use crate::status::balance::{ClusterPlan, ShardSplit};
+use crate::status::drain::Progress;
 
 /// How long a status waits for what other clusters say.
 const COMPARED_WITHIN: Duration = Duration::from_secs(3);
+/// How long one request works on a removal. Clients give up after 15 seconds.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(13);
+/// Between two steps of a removal.
+const REMOVAL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What there is.
 pub const ROUTES: &[Route] = &[
@@ -49,12 +54,26 @@ pub const ROUTES: &[Route] = &[
         method: Method::POST,
         path: "/v1/cluster/remove-node",
         right: Right::Write,
-        about: "Take a node out of every group and out of the cluster; refused where that would take a group's majority",
+        about: "Drain a node and remove it from the cluster; 409 if a group needs it, or if its data is still being copied",
         command: "cluster remove",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<RemoveNode>),
-        answer: Answer::Nothing,
+        answer: Answer::Json(SchemaGenerator::subschema_for::<Progress>),
         handle: |context, ask| remove_node(context, ask).boxed(),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/cluster/drained",
+        right: Right::Read,
+        about: "Check whether other nodes have all data of a node that is being drained or removed",
+        command: "cluster drained",
+        query: &[
+            ("node", "The node's name or id"),
+            ("removed", "Instead of `node`: the id of a node in the state `leaving`"),
+        ],
+        body: None,
+        answer: Answer::Json(SchemaGenerator::subschema_for::<Progress>),
+        handle: |context, ask| drained(context, ask).boxed(),
     },
     Route {
         method: Method::POST,
@@ -124,7 +143,7 @@ pub struct TransferLeader {
 }
 
 /// Body of `remove-node`.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveNode {
     /// The node: name or id.
@@ -132,6 +151,12 @@ pub struct RemoveNode {
     /// Whether it may go although it has the last copy that a group can spare.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last_spare: bool,
+    /// Remove it at once, although it may have the only copy of some objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lose_data: bool,
+    /// Take one step and respond with the progress. The node is removed only when `state` is `removed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_wait: bool,
 }
 
 /// Body of `drain-node`.
@@ -173,11 +198,43 @@ async fn transfer_leader(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
+/// Without `no_wait`, success means that the node's disk may be destroyed.
 async fn remove_node(context: Arc<Context>, ask: Ask) -> Response<Content> {
-    match ask.body() {
-        Ok(RemoveNode { node, last_spare }) => done(context.cluster.remove_node(&node, last_spare).await),
-        Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
+    let RemoveNode { node, last_spare, lose_data, no_wait } = match ask.body() {
+        Ok(body) => body,
+        Err(problem) => return error(StatusCode::BAD_REQUEST, &problem),
+    };
+    let mut last =
+        Progress::Unconfirmed { name: node.clone(), waits: vec!["the cluster is slow to respond".to_owned()] };
+    let steps = async {
+        loop {
+            last = match last {
+                Progress::Leaving { id, .. } => context.cluster.removed(id).await?,
+                _ => context.cluster.remove_node(&node, Removal { last_spare, lose_data }).await?,
+            };
+            if no_wait || matches!(last, Progress::Removed { .. }) {
+                return Ok(());
+            }
+            sleep(REMOVAL_INTERVAL).await;
+        }
+    };
+    match (timeout(REMOVAL_TIMEOUT, steps).await, last) {
+        (Ok(Err(problem)), _) => failed(&problem),
+        (_, last) if no_wait || matches!(last, Progress::Removed { .. }) => json(StatusCode::OK, &last),
+        (_, last @ Progress::Leaving { id, .. }) => {
+            error(StatusCode::CONFLICT, &format!("not finished yet, poll /v1/cluster/drained?removed={id}: {last}"))
+        }
+        (_, last) => error(StatusCode::CONFLICT, &format!("not removed yet, repeat the request: {last}")),
     }
+}
+
+async fn drained(context: Arc<Context>, ask: Ask) -> Response<Content> {
+    let progress = match (ask.query("node"), ask.query("removed").map(|id| id.parse())) {
+        (Some(node), None) => context.cluster.drained(&node).await,
+        (None, Some(Ok(id))) => context.cluster.removed(id).await,
+        _ => return error(StatusCode::BAD_REQUEST, "give either `node`, a name or id, or `removed`, an id"),
+    };
+    progress.map_or_else(|problem| failed(&problem), |progress| json(StatusCode::OK, &progress))
 }
 
 async fn drain_node(context: Arc<Context>, ask: Ask) -> Response<Content> {
@@ -228,6 +285,7 @@ pub fn failed(problem: &OperationError) -> Response<Content> {
         OperationError::NotAVoter { .. }
         | OperationError::Refused(_)
         | OperationError::Costs(_)
+        | OperationError::Upgrade(_)
         | OperationError::Write(_)
         | OperationError::NoCopy { .. }
         | OperationError::FaultsOff(_) => StatusCode::CONFLICT,

@@ -40,6 +40,8 @@ pub enum ClusterAction {
         node: String,
         /// Whether it may go without a question.
         yes: bool,
+        /// Whether it goes at once, even with the only copy of some objects.
+        lose_data: bool,
     },
     /// Let a node give everything away.
     Drain {
@@ -150,9 +152,10 @@ pub fn command() -> Command {
                 .arg(switch("remove", "Afterwards: remove them from the cluster, each as soon as it has stopped")),
         )
         .subcommand(
-            asking("remove", "Take a node out of every group and out of the cluster; refused while a group needs it")
+            asking("remove", "Drain a node and remove it from the cluster once other nodes have all its data")
                 .arg(node())
-                .arg(switch("yes", "Do not ask, even if it has the last copy that a group can spare")),
+                .arg(switch("yes", "Do not ask, even if it has the last copy that a group can spare"))
+                .arg(switch("lose-data", "Remove it at once; objects of which it has the only copy are lost")),
         )
 }
 
@@ -215,7 +218,11 @@ pub fn parse(matches: &ArgMatches) -> Cli {
             ClusterAction::Split { group, wait: !matches.get_flag("no-wait") && !dry_run, dry_run }
         }
         "pause" | "resume" => ClusterAction::Rebalance { pause: name == "pause" },
-        "remove" => ClusterAction::Remove { node: node(), yes: matches.get_flag("yes") },
+        "remove" => ClusterAction::Remove {
+            node: node(),
+            yes: matches.get_flag("yes"),
+            lose_data: matches.get_flag("lose-data"),
+        },
         "drain" => {
             let (cancel, wait) = (matches.get_flag("cancel"), !matches.get_flag("no-wait"));
             ClusterAction::Drain { node: node(), cancel, wait: wait && !cancel }

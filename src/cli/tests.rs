@@ -39,7 +39,7 @@ fn every_command_is_parsed() {
         parse("holdfast cluster fit 3 --remove").unwrap(),
         Cli::Cluster { action, json: false, flags: flags(&[]) }
     );
-    let action = ClusterAction::Remove { node: "n2".to_owned(), yes: true };
+    let action = ClusterAction::Remove { node: "n2".to_owned(), yes: true, lose_data: false };
     assert_eq!(
         parse("holdfast cluster remove n2 --yes").unwrap(),
         Cli::Cluster { action, json: false, flags: flags(&[]) }

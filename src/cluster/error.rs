@@ -1,5 +1,6 @@
 //! Why an operation on the cluster was not carried out.
 
+use holdfast_replica::custody::UpgradePending;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Refusal, RootRefusal};
@@ -35,6 +36,9 @@ pub enum OperationError {
     /// The node is needed.
     #[error(transparent)]
     Costs(#[from] Costs),
+    /// A node runs a release with which the operation is not safe.
+    #[error(transparent)]
+    Upgrade(#[from] UpgradePending),
     /// The member asked did not carry it out.
     #[error("group {group}: {error}")]
     Call {

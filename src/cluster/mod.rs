@@ -2,6 +2,7 @@
 
 mod backup;
 mod balance;
+mod decommission;
 mod error;
 mod fault;
 mod nodes;
@@ -30,6 +31,7 @@ use crate::status::clusters::Used;
 use crate::status::since::Since;
 use crate::status::{Health, Status};
 
+pub use decommission::Removal;
 pub use error::OperationError;
 
 /// Between looks at the cluster as a whole.
@@ -221,7 +223,7 @@ pub mod tests {
         let mut view = healthy();
         view.heartbeats.drain(..2);
         assert_eq!(cluster(Some(view)).drain_node("n3", true).await, Err(OperationError::NoLeader(GroupId::ROOT)));
-        let asked = well.remove_node("n3", false).await;
+        let asked = well.remove_node("n3", Removal::default()).await;
         assert!(matches!(asked, Err(OperationError::Costs(Costs::LastSpare { .. }))), "{asked:?}");
     }
 }

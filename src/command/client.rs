@@ -247,7 +247,7 @@ mod tests {
         let right = client(&url, Some("sixteen-letters!")).unwrap();
         assert_eq!(right.status().await.unwrap(), Status::of(&cluster(Some(healthy())).view().unwrap()));
         let refused =
-            right.post("/v1/cluster/remove-node", &RemoveNode { node: "n9".to_owned(), last_spare: false }).await;
+            right.post("/v1/cluster/remove-node", &RemoveNode { node: "n9".to_owned(), ..RemoveNode::default() }).await;
         assert_eq!(refused.unwrap_err().to_string(), "there is no node n9");
         let refused = client(&url, None).unwrap().status().await.unwrap_err().to_string();
         assert!(refused.contains("HOLDFAST_ADMIN_TOKEN"), "{refused}");

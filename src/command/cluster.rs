@@ -7,7 +7,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::client::{AdminClient, ClientError};
 use super::{Done, admin, drain, failed, fit, on_one_thread, print, remove, scrub, split};
-use crate::admin::cluster::{DrainNode, Rebalance, SplitShard, TransferLeader};
+use crate::admin::cluster::{Rebalance, SplitShard, TransferLeader};
 use crate::admin::fault::{NodeFaults, NodeVersion};
 use crate::admin::scrub::ClusterScrub;
 use crate::cli::{ClusterAction, Flags};
@@ -67,10 +67,9 @@ async fn ask(client: &AdminClient, action: &ClusterAction, json: bool) -> Result
             let body = TransferLeader { group: *group, node: node.clone() };
             client.post("/v1/cluster/transfer-leader", &body).await?;
         }
-        ClusterAction::Remove { node, yes } => remove::remove(client, node, *yes).await?,
+        ClusterAction::Remove { node, yes, lose_data } => remove::remove(client, node, *yes, *lose_data).await?,
         ClusterAction::Drain { node, cancel, wait } => {
-            let body = DrainNode { node: node.clone(), drain: !cancel };
-            client.post("/v1/cluster/drain-node", &body).await?;
+            drain::order(client, node, !cancel).await?;
             if *wait {
                 drain::watch(client, node, drain::Look::Ordered).await?;
             }

@@ -1,12 +1,14 @@
-//! How far a node is with giving everything away, told until it is done.
+//! `holdfast cluster drain` and `drained`: starts a drain, and reports its progress until it is done.
 
 use std::time::Duration;
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, sleep};
 
+use crate::admin::cluster::DrainNode;
 use crate::backup::progress;
 use crate::command::client::{AdminClient, ClientError};
-use crate::status::{Status, drain};
+use crate::status::{Node, Status, drain, removal};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -24,6 +26,22 @@ pub enum Look {
     Once,
 }
 
+/// Finds a node that is to be drained or removed. Nodes of an older release would go ahead although that is not safe, so
+/// the client refuses too.
+pub fn leaving<'a>(status: &'a Status, node: &str) -> Result<&'a Node, ClientError> {
+    let found = status.node(node).ok_or_else(|| ClientError::Refused(format!("there is no node {node}")))?;
+    removal::upgraded(status, found).map_err(|pending| ClientError::Refused(pending.to_string()))?;
+    Ok(found)
+}
+
+/// Starts draining `node`, or cancels that.
+pub async fn order(client: &AdminClient, node: &str, drain: bool) -> Result<(), ClientError> {
+    if drain {
+        leaving(&client.status().await?, node)?;
+    }
+    client.post("/v1/cluster/drain-node", &DrainNode { node: node.to_owned(), drain }).await
+}
+
 /// Says how far `node` is.
 pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), ClientError> {
     let (mut said, since) = (String::new(), Instant::now());
@@ -31,20 +49,27 @@ pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), C
     loop {
         let status: Status = client.status().await?;
         let missing = || ClientError::Refused(format!("there is no node {node}"));
-        let progress = drain::progress(&status, node).ok_or_else(missing)?;
-        let heard = !matches!(progress, drain::Progress::Stays { .. });
+        let mut progress = drain::progress(&status, node).ok_or_else(missing)?;
+        let is_draining = |progress: &drain::Progress| !matches!(progress, drain::Progress::Stays { .. });
+        // Only then, so that the preStop hook of a pod that is merely restarted works against every release.
+        if is_draining(&progress) {
+            let node = utf8_percent_encode(node, NON_ALPHANUMERIC);
+            progress = client.get(&format!("/v1/cluster/drained?node={node}")).await?;
+        }
+        let heard = is_draining(&progress);
         if look == Look::Ordered && !heard && since.elapsed() < HEARD_WITHIN {
             sleep(LOOK_EVERY).await;
             continue;
         }
         let text = progress.to_string();
-        if look == Look::Once && matches!(progress, drain::Progress::Holds { .. }) {
-            return Err(ClientError::NotDrained(text));
-        }
         let left = match progress {
             drain::Progress::Holds { leads, votes, hosts, .. } => (leads + votes + hosts) as u64,
-            drain::Progress::Stays { .. } | drain::Progress::Empty { .. } => 0,
+            drain::Progress::Unconfirmed { .. } | drain::Progress::Leaving { .. } => 1,
+            drain::Progress::Stays { .. } | drain::Progress::Empty { .. } | drain::Progress::Removed { .. } => 0,
         };
+        if look == Look::Once && left > 0 {
+            return Err(ClientError::NotDrained(text));
+        }
         bar.set_length(bar.length().unwrap_or(0).max(left));
         bar.set_position(bar.length().unwrap_or(0) - left);
         if text != said {

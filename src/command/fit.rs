@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::admin::cluster::{DrainNode, RemoveNode};
 use crate::command::client::{AdminClient, ClientError};
 use crate::command::drain::{self, Look};
+use crate::command::remove::remove;
 use crate::status::fit;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -18,7 +18,7 @@ pub async fn shrink(client: &AdminClient, count: u64) -> Result<(), ClientError>
     let beyond = fit::beyond(&status, count).map_err(|error| ClientError::Refused(error.to_string()))?;
     // All are told before one is waited for, so that none gives its copies to another that goes too.
     for node in beyond.iter().filter(|node| !node.draining) {
-        client.post("/v1/cluster/drain-node", &DrainNode { node: node.name.clone(), drain: true }).await?;
+        drain::order(client, &node.name, true).await?;
     }
     for node in &beyond {
         drain::watch(client, &node.name, Look::Ordered).await?;
@@ -29,8 +29,10 @@ pub async fn shrink(client: &AdminClient, count: u64) -> Result<(), ClientError>
     Ok(())
 }
 
-/// Removes the drained nodes from the number `count` on as they stop. One that is not being drained is an error.
+/// Removes the drained nodes from the number `count` on as they stop. One that is not being drained is an error, and
+/// one that has stopped too early is removed only when other nodes have all its data.
 pub async fn forget(client: &AdminClient, count: u64) -> Result<(), ClientError> {
+    let mut removed = Vec::new();
     loop {
         let status = client.status().await?;
         let beyond = fit::beyond(&status, count).map_err(|error| ClientError::Refused(error.to_string()))?;
@@ -42,11 +44,10 @@ pub async fn forget(client: &AdminClient, count: u64) -> Result<(), ClientError>
                 let text = format!("{} is not being drained: `holdfast cluster fit {count}` comes first", node.name);
                 return Err(ClientError::Refused(text));
             }
-            if !node.alive {
-                client
-                    .post("/v1/cluster/remove-node", &RemoveNode { node: node.name.clone(), last_spare: false })
-                    .await?;
-                println!("{} is removed", node.name);
+            // The status may list a node for a moment after its removal.
+            if !node.alive && !removed.contains(&node.id) {
+                remove(client, &node.name, false, false).await?;
+                removed.push(node.id);
             }
         }
         sleep(LOOK_EVERY).await;

@@ -1,4 +1,4 @@
-//! `holdfast cluster remove`: asks before a node goes whose copies are missed, and returns when the groups go on without it.
+//! `holdfast cluster remove`: drains a node, and returns when no group needs it or its data any more.
 
 use std::time::Duration;
 
@@ -7,36 +7,38 @@ use tokio::time::sleep;
 use crate::admin::cluster::RemoveNode;
 use crate::command::client::{AdminClient, ClientError};
 use crate::command::confirm::confirm;
+use crate::command::drain;
+use crate::status::drain::Progress;
 use crate::status::removal::{self, Costs};
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Removes `node`, a name or an id; `yes` answers the question beforehand.
-pub async fn remove(client: &AdminClient, node: &str, yes: bool) -> Result<(), ClientError> {
+/// Removes `node`, a name or an id. `yes` answers beforehand the question whether the last spare copy may go. With
+/// `lose_data` the node goes at once.
+pub async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool) -> Result<(), ClientError> {
     let status = client.status().await?;
-    let by_name = status.nodes.iter().find(|known| known.name == node);
-    let leaving = by_name.or_else(|| status.nodes.iter().find(|known| known.id.to_string() == node));
+    let leaving = drain::leaving(&status, node)?;
     let mut last_spare = yes;
-    if let Some(leaving) = leaving
-        && let Err(costs @ Costs::LastSpare { .. }) = removal::judge(&status, leaving)
+    if let Err(costs @ Costs::LastSpare { .. }) = removal::judge(&status, leaving)
         && !yes
     {
         last_spare = confirm(&format!("{costs}.\nRemove {} all the same?", leaving.name));
     }
-    client.post("/v1/cluster/remove-node", &RemoveNode { node: node.to_owned(), last_spare }).await?;
-    let Some(leaving) = leaving.filter(|leaving| leaving.alive) else { return Ok(()) };
-    let mut told = false;
-    loop {
-        let status = client.status().await?;
-        let heard = status.nodes.iter().all(|node| node.id != leaving.id);
-        let votes = status.groups.iter().filter(|group| group.voters.contains(&leaving.id)).count();
-        if heard && votes == 0 {
-            return Ok(());
+    let request = RemoveNode { node: node.to_owned(), last_spare, lose_data, no_wait: true };
+    let mut progress = client.ask("/v1/cluster/remove-node", &request).await?;
+    let mut printed = String::new();
+    while !matches!(progress, Progress::Removed { .. }) {
+        let text = progress.to_string();
+        if text != printed {
+            eprintln!("{text}");
+            printed = text;
         }
-        if !told {
-            eprintln!("{} gives up its copies: let it run until this command ends", leaving.name);
-            told = true;
-        }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
+        progress = match progress {
+            Progress::Leaving { id, .. } => client.get(&format!("/v1/cluster/drained?removed={id}")).await?,
+            _ => client.ask("/v1/cluster/remove-node", &request).await?,
+        };
     }
+    println!("{} is removed", leaving.name);
+    Ok(())
 }

@@ -2,17 +2,28 @@
 
 use std::fmt;
 
-use super::Status;
+use holdfast_wire::error::CallError;
+use holdfast_wire::handover::Handover;
+use holdfast_wire::id::GroupId;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-/// What a node that is to be drained still has.
-#[derive(Clone, Debug, PartialEq, Eq)]
+use super::{Node, Status};
+
+/// Groups whose pending handover is described.
+const DESCRIBED: usize = 5;
+
+/// How far a drain or a removal has come.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "state", rename_all = "snake_case")]
+#[schemars(rename = "DrainProgress")]
 pub enum Progress {
-    /// It is not being drained.
+    /// The node is not being drained.
     Stays {
         /// Its name.
         name: String,
     },
-    /// It has something left.
+    /// The node still has something.
     Holds {
         /// Its name.
         name: String,
@@ -20,47 +31,129 @@ pub enum Progress {
         leads: usize,
         /// Groups that count its vote, or wait for somebody to take it over.
         votes: usize,
-        /// Groups whose data it has still.
+        /// Groups whose data it still has.
         hosts: usize,
+        /// What other nodes still lack, a sentence each.
+        waits: Vec<String>,
     },
-    /// It holds nothing: it may be stopped and removed.
+    /// It is not confirmed yet that other nodes have all of the node's data. Its disk may have the only copies.
+    Unconfirmed {
+        /// Its name.
+        name: String,
+        /// What is missing, a sentence each.
+        waits: Vec<String>,
+    },
+    /// The node holds nothing: it may be stopped and removed.
     Empty {
         /// Its name.
         name: String,
     },
+    /// The node has been removed from the list of nodes, and its groups are still changing their voters. Keep its disk.
+    Leaving {
+        /// Its id, by which the progress is requested from now on.
+        id: u64,
+        /// What is missing, a sentence each.
+        waits: Vec<String>,
+    },
+    /// The node has been removed, and no group needs it.
+    Removed {
+        /// Its id.
+        id: u64,
+    },
 }
 
-/// How far `node` (name or id) is; `None`: no such node.
+/// How far `node` (name or id) is according to heartbeats alone; `None`: no such node.
 pub fn progress(status: &Status, node: &str) -> Option<Progress> {
-    let found = status.nodes.iter().find(|known| known.name == node);
-    let found = found.or_else(|| status.nodes.iter().find(|known| known.id.to_string() == node))?;
-    let name = found.name.clone();
-    if !found.draining {
-        return Some(Progress::Stays { name });
-    }
-    let count = |holds: &dyn Fn(&super::Group) -> bool| status.groups.iter().filter(|group| holds(group)).count();
-    let leads = count(&|group| group.leader == Some(found.id));
-    let votes = count(&|group| group.voters.contains(&found.id));
-    let hosts = count(&|group| found.alive && group.members.iter().any(|member| member.node == found.id));
-    Some(match (leads, votes, hosts) {
-        (0, 0, 0) => Progress::Empty { name },
-        _ => Progress::Holds { name, leads, votes, hosts },
+    let found = status.node(node)?;
+    Some(match found.draining {
+        true => of_draining(status, found, None),
+        false => Progress::Stays { name: found.name.clone() },
     })
+}
+
+/// How far a draining node is. `waits` is what the handover test has found, or `None` if it was not run.
+pub fn of_draining(status: &Status, node: &Node, waits: Option<Vec<String>>) -> Progress {
+    let name = node.name.clone();
+    let count = |holds: &dyn Fn(&super::Group) -> bool| status.groups.iter().filter(|group| holds(group)).count();
+    let leads = count(&|group| group.leader == Some(node.id));
+    let votes = count(&|group| group.voters.contains(&node.id));
+    let hosts = count(&|group| node.alive && group.members.iter().any(|member| member.node == node.id));
+    // A node that has just started lists no group yet, whatever its disk has.
+    let starting = node.alive && node.not_ready.as_ref().is_some_and(|reason| reason.starts_with("starting"));
+    match ((leads, votes, hosts), waits) {
+        ((0, 0, 0), _) if starting => Progress::Unconfirmed { waits: vec![format!("{name} is starting")], name },
+        ((0, 0, 0), Some(waits)) if waits.is_empty() => Progress::Empty { name },
+        // A running node deletes a group's data only after the handover test, so its own word is enough.
+        ((0, 0, 0), None) if node.alive && node.not_ready.is_none() && node.custody => Progress::Empty { name },
+        ((0, 0, 0), waits) => Progress::Unconfirmed { name, waits: waits.unwrap_or_default() },
+        (_, waits) => Progress::Holds { name, leads, votes, hosts, waits: waits.unwrap_or_default() },
+    }
+}
+
+/// Describes the groups that have not passed the handover test: at least one sentence if there are any.
+pub fn describe(status: &Status, pending: Vec<(GroupId, Result<Handover, CallError>)>) -> Vec<String> {
+    let mut waits = Vec::new();
+    for (group, result) in pending {
+        let title = if group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {group}") };
+        let pending = match result {
+            Ok(handover) => handover.pending.unwrap_or_default(),
+            Err(error) => {
+                waits.push((1, format!("{title} cannot confirm its copies: {error}")));
+                continue;
+            }
+        };
+        let lacking =
+            pending.lacking.iter().map(|(node, blobs)| format!("{} lacks {blobs} blobs", status.short(node.0)));
+        let silent = pending.silent.iter().map(|node| format!("{} does not report", status.short(node.0)));
+        let mut reasons: Vec<String> = lacking.chain(silent).collect();
+        let mut rank = 2;
+        if reasons.is_empty() {
+            rank = 3;
+            reasons.push(
+                if pending.member { "its members are changing" } else { "its voters are catching up" }.to_owned(),
+            );
+        }
+        if !pending.objects.is_empty() {
+            rank = 0;
+            reasons.push(format!("these objects could not be copied: {}", pending.objects.join(", ")));
+        }
+        waits.push((rank, format!("{title}: {}", reasons.join("; "))));
+    }
+    // What needs an operator comes first.
+    waits.sort_by_key(|(rank, _)| *rank);
+    waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).collect()
 }
 
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Stays { name } => write!(f, "{name} is not being drained"),
-            Self::Holds { name, leads, votes, hosts } => {
+        let waits = match self {
+            Self::Stays { name } => return write!(f, "{name} is not being drained"),
+            Self::Holds { name, leads, votes, hosts, waits } => {
                 write!(
                     f,
                     "{name} gives away what it has: it leads {leads} groups, votes in {votes}, keeps data of {hosts}"
-                )
+                )?;
+                waits
+            }
+            Self::Unconfirmed { name, waits } => {
+                write!(
+                    f,
+                    "{name} may still have the only copy of some data: keep its disk until `holdfast cluster remove {name}` has succeeded"
+                )?;
+                waits
             }
             Self::Empty { name } => {
-                write!(f, "{name} holds nothing any more: stop it, then `holdfast cluster remove {name}`")
+                return write!(f, "{name} holds nothing any more: stop it, then `holdfast cluster remove {name}`");
             }
-        }
+            Self::Leaving { id, waits } => {
+                write!(
+                    f,
+                    "node {id} is leaving its groups: keep it running, and keep its disk, until this command ends"
+                )?;
+                waits
+            }
+            Self::Removed { id } => return write!(f, "node {id} is removed"),
+        };
+        waits.iter().try_for_each(|wait| write!(f, "\n  {wait}"))
     }
 }

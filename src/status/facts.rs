@@ -36,6 +36,7 @@ pub(super) fn nodes(view: &ClusterView) -> Vec<Node> {
                 full_since_ms: None,
                 draining: view.layout.draining.contains(&info.id),
                 version: said.map_or(&info.version, |said| &said.node.version).clone(),
+                custody: said.is_some_and(|said| said.custody),
                 clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
                 load: said.map(|said| said.load.into()),
             }
@@ -106,5 +107,6 @@ fn member(node: NodeId, status: &GroupStatus) -> Member {
         committed: status.committed,
         applied: status.applied,
         missing_blobs: status.missing_blobs,
+        whole_to: status.whole_to,
     }
 }

@@ -82,7 +82,7 @@ impl Status {
             && let Some(progress) = drain::progress(self, &node.id.to_string())
         {
             match progress {
-                drain::Progress::Empty { .. } => self.todo(progress.to_string()),
+                drain::Progress::Empty { .. } | drain::Progress::Unconfirmed { .. } => self.todo(progress.to_string()),
                 progress => self.doing(progress.to_string()),
             }
         }

@@ -1,5 +1,7 @@
 //! What it would cost to take a node out of the cluster now. Pure.
 
+use holdfast_replica::custody::UpgradePending;
+
 use super::{Node, Status};
 
 /// Why a node must not go, or not unasked. Each text says what to do instead.
@@ -33,6 +35,20 @@ pub enum Costs {
         /// One of the groups.
         group: String,
     },
+}
+
+/// Checks that no node is known to run a release that is unsafe while `leaving` is drained or removed. Dead nodes cannot be
+/// upgraded, so they do not stand in the way of removing a dead one.
+pub fn upgraded(status: &Status, leaving: &Node) -> Result<(), UpgradePending> {
+    let older = |node: &&Node| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || leaving.alive);
+    status.nodes.iter().find(older).map_or(Ok(()), |node| Err(UpgradePending::Older(node.name.clone())))
+}
+
+/// Whether a drain of `node` can finish without costing any group a copy.
+pub fn has_successors(status: &Status, node: &Node) -> bool {
+    let others = status.nodes.iter().filter(|other| other.id != node.id && other.alive && !other.draining);
+    let mut groups = status.groups.iter().filter(|group| group.voters.contains(&node.id));
+    others.count() >= usize::from(status.copies) && groups.all(|group| status.has_majority(group))
 }
 
 /// Whether `node` may go. A node that is drained, or dead while the others have a majority, costs nothing.
@@ -111,6 +127,21 @@ mod tests {
         fourth(&mut view);
         let refused = may_go(&view, 1).unwrap_err().to_string();
         assert!(refused.contains("cluster drain n2"), "another node can take its copies: {refused}");
+    }
+
+    #[test]
+    fn an_older_release_holds_up_drains_and_removals() {
+        let mut view = healthy();
+        let check = |view: &ClusterView, node: usize| {
+            let status = Status::of(view);
+            upgraded(&status, &status.nodes[node])
+        };
+        assert_eq!(check(&view, 0), Ok(()));
+        view.heartbeats[2].0.custody = false;
+        assert_eq!(check(&view, 0), Err(UpgradePending::Older("n3".to_owned())));
+        view.heartbeats[2].1 = 9000;
+        assert!(check(&view, 0).is_err(), "it may come back");
+        assert_eq!(check(&view, 2), Ok(()), "a dead node cannot be upgraded");
     }
 
     #[test]

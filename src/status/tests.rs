@@ -271,7 +271,8 @@ fn a_drain_is_told_until_nothing_is_left() {
     let told = |view: &ClusterView| progress(&Status::of(view), "n3");
     assert_eq!(told(&view), Some(Progress::Stays { name: "n3".to_owned() }));
     view.layout.draining.push(NodeId(3));
-    let holds = |votes, hosts| Some(Progress::Holds { name: "n3".to_owned(), leads: 0, votes, hosts });
+    let holds =
+        |votes, hosts| Some(Progress::Holds { name: "n3".to_owned(), leads: 0, votes, hosts, waits: Vec::new() });
     assert_eq!(told(&view), holds(2, 2));
     for (heartbeat, _) in &mut view.heartbeats {
         heartbeat.groups.iter_mut().for_each(|group| group.voters.retain(|voter| voter.0 != 3));
@@ -280,6 +281,31 @@ fn a_drain_is_told_until_nothing_is_left() {
     view.heartbeats[2].0.groups.clear();
     assert_eq!(told(&view), Some(Progress::Empty { name: "n3".to_owned() }));
     assert!(Status::of(&view).todo.iter().any(|todo| todo.contains("holdfast cluster remove n3")));
+
+    let unconfirmed = |view: &ClusterView| matches!(told(view), Some(Progress::Unconfirmed { .. }));
+    view.heartbeats[2].0.not_ready = Some("starting: waiting out leases".to_owned());
+    assert!(unconfirmed(&view), "it has not opened its groups yet");
+    (view.heartbeats[2].0.not_ready, view.heartbeats[2].1) = (None, 9000);
+    assert!(unconfirmed(&view), "silence is no evidence");
+}
+
+#[test]
+fn a_voter_that_lacks_old_blobs_is_no_copy() {
+    let (mut view, mut since) = (healthy(), Since::default());
+    let mut copies = |view: &ClusterView, now_ms| Status::seen(view, &mut since, now_ms).groups[1].copies;
+    let set = |view: &mut ClusterView, (applied, whole_to)| {
+        let member = &mut view.heartbeats[2].0.groups[1];
+        (member.applied, member.whole_to, member.missing_blobs) = (applied, whole_to, 1);
+    };
+    set(&mut view, (150, 140));
+    assert_eq!(copies(&view, 0), 3, "the newest blobs may be on their way");
+    set(&mut view, (160, 155));
+    assert_eq!(copies(&view, 3000), 3, "those have arrived, and others are on their way");
+    assert_eq!(copies(&view, 6000), 2);
+    set(&mut view, (170, 165));
+    assert_eq!(copies(&view, 7000), 3);
+    set(&mut view, (170, 0));
+    assert_eq!(copies(&view, 7001), 2, "it lacks blobs of its snapshot");
 }
 
 #[test]

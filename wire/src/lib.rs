@@ -20,6 +20,7 @@ pub mod elsewhere;
 pub mod error;
 pub mod fault;
 pub mod frame;
+pub mod handover;
 pub mod handshake;
 pub mod heartbeat;
 pub mod histogram;

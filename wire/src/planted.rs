@@ -54,6 +54,30 @@ pub enum Fault {
     SyncRetried,
     /// What the cache has of a key is served whatever its record says.
     StaleBlock,
+    /// A learner becomes a voter while it lacks blobs.
+    VoteEarly,
+    /// A leaving node runs the handover test only for the shard that it has, not for those split off it.
+    ParentOnly,
+    /// `drained` and `remove` count votes and skip the handover test.
+    VotesOnly,
+    /// `ack=all` waits for only a majority of the blob's copies.
+    AllIsMajority,
+    /// A parent shard's file is deleted before the child shard has its link.
+    OrphanEarly,
+    /// Holders that were counted before a voter change still count after it.
+    HoldersStale,
+    /// A blob that misses the new voters does not reset the barrier.
+    BarrierStays,
+    /// A report from before the barrier counts.
+    OldHeartbeat,
+    /// Voters that stay are not asked before a voter change.
+    NewcomersOnly,
+    /// A leaving node learns of splits from the shard map, which lags.
+    MapTrusted,
+    /// The handover test confirms the shard's range before the voters have reported.
+    RangeFirst,
+    /// A node deletes its copies although it has become a member again.
+    ReturnUnnoticed,
     /// What a client deletes in a moving bucket is brought all the same.
     DropForgotten,
     /// A version that is brought covers what a client has written.
@@ -64,7 +88,7 @@ pub enum Fault {
 
 impl Fault {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 28] = [
+    pub const ALL: [(&'static str, Self); 40] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -90,6 +114,18 @@ impl Fault {
         ("trailer-unsigned", Self::TrailerUnsigned),
         ("sync-retried", Self::SyncRetried),
         ("stale-block", Self::StaleBlock),
+        ("vote-early", Self::VoteEarly),
+        ("parent-only", Self::ParentOnly),
+        ("votes-only", Self::VotesOnly),
+        ("all-is-majority", Self::AllIsMajority),
+        ("orphan-early", Self::OrphanEarly),
+        ("holders-stale", Self::HoldersStale),
+        ("barrier-stays", Self::BarrierStays),
+        ("old-heartbeat", Self::OldHeartbeat),
+        ("newcomers-only", Self::NewcomersOnly),
+        ("map-trusted", Self::MapTrusted),
+        ("range-first", Self::RangeFirst),
+        ("return-unnoticed", Self::ReturnUnnoticed),
         ("drop-forgotten", Self::DropForgotten),
         ("brought-newest", Self::BroughtNewest),
         ("deaf", Self::Deaf),

@@ -8,6 +8,7 @@ mod body;
 mod buckets;
 mod core;
 mod group;
+mod handover;
 mod lead;
 mod list;
 mod merge;

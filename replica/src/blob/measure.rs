@@ -39,7 +39,11 @@ async fn measured(what: &str, mib: usize, work: impl Future<Output = ()>) {
 }
 
 async fn upload(own: &Rig, followers: &[Node], client: &holdfast_wire::transport::Client, id: u128, data: &Bytes) {
-    let targets = followers.iter().enumerate().map(|(n, node)| (NodeId(n as u64 + 2), node.target.clone())).collect();
+    let targets = followers
+        .iter()
+        .enumerate()
+        .map(|(n, node)| (NodeId(n as u64 + 2), node.target.clone(), fanout::Part::VOTER))
+        .collect();
     let body = body(data, CHUNK);
     let majority = followers.len().div_ceil(2) + 1;
     let receiving = fanout::receive(&own.store, client, targets, NodeId(1), GROUP, BlobId(id), body, majority);

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use super::error::{BlobError, Damage};
 use super::store::BlobStore;
 use super::writer::BlobWriter;
+use crate::custody::Proof;
 
 /// The path on which a follower is sent a blob.
 pub const WRITE: &str = "/blob/write";
@@ -85,6 +86,7 @@ pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Resul
         writer.write(chunk?).await?;
     }
     let len = writer.finish().await?;
+    store.pin(group, id);
     Ok((encode(&WriteAnswer { len }), Body::empty()))
 }
 
@@ -113,7 +115,7 @@ pub async fn serve_read(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body),
 /// Answers [`DROP`]: removes a blob whose upload failed.
 pub async fn serve_drop(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let DropHead { group, id } = decode(&head)?;
-    store.remove(group, id).await?;
+    store.delete(Proof::never_proposed(group, id)).await?;
     Ok((Bytes::new(), Body::empty()))
 }
 
@@ -140,8 +142,8 @@ pub async fn fetch(
     group: GroupId,
     id: BlobId,
 ) -> Result<u64, FetchError> {
-    if let Some(reader) = store.open_blob(group, id).await? {
-        return Ok(reader.len());
+    if let Some(len) = store.durable_len(group, id).await? {
+        return Ok(len);
     }
     copy(client, target, group, id, |created_ms| store.create_copy(group, id, created_ms)).await
 }

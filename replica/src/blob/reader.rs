@@ -39,6 +39,15 @@ struct Inner {
     footer: Footer,
 }
 
+/// What to do with a file that is only in the directory of an older shard.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Lookup {
+    /// Read it there.
+    InPlace,
+    /// Link it into the shard's own directory.
+    Link,
+}
+
 enum Opened {
     Absent,
     Open(Arc<dyn File>, Footer),
@@ -46,7 +55,12 @@ enum Opened {
 }
 
 impl BlobReader {
-    pub(super) async fn open(shared: &Arc<Shared>, group: GroupId, id: BlobId) -> Result<Option<Self>, BlobError> {
+    pub(super) async fn open(
+        shared: &Arc<Shared>,
+        group: GroupId,
+        id: BlobId,
+        lookup: Lookup,
+    ) -> Result<Option<Self>, BlobError> {
         let opened = match open_cached(shared, group, id) {
             Some(opened) => {
                 coop::consume_budget().await;
@@ -54,7 +68,7 @@ impl BlobReader {
             }
             None => {
                 let on_lane = shared.clone();
-                shared.reading.run(move || open(&on_lane, group, id)).await
+                shared.reading.run(move || open(&on_lane, group, id, lookup)).await
             }
         };
         match opened.map_err(|source| shared.unreadable(group, id, source))? {
@@ -104,8 +118,8 @@ impl BlobReader {
     }
 }
 
-fn open(shared: &Shared, group: GroupId, id: BlobId) -> io::Result<Opened> {
-    let Some(file) = shared.file(group, id)? else { return Ok(Opened::Absent) };
+fn open(shared: &Shared, group: GroupId, id: BlobId, lookup: Lookup) -> io::Result<Opened> {
+    let Some(file) = shared.file(group, id, lookup)? else { return Ok(Opened::Absent) };
     with_footer(file, group, id, |file, tail, at| file.read_exact_at(tail, at))
 }
 

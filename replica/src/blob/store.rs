@@ -4,8 +4,11 @@
 //! DIR/<group>/<2 hex>/<32 hex>   finished blobs, by group and the first digits of the id
 //! DIR/staging/<name>.part        blobs being written; removed when the store is opened
 //! ```
+//!
+//! A split moves no file. The new shard finds its blobs in the directories of older shards, which have lower ids, until it
+//! has hard links of its own.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,14 +23,12 @@ use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::format;
 use super::lanes::Lanes;
-use super::reader::BlobReader;
+use super::pins::Pins;
+use super::reader::{BlobReader, Lookup};
 use super::staged::Purpose;
 use super::stats::{BlobStats, Counters, count};
 use super::writer::BlobWriter;
 use crate::file::{File, Files, Open};
-
-/// Blobs of a group that is dropped, removed before others have their turn.
-const DROP_AT_ONCE: usize = 100;
 
 /// How a store behaves.
 #[derive(Clone, Copy, Debug)]
@@ -78,8 +79,9 @@ pub(super) struct Shared {
     pub serial: AtomicU64,
     /// Set by the first failed sync, for good.
     pub failed: AtomicBool,
-    /// From which shard another was split off: blobs that it names may have a name only there yet.
-    pub parents: Mutex<HashMap<GroupId, GroupId>>,
+    /// Groups that have a directory.
+    pub directories: Mutex<BTreeSet<GroupId>>,
+    pub pins: Pins,
     /// Groups whose directories are there and durable. Held while they are made: nobody uses one before it is synced.
     pub prepared: Mutex<HashSet<GroupId>>,
     /// Blobs being written.
@@ -114,7 +116,8 @@ impl BlobStore {
             counters: Counters::default(),
             serial: AtomicU64::new(0),
             failed: AtomicBool::new(false),
-            parents: Mutex::default(),
+            directories: Mutex::default(),
+            pins: Pins::default(),
             prepared: Mutex::default(),
             claimed: Mutex::default(),
             damaged: Mutex::default(),
@@ -149,21 +152,11 @@ impl BlobStore {
         BlobWriter::create(&self.0, group, id, created_ms, Purpose::Replace)
     }
 
-    /// `child` is split off `parent`: what it lacks is looked for there.
-    pub fn descends(&self, child: GroupId, parent: GroupId) {
-        self.0.parents.lock().insert(child, parent);
-    }
-
-    /// Whether a shard was split off another one, or off one that was.
-    pub fn is_descendant(&self, child: GroupId, of: GroupId) -> bool {
-        self.0.ancestors(child).any(|ancestor| ancestor == of)
-    }
-
-    /// Gives blobs of the shards that `group` was split off a name there as well, durable on return.
+    /// Links blobs from the directories of older shards into that of `group`, durable on return.
     pub async fn share(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<(), BlobError> {
         let shared = self.0.clone();
         let done = self.0.writing.run(move || shared.share(group, &blobs)).await;
-        done.map(drop).map_err(|source| BlobError::write("giving blobs a second name", source))
+        done.map_err(|source| BlobError::write("linking blobs", source))
     }
 
     /// Opens a blob for reading; `None` when it is not held here.
@@ -171,10 +164,20 @@ impl BlobStore {
     /// # Errors
     /// [`BlobError::Corrupt`] when the footer does not verify or is another blob's; [`BlobError::Unreadable`].
     pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
-        BlobReader::open(&self.0, group, id).await
+        BlobReader::open(&self.0, group, id, Lookup::InPlace).await
     }
 
-    /// Whether a finished blob is here, sound or not.
+    /// The length of a blob that is durably here under `group`'s own name. A file of an older shard is linked first.
+    ///
+    /// # Errors
+    /// As [`open_blob`](Self::open_blob).
+    pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
+        let reader = BlobReader::open(&self.0, group, id, Lookup::Link).await?;
+        // A file has its name a moment before that name is synced.
+        Ok(reader.filter(|_| !self.0.claimed.lock().contains(&(group, id))).map(|reader| reader.len()))
+    }
+
+    /// Whether `group`'s own directory has a finished blob, sound or not.
     pub async fn holds(&self, group: GroupId, id: BlobId) -> Result<bool, BlobError> {
         let shared = self.0.clone();
         self.0.reading.run(move || shared.is_there(group, id)).await.map_err(|source| BlobError::Unreadable {
@@ -182,16 +185,6 @@ impl BlobStore {
             id,
             source,
         })
-    }
-
-    /// Removes a blob; fine when it is not here. Readers that have it open go on. Not synced: a power cut may bring it
-    /// back, unreferenced.
-    pub async fn remove(&self, group: GroupId, id: BlobId) -> Result<(), BlobError> {
-        let shared = self.0.clone();
-        let removed =
-            self.0.writing.run(move || absent_is_fine(shared.files.remove_file(&shared.path(group, id)))).await;
-        self.0.damaged.lock().remove(&(group, id));
-        removed.map_err(|source| BlobError::write("removing a blob", source))
     }
 
     /// [`BlobError::NoSpace`] with less than the reserve free.
@@ -223,23 +216,14 @@ impl BlobStore {
         Ok(Some(reader.len()))
     }
 
-    /// Removes all blobs of a group, which nobody writes to any more. Others are written and removed in between.
-    pub async fn remove_group(&self, group: GroupId) -> Result<(), BlobError> {
-        self.0.prepared.lock().remove(&group);
-        loop {
-            let shared = self.0.clone();
-            let removed = self.0.writing.run(move || shared.drop_some(group)).await;
-            if !removed.map_err(|source| BlobError::write("removing a group's blobs", source))? {
-                break;
-            }
-        }
-        self.0.damaged.lock().retain(|(of, _)| *of != group);
-        Ok(())
-    }
-
     /// Blobs whose copy here was found bad and has been neither replaced nor removed since.
     pub fn damaged(&self) -> Vec<(GroupId, BlobId)> {
         self.0.damaged.lock().iter().copied().collect()
+    }
+
+    /// Whether this copy is among the [`damaged`](Self::damaged) ones.
+    pub fn is_damaged(&self, group: GroupId, id: BlobId) -> bool {
+        self.0.damaged.lock().contains(&(group, id))
     }
 
     /// Waits until another bad copy is found; one waiter at a time.
@@ -247,8 +231,8 @@ impl BlobStore {
         self.0.damage.notified().await;
     }
 
-    /// A copy that was held to be bad was read again and is sound.
-    pub(super) fn acquit(&self, group: GroupId, id: BlobId) {
+    /// Forgets that a copy was found bad: it was read again and is sound, or nothing names it.
+    pub(crate) fn acquit(&self, group: GroupId, id: BlobId) {
         self.0.damaged.lock().remove(&(group, id));
     }
 
@@ -264,7 +248,7 @@ impl BlobStore {
 }
 
 impl Shared {
-    fn group_dir(&self, group: GroupId) -> PathBuf {
+    pub fn group_dir(&self, group: GroupId) -> PathBuf {
         self.dir.join(group.to_string())
     }
 
@@ -289,50 +273,66 @@ impl Shared {
         for entry in self.files.read_dir(&self.staging())? {
             self.files.remove_file(&self.staging().join(entry.name))?;
         }
+        let groups = self.files.read_dir(&self.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
+        self.directories.lock().extend(groups.map(GroupId));
         Ok(())
     }
 
     pub fn is_there(&self, group: GroupId, id: BlobId) -> io::Result<bool> {
-        self.file(group, id).map(|file| file.is_some())
+        self.file_in(group, id).map(|file| file.is_some())
     }
 
-    /// The file of a blob, if it is here.
-    pub fn file(&self, group: GroupId, id: BlobId) -> io::Result<Option<Arc<dyn File>>> {
-        let path = self.path(group, id);
-        match self.files.open(&path, Open::Read) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match self.share(group, &[id])? {
-                0 => Ok(None),
-                _ => self.files.open(&path, Open::Read).map(Some),
-            },
+    fn file_in(&self, directory: GroupId, id: BlobId) -> io::Result<Option<Arc<dyn File>>> {
+        match self.files.open(&self.path(directory, id), Open::Read) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             opened => opened.map(Some),
         }
     }
 
-    /// The shards that one was split off, the nearest first. A shard's id is higher than theirs.
-    fn ancestors(&self, group: GroupId) -> impl Iterator<Item = GroupId> + '_ {
-        let parent = |group: &GroupId| self.parents.lock().get(group).copied();
-        std::iter::successors(parent(&group), parent)
+    /// The file of a blob, if it is here.
+    pub fn file(&self, group: GroupId, id: BlobId, lookup: Lookup) -> io::Result<Option<Arc<dyn File>>> {
+        if let Some(file) = self.file_in(group, id)? {
+            return Ok(Some(file));
+        }
+        match lookup {
+            Lookup::Link => self.share(group, &[id])?,
+            Lookup::InPlace => {
+                for older in self.older_than(group) {
+                    if let Some(file) = self.file_in(older, id)? {
+                        return Ok(Some(file));
+                    }
+                }
+            }
+        }
+        // Also without a link by this call: the file may have been linked and its older name removed meanwhile.
+        self.file_in(group, id)
     }
 
-    /// Gives blobs of ancestors a name in `group`, durable on return: before that nobody may remove the other one. How many.
-    fn share(&self, group: GroupId, blobs: &[BlobId]) -> io::Result<usize> {
-        let (mut dirs, mut count) = (BTreeSet::new(), 0);
+    /// The shards with a directory here that `group` may descend from, the youngest first.
+    fn older_than(&self, group: GroupId) -> Vec<GroupId> {
+        self.directories.lock().range(..group).rev().copied().collect()
+    }
+
+    /// Links blobs of older shards into `group`, durable on return: before that nobody may remove the older name.
+    fn share(&self, group: GroupId, blobs: &[BlobId]) -> io::Result<()> {
+        let (mut dirs, older) = (BTreeSet::new(), self.older_than(group));
         for &id in blobs {
             let path = self.path(group, id);
-            for ancestor in self.ancestors(group) {
+            for &source in &older {
+                if !self.is_there(source, id)? {
+                    continue;
+                }
                 self.prepare(group)?;
-                match self.files.link(&self.path(ancestor, id), &path) {
+                match self.files.link(&self.path(source, id), &path) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                     Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
                     _ => {}
                 }
                 dirs.extend(path.parent().map(Path::to_owned));
-                count += 1;
                 break;
             }
         }
-        dirs.iter().try_for_each(|dir| self.sync_dir(dir))?;
-        Ok(count)
+        dirs.iter().try_for_each(|dir| self.sync_dir(dir))
     }
 
     /// Refuses when less than the reserve is free.
@@ -352,6 +352,7 @@ impl Shared {
         }
         let dir = self.group_dir(group);
         self.files.create_dir_all(&dir)?;
+        self.directories.lock().insert(group);
         for prefix in 0..=u8::MAX {
             self.files.create_dir(&dir.join(format!("{prefix:02x}")))?;
         }
@@ -403,31 +404,11 @@ impl Shared {
         Ok(page)
     }
 
-    fn entries(&self, dir: &Path) -> io::Result<Vec<crate::file::DirEntry>> {
+    pub fn entries(&self, dir: &Path) -> io::Result<Vec<crate::file::DirEntry>> {
         match self.files.read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             entries => entries,
         }
-    }
-
-    /// Removes some of a group's blobs; whether there may be more.
-    fn drop_some(&self, group: GroupId) -> io::Result<bool> {
-        let dir = self.group_dir(group);
-        let mut removed = 0;
-        for prefix in self.entries(&dir)? {
-            let prefix = dir.join(prefix.name);
-            for entry in self.entries(&prefix)? {
-                if removed == DROP_AT_ONCE {
-                    return Ok(true);
-                }
-                absent_is_fine(self.files.remove_file(&prefix.join(entry.name)))?;
-                removed += 1;
-            }
-            absent_is_fine(self.files.remove_dir(&prefix))?;
-        }
-        absent_is_fine(self.files.remove_dir(&dir))?;
-        self.sync_dir(&self.dir)?;
-        Ok(false)
     }
 }
 

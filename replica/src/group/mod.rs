@@ -1,5 +1,6 @@
 //! One Raft group as a member of this process: propose, read, transfer, status.
 
+mod barrier;
 mod config;
 mod propose;
 pub(crate) mod quorum;
@@ -19,10 +20,10 @@ use holdfast_wire::heartbeat::{GroupStatus, Role};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 use holdfast_wire::transport::Client;
+use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use openraft::{ChangeMembers, ServerState};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -44,6 +45,8 @@ use crate::raft::message::{RoundAnswer, RoundQuestion};
 use crate::raft::network::Network;
 use crate::raft::types::{Raft, Types, position};
 
+use barrier::Gate;
+pub(crate) use barrier::{Holders, Permit};
 pub use config::{Guards, Timings, raft_config};
 use read_index::ReadIndex;
 pub use round::Rounds;
@@ -68,6 +71,7 @@ pub struct Group {
     log: GroupLog,
     applied: watch::Receiver<u64>,
     early: Early,
+    gate: Gate,
     read_index: ReadIndex,
     commits: Arc<CommitTracker>,
     past: Option<Past>,
@@ -96,8 +100,6 @@ pub struct MemberFacts {
     pub voters: BTreeSet<NodeId>,
     /// Voters and learners.
     pub members: BTreeSet<NodeId>,
-    /// The group is moving from one set of voters to this one.
-    pub target: Option<BTreeSet<NodeId>>,
     /// The leader's last log index.
     pub last: u64,
     /// Up to where each other member is known to have the log.
@@ -217,6 +219,7 @@ impl Group {
             log: group_log,
             applied,
             early,
+            gate: Gate::default(),
             read_index,
             commits,
             past,
@@ -316,6 +319,12 @@ impl Group {
         self.read_index.ask(deadline).await
     }
 
+    /// Waits until everything acknowledged before this call is applied here. Returns the read index.
+    pub async fn confirm(&self, deadline: Instant) -> Result<u64, CallError> {
+        let index = self.read_index(deadline).await?;
+        self.wait_applied(index, deadline).await.map(|()| index)
+    }
+
     /// Answers a question that `from` has for its reads.
     pub(crate) async fn answer(&self, from: NodeId, question: &RoundQuestion) -> RoundAnswer {
         self.read_index.answer(from, question).await
@@ -365,12 +374,6 @@ impl Group {
         Some(MemberFacts {
             voters: membership.voter_ids().map(NodeId).collect(),
             members: membership.nodes().map(|(id, ())| NodeId(*id)).collect(),
-            target: match &membership.get_joint_config()[..] {
-                [.., last] if membership.get_joint_config().len() > 1 => {
-                    Some(last.iter().copied().map(NodeId).collect())
-                }
-                _ => None,
-            },
             last: metrics.last_log_index.unwrap_or(0),
             matched: replication.into_iter().map(|(id, at)| (NodeId(id), at.map_or(0, |at| at.index))).collect(),
         })
@@ -389,16 +392,6 @@ impl Group {
         let index = self.index.clone();
         self.index_syncs.run(move || index.persist()).await.map_err(|error| error.to_string())?;
         self.raft.trigger().purge_log(upto).await.map_err(|error| error.to_string())
-    }
-
-    /// Changes the group's members; leader only.
-    pub(crate) async fn change_members(&self, change: ChangeMembers<u64, ()>, retain: bool) -> Result<(), String> {
-        self.raft.change_membership(change, retain).await.map(drop).map_err(|error| error.to_string())
-    }
-
-    /// The voters by the newest membership, committed or not: of both sets while the group moves from one to the next.
-    pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
-        self.raft.server_metrics().borrow_watched().membership_config.get_joint_config().clone()
     }
 
     /// This member's part, places and voters.

@@ -12,7 +12,7 @@ use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Group, LEAD_MAX, Proposed, stopped};
+use super::{Group, LEAD_MAX, Permit, Proposed, stopped};
 use crate::index::command::{Command, Envelope, Outcome};
 use crate::raft::early::Waiting;
 use crate::raft::types::{LeaderId, Proposal, Types};
@@ -45,6 +45,19 @@ impl Group {
         ack: AckMode,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
+        self.propose_with(None, request, command, ack, deadline).await
+    }
+
+    /// As [`propose`](Self::propose). A command that names a new blob needs a `permit`. With [`AckMode::All`] this waits for
+    /// the entry only; blobs are the caller's business.
+    pub(crate) async fn propose_with(
+        &self,
+        permit: Option<Permit<'_>>,
+        request: Option<RequestId>,
+        command: Command,
+        ack: AckMode,
+        deadline: Instant,
+    ) -> Result<Proposed, CallError> {
         let now_ms = self.clock.unix_millis();
         let early = match (&command, request, ack) {
             (Command::Write(write), Some(request), AckMode::Leader) => self.early_outcome(write, now_ms, request),
@@ -52,7 +65,12 @@ impl Group {
         };
         let envelope = Envelope { request, now_ms, command };
         let (responder, completed) = ProgressResponder::complete_only();
-        let submitted = self.raft.client_write_ff(Proposal(envelope.encode()), Some(responder)).await;
+        let proposal = Proposal(envelope.encode());
+        let submitted = match &permit {
+            Some(permit) => self.raft.write(proposal).with_leader(permit.leadership).responder(responder).await,
+            None => self.raft.client_write_ff(proposal, Some(responder)).await,
+        };
+        drop(permit);
         submitted.map_err(|_| stopped())?;
 
         let mut completed = std::pin::pin!(timeout_at(deadline, completed));

@@ -189,6 +189,11 @@ impl Reader {
         Ok(row.map_or(0, |row| row.references))
     }
 
+    /// Whether the index has a row for a blob: something names it, or it is in the trash.
+    pub fn knows(&self, blob: BlobId) -> Result<bool, IndexError> {
+        Ok(self.rows().get(&key::blob(blob))?.is_some())
+    }
+
     /// Blobs that nothing has named since before that time (Unix milliseconds), oldest first, each with the time since
     /// when; those behind `after`.
     pub fn trash(

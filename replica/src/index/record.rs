@@ -103,6 +103,13 @@ pub struct Lineage {
     pub child: Option<GroupId>,
 }
 
+impl Lineage {
+    /// The last split of the shard `parent`, which has this lineage and holds `range`.
+    pub fn last_split(&self, parent: GroupId, range: Option<HashRange>) -> Option<Split> {
+        Some(Split { parent, child: self.child?, at: range?.last.checked_add(1)? })
+    }
+}
+
 /// Root: splits of shards, one at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Splits {

@@ -240,7 +240,6 @@ impl Salvage {
             let failed = |source| SalvageError::Index { group, source };
             let Some(index) = self.applied(group, true)? else { continue };
             if let Some(((parent, _), range)) = index.lineage().parent.zip(index.range()) {
-                self.blobs.descends(group, parent);
                 map.divide(Split { parent, child: group, at: range.first });
             }
             if let Some(split) = index.last_split() {

@@ -7,7 +7,6 @@ mod peer;
 pub(crate) mod quota;
 mod read;
 pub mod root;
-mod staged;
 pub(crate) mod upload;
 mod write;
 
@@ -20,10 +19,10 @@ use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Answer, Body};
 use tokio::time::Instant;
 
+use crate::custody::handover;
 use crate::node::Host;
 
 pub(crate) use peer::{SHARD, ShardAsk, handle as handle_peer};
-pub use staged::Staged;
 
 /// For requests without a deadline of their own.
 const WITHIN: Duration = Duration::from_secs(8);
@@ -66,6 +65,10 @@ async fn answer(host: Arc<Host>, request: Request, body: Body) -> Answer {
         }
         Request::Root(request) => done(Box::pin(root::root(&host, request, Instant::now() + WITHIN)).await?),
         Request::Backup(request) => Box::pin(backup::backup(&host, request, Instant::now() + WITHIN)).await,
+        Request::Handover(request) => {
+            let handover = Box::pin(handover::test(&host, request, Instant::now() + WITHIN)).await?;
+            done(Response::Handover(Box::new(handover)))
+        }
         Request::View => done(Response::View(Box::new(host.view()))),
         Request::TransferLeader { group, to } => {
             match Box::pin(host.group(group)?.transfer(to, Instant::now() + TRANSFER_WITHIN)).await? {
@@ -80,6 +83,6 @@ fn deadline(ms: u32) -> Instant {
     Instant::now() + Duration::from_millis(ms.into()).min(WITHIN_MAX)
 }
 
-fn unavailable(error: impl std::fmt::Display) -> CallError {
+pub(crate) fn unavailable(error: impl std::fmt::Display) -> CallError {
     CallError::Unavailable { reason: error.to_string() }
 }

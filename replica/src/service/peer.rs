@@ -19,14 +19,17 @@ use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serv
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::upload::{self, BlobAsk, HOLDS, RECLAIM};
+use super::upload::{self, RECLAIM};
 use crate::blob::peer as blob_peer;
+use crate::custody::holders::{self, BlobAsk, HOLDS, PULL};
+use crate::custody::report::{self, REPORT};
 use crate::index::command::Command;
 use crate::node::{Host, MARKS};
 use crate::raft::message::{
     APPEND, Append, Appended, ROUND, RoundAnswer, RoundAsk, SNAPSHOT, TRANSFER, Transfer, VOTE, VoteAnswer, VoteAsk,
 };
 use crate::raft::snapshot;
+use crate::task::repair::{self, SOUND};
 use crate::task::split;
 
 /// The path of a [`ShardAsk`].
@@ -98,12 +101,12 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
             async move { Ok((encode(&host.tasks().splitting.prepared(&host, decode(&head)?)), Body::empty())) }.boxed()
         }
         MIDDLE => async move { Ok((encode(&split::middle(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
-        HOLDS => async move {
-            let ask: BlobAsk = decode(&head)?;
-            let held = upload::held_len(&host, ask.group, ask.blob).await?;
-            Ok((encode(&held), Body::empty()))
+        HOLDS => async move { Ok((encode(&holders::holds(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
+        PULL => async move { Ok((encode(&repair::pull(&host, decode(&head)?).await), Body::empty())) }.boxed(),
+        SOUND => {
+            async move { Ok((encode(&repair::has_sound_copy(&host, decode(&head)?).await?), Body::empty())) }.boxed()
         }
-        .boxed(),
+        REPORT => async move { Ok((encode(&report::own(&host, decode(&head)?)?), Body::empty())) }.boxed(),
         blob_peer::DROP => async move { blob_peer::serve_drop(host.blobs(), head).await }.boxed(),
         RECLAIM => async move {
             let ask: BlobAsk = decode(&head)?;

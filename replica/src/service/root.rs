@@ -16,6 +16,7 @@ use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
 use super::{SHARD, ShardAsk, form, join, quota};
+use crate::custody::living_nodes_upgraded;
 use crate::index::command::{Command, Outcome, RootCommand};
 use crate::node::Host;
 
@@ -144,10 +145,14 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
             respond(host, outcome)
         }
         RootRequest::RemoveNode { request, node } => {
+            living_nodes_upgraded(host).map_err(super::unavailable)?;
             let outcome = propose(host, Some(request), RootCommand::RemoveNode { node }, deadline).await?;
             respond(host, outcome)
         }
         RootRequest::DrainNode { request, node, drain } => {
+            if drain {
+                living_nodes_upgraded(host).map_err(super::unavailable)?;
+            }
             let outcome = propose(host, Some(request), RootCommand::DrainNode { node, drain }, deadline).await?;
             respond(host, outcome)
         }

@@ -6,66 +6,58 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
-use holdfast_wire::race::Race;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::encode;
-use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use holdfast_wire::transport::{Target, encode};
+use tokio::time::Instant;
 
-use crate::blob::fanout;
-use crate::group::quorum;
+use crate::blob::fanout::{self, Part};
+use crate::custody::Proof;
+use crate::custody::holders::{self, BlobAsk};
+use crate::group::{Group, Holders, quorum};
 use crate::node::Host;
+use crate::task::members::keeps_up;
 
-/// The path of a [`BlobAsk`] whether a blob is held; answered with `Option<u64>`, its length.
-pub const HOLDS: &str = "/blob/holds";
 /// The path of a [`BlobAsk`] to reclaim a blob that no entry names.
 pub const RECLAIM: &str = "/blob/reclaim";
 
 const ASK_WITHIN: Duration = Duration::from_secs(2);
-/// A voter that has not said by then whether it holds a blob is not waited for alone.
-const ASK_OTHERS_AFTER: Duration = Duration::from_millis(20);
-
-/// Names a blob.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlobAsk {
-    /// The group.
-    pub group: GroupId,
-    /// The blob.
-    pub blob: BlobId,
-}
 
 /// Receives a body, fans it out, and answers once a majority of voters, this one included, has it on disk.
 pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Result<Response, CallError> {
     let group = host.group(id)?;
-    let sets = group.voter_sets();
-    let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
+    let (membership, sets) = (group.membership().id, group.voter_sets());
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != host.id());
         let heard = leader.is_some_and(|leader| host.peer(leader).is_some());
-        if !(heard && voters.contains(&host.id()) && has_sound_disk(host)) {
+        if !(heard && sets.iter().any(|voters| voters.contains(&host.id().0)) && has_sound_disk(host)) {
             return Err(CallError::NotLeader { leader });
         }
     }
-    // A follower that is known to be dead would hold the upload up; it fetches the blob when it is back.
-    let followers: Vec<_> = voters
-        .iter()
-        .filter(|voter| **voter != host.id() && host.peer(**voter).is_some())
-        .filter_map(|voter| host.peers().target(*voter).map(|target| (*voter, target)))
-        .collect();
-    let (holders, len) = fanout::receive(
-        host.blobs(),
-        host.client(),
-        followers,
-        host.id(),
-        id,
-        blob,
-        body.stream,
-        quorum::enough(&sets),
-    )
-    .await?;
-    host.staged().uploaded(blob, holders.clone(), len);
-    Ok(Response::Uploaded { holders })
+    let (followers, majority) = (followers(host, &group, &sets), quorum::enough(&sets));
+    let (nodes, len) =
+        fanout::receive(host.blobs(), host.client(), followers, host.id(), id, blob, body.stream, majority).await?;
+    if group.leads() {
+        let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
+        holders::uploaded(host, BlobAsk { group: id, blob }, holders, len);
+    }
+    Ok(Response::Uploaded { holders: nodes })
+}
+
+/// The nodes that get a copy: the voters and, while the shard moves, its future voters. One that is known to be dead would
+/// hold the upload up; it fetches the blob when it is back.
+fn followers(host: &Host, group: &Group, sets: &[BTreeSet<u64>]) -> Vec<(NodeId, Target, Part)> {
+    let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
+    let next = holders::next_voters(host, group.id(), sets).unwrap_or_default();
+    let view = host.heard();
+    let status = |node: &NodeId| view.alive(*node, Instant::now()).and(view.node(*node)?.status(group.id()));
+    // Waiting is pointless while a newcomer is still copying old data: the voters cannot change yet.
+    let mut newcomers = next.iter().filter(|node| !voters.contains(node));
+    let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(status, group.applied())));
+    let learners = next.iter().filter(|node| !voters.contains(node) && status(node).is_some());
+    let part = |node: &NodeId| Part { votes: voters.contains(node), awaited: near && next.contains(node) };
+    let living = voters.iter().chain(learners).filter(|node| host.peer(**node).is_some());
+    living.filter_map(|node| Some((*node, host.peers().target(*node)?, part(node)))).collect()
 }
 
 /// Whether this node's disk has room and keeps up: a leader whose has not gives its leaderships away, and a follower
@@ -92,58 +84,11 @@ pub async fn drop_blob(host: &Host, id: GroupId, blob: BlobId) -> Result<(), Cal
 pub async fn drop_here(host: &Host, id: GroupId, blob: BlobId) -> Result<(), CallError> {
     let group = host.group(id)?;
     // An entry that names it may be committed and not yet applied here.
-    let deadline = Instant::now() + ASK_WITHIN;
-    let index = group.read_index(deadline).await?;
-    group.wait_applied(index, deadline).await?;
+    group.confirm(Instant::now() + ASK_WITHIN).await?;
     if group.index().references(blob).map_err(super::unavailable)? > 0 {
         return Err(CallError::Malformed { reason: "an object names the blob".to_owned() });
     }
-    host.staged().committed(blob);
-    Ok(host.blobs().remove(id, blob).await?)
-}
-
-/// The length of a blob that is here.
-pub async fn held_len(host: &Host, group: GroupId, blob: BlobId) -> Result<Option<u64>, CallError> {
-    Ok(host.blobs().open_blob(group, blob).await?.map(|reader| reader.len()))
-}
-
-/// Who has the blob on disk, and how long it is there: a quorum of `sets` if there is one. No more are asked than that takes, and
-/// one that is silent holds nobody up.
-pub async fn ask_holders(
-    host: &Host,
-    group: GroupId,
-    blob: BlobId,
-    sets: &[BTreeSet<u64>],
-    deadline: Instant,
-) -> Vec<(NodeId, u64)> {
-    let within = deadline.saturating_duration_since(Instant::now()).min(ASK_WITHIN);
-    let ask = |voter: NodeId| async move {
-        let held = match voter == host.id() {
-            true => held_len(host, group, blob).await,
-            false => host.ask_peer(voter, HOLDS, &BlobAsk { group, blob }, within).await,
-        };
-        Some((voter, held.ok()??))
-    };
-    let mut voters: Vec<NodeId> =
-        sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
-    voters.sort_by_cached_key(|voter| (*voter != host.id(), host.peer(*voter).is_none()));
-    let first = quorum::missing(sets, &[], &voters).unwrap_or_default();
-    voters.retain(|voter| !first.contains(voter));
-    let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
-    let (mut holders, mut lens) = (Vec::new(), Vec::new());
-    while !quorum::is_quorum(sets, &holders) {
-        tokio::select! {
-            biased;
-            answer = asked.next() => match answer {
-                Some(Some((voter, len))) => {
-                    holders.push(voter);
-                    lens.push(len);
-                }
-                Some(None) => asked.extend(voters.drain(..).map(ask)),
-                None => break,
-            },
-            () = sleep(ASK_OTHERS_AFTER), if !voters.is_empty() => asked.extend(voters.drain(..).map(ask)),
-        }
-    }
-    holders.into_iter().zip(lens).collect()
+    host.blobs().unpin(id, blob);
+    let proof = Proof::unreferenced(host, &group, &[blob]).await.map_err(super::unavailable)?;
+    Ok(host.blobs().delete(proof).await?)
 }

@@ -1,17 +1,15 @@
 //! Writes: from a request to an entry, on the leader.
 
-use std::collections::BTreeSet;
-
-use holdfast_wire::bucket::AckMode;
+use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, NodeId};
+use holdfast_wire::id::{BlobId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
-use super::{quota, upload};
+use super::quota;
+use crate::custody::holders;
 use crate::group::Group;
-use crate::group::quorum::is_quorum;
 use crate::index::command::{Command, Outcome};
 use crate::node::Host;
 use holdfast_wire::planted::Fault;
@@ -35,23 +33,11 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
     if Fault::OneReplica.is_planted() {
         ack = AckMode::Leader;
     }
-    match &write {
-        Write::Put(put) => check_body(host, &group, &put.body, deadline).await?,
-        Write::PutPart(part) => check_body(host, &group, &part.body, deadline).await?,
-        Write::Bring(bring) => {
-            if let Some(body) = bring.body() {
-                check_body(host, &group, body, deadline).await?;
-            }
-        }
-        Write::CreateUpload { .. }
-        | Write::Delete { .. }
-        | Write::Copy(_)
-        | Write::CopyPart(_)
-        | Write::Rename(_)
-        | Write::Amend(_)
-        | Write::CompleteUpload(_)
-        | Write::AbortUpload { .. }
-        | Write::Undelete(_) => {}
+    // A full disk refuses new bytes before anything is proposed; deletes and what frees room go on.
+    if let Some(NewBody::Inline(bytes)) = write.new_body()
+        && !host.log().has_room(bytes.len() as u64 + ENTRY_ROOM)
+    {
+        return Err(CallError::NoSpace);
     }
     let bounded = bucket.configuration.quota.is_some();
     let mut full = false;
@@ -63,7 +49,7 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
         }
     }
     let request = (!Fault::AppliedTwice.is_planted()).then_some(request.request);
-    let answer = propose(&group, request, write, ack, deadline).await?;
+    let answer = propose(host, &group, &bucket, request, write, ack, deadline).await?;
     match answer {
         Response::Written { outcome: WriteOutcome::Refused(Refusal::ShareUsedUp { need }), ack } => {
             let full = full || !quota::ask(host, &bucket, group.id(), need, deadline).await?;
@@ -75,66 +61,55 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
 }
 
 async fn propose(
+    host: &Host,
     group: &Group,
-    request: Option<holdfast_wire::id::RequestId>,
+    bucket: &Bucket,
+    request: Option<RequestId>,
     write: Write,
     ack: AckMode,
     deadline: Instant,
 ) -> Result<Response, CallError> {
-    let proposed = group.propose(request, Command::Write(write), ack, deadline).await?;
-    match proposed.outcome {
-        Outcome::Written(mut outcome) => {
-            for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
-                *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
-            }
-            Ok(Response::Written { outcome, ack: proposed.ack })
+    let (permit, holders) = match new_blob(group, bucket, &write)? {
+        Some(blob) => {
+            let (permit, holders) = Box::pin(holders::admit(host, group, blob, ack, deadline)).await?;
+            (Some(permit), holders)
         }
-        other => Err(CallError::Malformed { reason: format!("the request id belongs to another request: {other}") }),
-    }
-}
-
-/// A full disk refuses new bytes before anything is proposed; deletes and what frees room go on.
-async fn check_body(host: &Host, group: &Group, body: &NewBody, deadline: Instant) -> Result<(), CallError> {
-    match body {
-        NewBody::Inline(bytes) => {
-            if !host.log().has_room(bytes.len() as u64 + ENTRY_ROOM) {
-                return Err(CallError::NoSpace);
-            }
-            Ok(())
-        }
-        NewBody::Blob { id, len } => check_blob(host, group, *id, *len, deadline).await,
-    }
-}
-
-/// An entry may name a blob only when a majority has it on disk.
-async fn check_blob(host: &Host, group: &Group, blob: BlobId, len: u64, deadline: Instant) -> Result<(), CallError> {
-    if group.index().references(blob).map_err(super::unavailable)? > 0 {
-        // A repetition of a request that went through.
-        return Ok(());
-    }
-    let sets = group.voter_sets();
-    let voters: Vec<NodeId> = sets.iter().flatten().copied().map(NodeId).collect::<BTreeSet<_>>().into_iter().collect();
-    let holders = match host.staged().holders(blob) {
-        Some(holders) => holders,
-        // Another voter received it: a former leader, or the one beside the client's gateway.
-        None => upload::ask_holders(host, group.id(), blob, &sets, deadline).await,
+        None => (None, Vec::new()),
     };
-    if holders.iter().any(|(_, held)| *held != len) {
-        return Err(CallError::Malformed { reason: "the blob has another length".to_owned() });
+    let may_name_blobs = !matches!(write.new_body(), Some(NewBody::Inline(_)));
+    let awaited = write.stored_key().filter(|_| ack == AckMode::All && may_name_blobs).cloned();
+    let proposed = group.propose_with(permit, request, Command::Write(write), ack, deadline).await?;
+    let Outcome::Written(mut outcome) = proposed.outcome else {
+        let reason = format!("the request id belongs to another request: {}", proposed.outcome);
+        return Err(CallError::Malformed { reason });
+    };
+    if let (Some(key), WriteOutcome::Stored { .. }) = (awaited, &outcome)
+        && !Fault::AllIsMajority.is_planted()
+        && Box::pin(holders::on_every_voter(host, group, proposed.index, holders, deadline)).await?
+    {
+        let unknown = |reason: &str| CallError::Unknown { reason: format!("committed, but {reason}") };
+        group.confirm(deadline).await.map_err(|_| unknown("the leader may have changed"))?;
+        if !group.index().reader().holds(bucket, &key) {
+            return Err(unknown("the shard was split before every voter had the bytes"));
+        }
     }
-    // This node may lack it, as any follower may: it fetches what its index names.
-    let holders: Vec<NodeId> = holders.into_iter().map(|(holder, _)| holder).collect();
-    if !is_quorum(&sets, &holders) {
-        let count = voters.iter().filter(|voter| holders.contains(voter)).count();
-        let reason = format!("{count} of {} voters hold the uploaded blob", voters.len());
-        return Err(CallError::Unavailable { reason });
+    for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
+        *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
     }
-    Ok(())
+    Ok(Response::Written { outcome, ack: proposed.ack })
+}
+
+/// The blob that the write would be the first to name, and its length.
+fn new_blob(group: &Group, bucket: &Bucket, write: &Write) -> Result<Option<(BlobId, u64)>, CallError> {
+    let (Some(NewBody::Blob { id, len }), Some(key)) = (write.new_body(), write.stored_key()) else { return Ok(None) };
+    let reader = group.index().reader();
+    // A key that has moved is refused. A blob that is named already belongs to a repetition of a request that went through.
+    let new = reader.holds(bucket, key) && reader.references(*id).map_err(super::unavailable)? == 0;
+    Ok(new.then_some((*id, *len)))
 }
 
 async fn refuse_unknown_bucket(group: &Group, write: &Write, deadline: Instant) -> Result<Response, CallError> {
-    let index = group.read_index(deadline).await?;
-    group.wait_applied(index, deadline).await?;
+    group.confirm(deadline).await?;
     if group.index().bucket(write.bucket()).is_some() {
         return Err(CallError::Unavailable { reason: "the bucket has just become known".to_owned() });
     }

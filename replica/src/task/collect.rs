@@ -12,10 +12,11 @@ use holdfast_wire::id::{BlobId, GroupId};
 use tokio::time::{Instant, sleep};
 
 use super::heir::is_full;
+use super::orphans::Orphans;
+use crate::custody::Proof;
 use crate::group::Group;
 use crate::index::command::Command;
 use crate::node::Host;
-use holdfast_wire::planted::Fault;
 
 /// Orphans are looked for in every so many rounds.
 const ORPHANS_EVERY: u64 = 20;
@@ -87,8 +88,8 @@ type Emptied = HashMap<GroupId, (u64, BlobId)>;
 pub async fn run(host: Arc<Host>) {
     let mut round = 0u64;
     let mut emptied = Emptied::new();
+    let mut orphans: HashMap<GroupId, Orphans> = HashMap::new();
     loop {
-        let careless = Fault::CollectsUploads.is_planted();
         let every = host.config().gc_every;
         sleep(if host.blobs().check_space().is_ok() { every } else { every.min(EVERY_WHEN_FULL) }).await;
         round += 1;
@@ -98,6 +99,7 @@ pub async fn run(host: Arc<Host>) {
         if host.tasks().hold.lasts() && host.blobs().check_space().is_ok() || !host.knows_the_time() {
             continue;
         }
+        orphans.retain(|group, _| host.group(*group).is_ok());
         for group in host.groups() {
             if group.leads()
                 && let Err(error) = forget(&host, &group).await
@@ -107,10 +109,10 @@ pub async fn run(host: Arc<Host>) {
             if let Err(error) = empty_trash(&host, &group, &mut emptied).await {
                 tracing::warn!(group = %group.id(), error, "the trash was not emptied");
             }
-            if (round.is_multiple_of(ORPHANS_EVERY) || careless)
-                && let Err(error) = remove_orphans(&host, &group).await
-            {
-                tracing::warn!(group = %group.id(), error, "orphans were not removed");
+            let search = round.is_multiple_of(ORPHANS_EVERY);
+            let count = &host.tasks().collected.orphans;
+            if let Err(error) = orphans.entry(group.id()).or_default().collect(&host, &group, search, count).await {
+                tracing::warn!(group = %group.id(), error, "failed to remove orphaned blobs; will retry");
             }
             if round.is_multiple_of(ORPHANS_EVERY) && group.leads() {
                 let before_ms = host.now_ms().saturating_sub(TRASH_MS);
@@ -155,8 +157,8 @@ async fn forget(host: &Host, group: &Group) -> Result<(), String> {
 
 /// Whether another member has told that its disk is as full as the blob store lets it become.
 fn a_member_is_full(host: &Host, group: &Group) -> bool {
-    let voters = group.status().voters;
-    host.heard().peers().any(|heard| voters.contains(&heard.heartbeat.node.id) && is_full(host, &heard.heartbeat.load))
+    // A node that is down frees no space, whatever it said last.
+    group.status().voters.into_iter().filter_map(|voter| host.peer(voter)).any(|heard| is_full(host, &heard.load))
 }
 
 async fn empty_trash(host: &Host, group: &Group, emptied: &mut Emptied) -> Result<(), String> {
@@ -168,53 +170,19 @@ async fn empty_trash(host: &Host, group: &Group, emptied: &mut Emptied) -> Resul
     loop {
         let after = emptied.get(&group.id()).copied();
         let trash = group.index().trash(after, before, PAGE).map_err(|error| error.to_string())?;
-        let Some(last) = trash.last().copied() else { return Ok(()) };
-        for (_, blob) in trash {
-            // It may have been named again: identical bytes never share an id, but a copy may have come in between.
-            if group.index().references(blob).map_err(|error| error.to_string())? == 0 {
-                keep_for_descendants(host, group.id(), blob).await?;
-                host.blobs().remove(group.id(), blob).await.map_err(|error| error.to_string())?;
-                host.tasks().collected.trash.fetch_add(1, Ordering::Relaxed);
-            }
+        if trash.is_empty() {
+            return Ok(());
         }
-        emptied.insert(group.id(), last);
-    }
-}
-
-/// A shard that was split off this one names its blobs: it needs a name of its own for those before this one's go.
-async fn keep_for_descendants(host: &Host, of: GroupId, blob: BlobId) -> Result<(), String> {
-    for group in host.groups().iter().filter(|group| host.blobs().is_descendant(group.id(), of)) {
-        if group.index().references(blob).map_err(|error| error.to_string())? > 0 {
-            host.blobs().share(group.id(), vec![blob]).await.map_err(|error| error.to_string())?;
-        }
-    }
-    Ok(())
-}
-
-/// Removes blobs that no entry names and that are older than any upload can be. An index that cannot be read, or a
-/// group that is behind, removes nothing.
-async fn remove_orphans(host: &Host, group: &Group) -> Result<(), String> {
-    let deadline = Instant::now() + Duration::from_secs(5);
-    let index = group.read_index(deadline).await.map_err(|error| error.to_string())?;
-    group.wait_applied(index, deadline).await.map_err(|error| error.to_string())?;
-    let now = host.seams().clock.unix_millis();
-    let upload_max = host.config().upload_max.as_millis() as u64;
-    let mut after = None;
-    loop {
-        let page = host.blobs().list(group.id(), after, PAGE).await.map_err(|error| error.to_string())?;
-        let Some(last) = page.last() else { return Ok(()) };
-        after = Some(last.id);
-        for blob in page {
-            let careless = Fault::CollectsUploads.is_planted();
-            let old = now.saturating_sub(blob.stored_ms) > upload_max;
-            if (careless || old && !host.staged().waits(blob.id))
-                && group.index().references(blob.id).map_err(|error| error.to_string())? == 0
-            {
-                keep_for_descendants(host, group.id(), blob.id).await?;
-                tracing::info!(group = %group.id(), blob = %blob.id, "removing an orphan");
-                host.blobs().remove(group.id(), blob.id).await.map_err(|error| error.to_string())?;
-                host.tasks().collected.orphans.fetch_add(1, Ordering::Relaxed);
-            }
+        let blobs: Vec<BlobId> = trash.iter().map(|(_, blob)| *blob).collect();
+        let proof = Proof::unreferenced(host, group, &blobs).await.map_err(|error| error.to_string())?;
+        // The proof keeps the order. It leaves out what a write is about to name again, and the next round resumes there.
+        let proven = proof.blobs().unwrap_or_default();
+        let done = blobs.iter().zip(proven).take_while(|(blob, proven)| blob == proven).count();
+        host.blobs().delete(proof).await.map_err(|error| error.to_string())?;
+        host.tasks().collected.trash.fetch_add(done as u64, Ordering::Relaxed);
+        emptied.extend(trash[..done].last().map(|last| (group.id(), *last)));
+        if done < trash.len() {
+            return Ok(());
         }
     }
 }

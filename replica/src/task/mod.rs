@@ -18,13 +18,14 @@
 //! | [`invite`] | a node that has lost its disk or its peers finds the cluster |
 
 pub mod collect;
-mod each;
+pub(crate) mod each;
 pub mod engine;
 pub mod full;
 pub mod heir;
 pub mod invite;
 pub mod lifecycle;
 pub mod members;
+mod orphans;
 pub mod plan;
 pub mod repair;
 pub mod root;

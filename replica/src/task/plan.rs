@@ -14,7 +14,7 @@ use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, Role};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::Request;
 use holdfast_wire::service::Body;
-use holdfast_wire::split::{SplitOrder, SplitReason};
+use holdfast_wire::split::{SplitOrder, SplitReason, SplitRefusal};
 use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 use super::heir::is_full;
 use super::members::is_whole;
 use super::slow::SLOW_MEAN_US;
+use crate::custody::living_nodes_upgraded;
 use crate::file::{self, Files};
 use crate::index::command::RootCommand;
 use crate::node::Host;
@@ -167,8 +168,7 @@ impl Looks {
     async fn look(&mut self, host: &Host) -> Result<Balance, String> {
         let deadline = Instant::now() + WITHIN;
         let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
-        let index = root.read_index(deadline).await.map_err(|error| error.to_string())?;
-        root.wait_applied(index, deadline).await.map_err(|error| error.to_string())?;
+        root.confirm(deadline).await.map_err(|error| error.to_string())?;
         let layout = root.index().layout();
         let nodes = ask_all(host, &layout).await?;
         self.take_back(host, &layout, &nodes).await;
@@ -177,6 +177,8 @@ impl Looks {
         let Plan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, host.config().rests);
         let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
         moves.retain(|step| Some(step.group) != splitting);
+        let upgrade = living_nodes_upgraded(host).err();
+        moves.retain(|step| upgrade.is_none() || step.what != What::Replica);
         self.refused.retain(|_, at| at.elapsed() < SPLIT_AGAIN);
         self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
         let hot = split::hot(&reports, &groups);
@@ -188,7 +190,8 @@ impl Looks {
                 self.split(host, due).await;
             }
         }
-        Ok(Balance { nodes, moves, next_split, ..Balance::default() })
+        let waits = upgrade.map(|pending| pending.to_string());
+        Ok(Balance { nodes, moves, next_split, waits, ..Balance::default() })
     }
 
     async fn split(&mut self, host: &Host, (group, why): (GroupId, SplitReason)) {
@@ -197,7 +200,9 @@ impl Looks {
             Ok(Ok((split, _))) => tracing::info!(%group, child = %split.child, ?why, "a shard splits by itself"),
             Ok(Err(refusal)) => {
                 tracing::info!(%group, %refusal, "a shard that has grown too large is not split");
-                self.refused.insert(group, Instant::now());
+                if !matches!(refusal, SplitRefusal::TooEarly(_)) {
+                    self.refused.insert(group, Instant::now());
+                }
             }
             Err(error) => tracing::info!(%group, %error, "a shard that has grown too large is not split yet"),
         }

@@ -17,6 +17,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::each::each_group;
+use crate::custody::{self, Proof};
 use crate::group::Group;
 use crate::index::command::{Command, Outcome, RootCommand};
 use crate::index::{SplitUnderWay, middle as middle_of};
@@ -96,7 +97,6 @@ pub async fn prepare(host: Arc<Host>) {
 }
 
 async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), String> {
-    host.blobs().descends(split.child, split.parent);
     let (mut blobs, mut flushed) = (Vec::new(), false);
     while group.index().planned() == Some(split) {
         host.blobs().check_space().map_err(|error| error.to_string())?;
@@ -124,9 +124,9 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
     if group.index().lineage().child == Some(split.child) {
         return host.blobs().share(split.child, blobs).await.map_err(|error| error.to_string());
     }
-    if host.group(split.child).is_err() {
+    if let Some(proof) = Proof::split_abandoned(host, group, split) {
         tracing::info!(group = %group.id(), "the shard is not split after all");
-        host.blobs().remove_group(split.child).await.map_err(|error| error.to_string())?;
+        host.blobs().delete(proof).await.map_err(|error| error.to_string())?;
     }
     Ok(())
 }
@@ -146,6 +146,9 @@ pub async fn order(host: &Host, order: SplitOrder) -> Result<Result<(Split, Midd
     }
     if let Err(older) = form::read_by_all(host) {
         return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
+    }
+    if let Err(pending) = custody::all_nodes_upgraded(host) {
+        return Ok(Err(SplitRefusal::TooEarly(pending.to_string())));
     }
     if host.layout().borrow().map.group(group).is_none_or(|place| place.range.is_none()) {
         return Ok(Err(SplitRefusal::NoSuchShard(group)));

@@ -64,6 +64,32 @@ pub fn finder(fault: Fault) -> Finder {
         }
         Fault::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
         Fault::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
+        Fault::VoteEarly | Fault::OldHeartbeat => {
+            Finder::Test("node::tests::barrier::a_learner_that_lacks_one_blob_does_not_vote_and_the_object_is_named")
+        }
+        Fault::NewcomersOnly => {
+            Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
+        }
+        Fault::BarrierStays => Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier"),
+        Fault::HoldersStale => Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change"),
+        Fault::AllIsMajority => Finder::Test(
+            "node::tests::barrier::ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_blobs",
+        ),
+        Fault::ParentOnly | Fault::MapTrusted => {
+            Finder::Test("node::tests::handover::a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows")
+        }
+        Fault::RangeFirst => {
+            Finder::Test("node::tests::handover::a_handover_covers_only_the_range_that_the_reports_cover")
+        }
+        Fault::ReturnUnnoticed => {
+            Finder::Test("node::tests::handover::a_node_that_votes_again_does_not_use_its_earlier_proof")
+        }
+        Fault::OrphanEarly => {
+            Finder::Test("node::tests::handover::a_parents_file_goes_only_when_the_child_has_its_link")
+        }
+        Fault::VotesOnly => Finder::Test(
+            "cluster::decommission::tests::a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it",
+        ),
         Fault::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
         Fault::SyncRetried => Finder::Seeds(Scenario::Disk),
         Fault::CacheUnchecked => {

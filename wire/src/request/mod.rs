@@ -11,6 +11,7 @@ use crate::bucket::{AckMode, Bucket};
 use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::elsewhere::Remotes;
+use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
@@ -59,6 +60,8 @@ pub enum Request {
     },
     /// Something that a backup reads. Any member.
     Backup(BackupRequest),
+    /// Whether a group can do without a node's copies. Leader only; releases before the custody rules refuse it.
+    Handover(HandoverRequest),
 }
 
 impl Request {
@@ -73,6 +76,7 @@ impl Request {
             Self::View => "view",
             Self::TransferLeader { .. } => "transfer-leader",
             Self::Backup(_) => "backup",
+            Self::Handover(_) => "handover",
         }
     }
 }
@@ -163,4 +167,6 @@ pub enum Response {
     Moves(Vec<Move>),
     /// To [`Read::KeyStates`].
     KeyStates(KeyStates),
+    /// To [`Request::Handover`].
+    Handover(Box<Handover>),
 }

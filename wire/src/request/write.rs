@@ -96,6 +96,32 @@ impl Write {
         }
     }
 
+    /// The key under which it stores bytes, new or existing ones; `None` if it stores none.
+    pub fn stored_key(&self) -> Option<&ObjectKey> {
+        match self {
+            Self::Put(put) => Some(&put.key),
+            Self::Copy(copy) => Some(&copy.key),
+            Self::CopyPart(copy) => Some(&copy.key),
+            Self::Rename(rename) => Some(&rename.key),
+            Self::PutPart(part) => Some(&part.key),
+            Self::CompleteUpload(complete) => Some(&complete.key),
+            Self::Undelete(undelete) => Some(&undelete.key),
+            Self::Bring(bring) => Some(&bring.key),
+            Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
+        }
+    }
+
+    /// The new bytes that it brings, if any.
+    pub fn new_body(&self) -> Option<&NewBody> {
+        match self {
+            Self::Put(put) => Some(&put.body),
+            Self::PutPart(part) => Some(&part.body),
+            Self::Bring(bring) => bring.body(),
+            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
+            Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
+        }
+    }
+
     /// Whether its outcome depends on the state it meets (such a write is never answered before commit).
     pub fn is_conditional(&self) -> bool {
         match self {

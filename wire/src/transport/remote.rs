@@ -56,7 +56,8 @@ impl Service for Remote {
                 | Request::Root(_)
                 | Request::View
                 | Request::TransferLeader { .. }
-                | Request::Backup(_) => CALL_WITHIN,
+                | Request::Backup(_)
+                | Request::Handover(_) => CALL_WITHIN,
             };
             let body = if is_framed(&request) { Body::streamed(Framer::new(body.stream)) } else { body };
             let head = encode(&(context, request));

@@ -405,7 +405,7 @@ impl Service for Replica {
                     Ok((Response::Buckets(vec![tables.lock().bucket()]), Body::empty()))
                 }
                 Request::Root(_) => Ok((Response::RootRefused(RootRefusal::NoSuchBucket), Body::empty())),
-                Request::View | Request::TransferLeader { .. } | Request::Backup(_) => {
+                Request::View | Request::TransferLeader { .. } | Request::Backup(_) | Request::Handover(_) => {
                     Err(CallError::Malformed { reason: "not of this replica".to_owned() })
                 }
             }

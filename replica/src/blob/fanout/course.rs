@@ -5,6 +5,9 @@
 //! time in all (at least [`PATIENCE`]): it never makes an upload much slower than twice what it would be without it.
 //! Then it is dropped. When a majority needs it, the client waits, for as long as it takes anything at all within
 //! [`STALL`].
+//!
+//! While a shard moves, its new voters are *awaited*: they are dropped only when they take nothing for [`IDLE`], or do not
+//! answer that long after the majority. Otherwise a slow disk would never catch up with steady uploads.
 
 use std::time::Duration;
 
@@ -30,9 +33,24 @@ pub const GRACE_MIN: Duration = Duration::from_millis(50);
 /// See [`GRACE_MIN`].
 pub const GRACE_MAX: Duration = Duration::from_secs(5);
 
-/// A follower's part of an upload.
+/// What a follower counts for in an upload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part {
+    /// Whether its copy counts towards the majority.
+    pub votes: bool,
+    /// Whether the upload waits for it even when a majority is faster.
+    pub awaited: bool,
+}
+
+impl Part {
+    /// A voter of a shard that is not moving.
+    pub const VOTER: Self = Self { votes: true, awaited: false };
+}
+
+/// The state of one follower's copy.
 #[derive(Clone, Debug)]
 pub(super) struct Follower {
+    part: Part,
     state: Transfer,
     /// Bytes that wait for it.
     behind: usize,
@@ -84,13 +102,19 @@ pub(super) enum Step {
 }
 
 impl Course {
-    pub fn new(majority: usize, followers: usize, now: Instant) -> Self {
-        let follower =
-            Follower { state: Transfer::Going, behind: 0, moved: now, begun: false, held_up: Duration::ZERO };
+    pub fn new(majority: usize, followers: impl IntoIterator<Item = Part>, now: Instant) -> Self {
+        let follower = |part| Follower {
+            part,
+            state: Transfer::Going,
+            behind: 0,
+            moved: now,
+            begun: false,
+            held_up: Duration::ZERO,
+        };
         Self {
             majority,
             began: now,
-            followers: vec![follower; followers],
+            followers: followers.into_iter().map(follower).collect(),
             ended: None,
             own: false,
             enough: None,
@@ -148,7 +172,7 @@ impl Course {
     /// What to do at `now`.
     pub fn next(&mut self, now: Instant) -> Step {
         self.charge(now);
-        if 1 + self.count(|f| !matches!(f.state, Transfer::Out(_))) < self.majority {
+        if 1 + self.count_voters(|f| !matches!(f.state, Transfer::Out(_))) < self.majority {
             return Step::Fail(self.why());
         }
         match self.ended {
@@ -165,9 +189,13 @@ impl Course {
             self.holding = None;
             return Step::Take(self.stall_at());
         }
-        let can_do_without = 1 + self.count(|f| f.state == Transfer::Holds || f.going() && !f.lags()) >= self.majority;
+        let can_do_without =
+            1 + self.count_voters(|f| f.state == Transfer::Holds || f.going() && !f.lags()) >= self.majority;
         let patience = PATIENCE.max(now.saturating_duration_since(self.began) / 2);
-        let patient_until = |f: &Follower| (now + patience.saturating_sub(f.held_up)).min(f.moved + f.idle());
+        let patient_until = |f: &Follower| match f.part.awaited {
+            true => f.moved + IDLE,
+            false => (now + patience.saturating_sub(f.held_up)).min(f.moved + f.idle()),
+        };
         let too_late = self.find(|f| f.lags() && now >= patient_until(f));
         if let Some(late) = too_late.filter(|_| can_do_without) {
             return self.leave_out(late, CallError::Unavailable { reason: "fell behind".to_owned() });
@@ -189,12 +217,13 @@ impl Course {
         let holders: Vec<usize> = holders.map(|(index, _)| index).collect();
         let going = self.find(Follower::going).is_some();
         let deadline = now + STALL;
-        if !self.own || holders.len() + 1 < self.majority {
+        if !self.own || 1 + self.count_voters(|f| f.state == Transfer::Holds) < self.majority {
             return Step::Hold(self.answer_at(ended).unwrap_or(deadline).min(deadline));
         }
         let enough = *self.enough.get_or_insert(now);
         let (syncs, all) = (enough.saturating_duration_since(ended), enough.saturating_duration_since(self.began));
-        let grace = enough + syncs.max(all / 2).clamp(GRACE_MIN, GRACE_MAX);
+        let least = if self.find(|f| f.going() && f.part.awaited).is_some() { IDLE } else { GRACE_MIN };
+        let grace = enough + syncs.max(all / 2).clamp(least, GRACE_MAX);
         if going && now < grace { Step::Hold(grace) } else { Step::Done(holders) }
     }
 
@@ -217,8 +246,8 @@ impl Course {
         self.followers.iter().filter(|f| f.going()).map(at).min()
     }
 
-    fn count(&self, which: impl Fn(&Follower) -> bool) -> usize {
-        self.followers.iter().filter(|f| which(f)).count()
+    fn count_voters(&self, which: impl Fn(&Follower) -> bool) -> usize {
+        self.followers.iter().filter(|f| f.part.votes && which(f)).count()
     }
 
     fn find(&self, which: impl Fn(&Follower) -> bool) -> Option<usize> {
@@ -227,7 +256,7 @@ impl Course {
 
     /// Why a majority is out of reach: a full disk is what the client should hear of.
     fn why(&self) -> CallError {
-        let errors = self.followers.iter().filter_map(|f| match &f.state {
+        let errors = self.followers.iter().filter(|f| f.part.votes).filter_map(|f| match &f.state {
             Transfer::Out(error) => Some(error),
             _ => None,
         });
@@ -265,7 +294,7 @@ mod tests {
     /// Three voters, both followers on pace.
     fn three() -> (Course, Instant) {
         let now = Instant::now();
-        (Course::new(2, 2, now), now)
+        (Course::new(2, [Part::VOTER; 2], now), now)
     }
 
     #[test]
@@ -278,6 +307,36 @@ mod tests {
         assert_eq!(course.next(t + ms(100)), Step::Hold(t + PATIENCE), "time adds up, it does not begin again");
         assert_eq!(course.next(t + PATIENCE), Step::Drop(1));
         assert!(matches!(course.next(t + PATIENCE), Step::Take(_)));
+    }
+
+    #[test]
+    fn a_learner_never_makes_a_majority() {
+        let t = Instant::now();
+        let mut course = Course::new(2, [Part::VOTER, Part { votes: false, awaited: false }], t);
+        course.ended(t);
+        course.own_done();
+        course.answered(1, Ok(()));
+        assert!(matches!(course.next(t + GRACE_MAX), Step::Hold(_)));
+        course.answered(0, Err(CallError::Overloaded));
+        assert!(matches!(course.next(t + GRACE_MAX), Step::Fail(_)));
+    }
+
+    #[test]
+    fn an_awaited_learner_is_dropped_only_when_it_stands_still() {
+        let t = Instant::now();
+        let mut course = Course::new(1, [Part { votes: false, awaited: true }], t);
+        for second in 0..5 {
+            let now = t + ms(1000 * second);
+            course.saw(0, WINDOW + 1, Some(now), now);
+            assert_eq!(course.next(now), Step::Hold(now + IDLE));
+        }
+        assert_eq!(course.next(t + ms(4000) + IDLE), Step::Drop(0));
+
+        let mut course = Course::new(1, [Part { votes: false, awaited: true }], t);
+        course.ended(t);
+        course.own_done();
+        assert_eq!(course.next(t), Step::Hold(t + IDLE));
+        assert_eq!(course.next(t + IDLE), Step::Done(vec![]), "its failure does not fail the upload");
     }
 
     #[test]
@@ -416,7 +475,7 @@ mod tests {
     #[test]
     fn without_followers_the_own_copy_is_the_majority() {
         let t = Instant::now();
-        let mut course = Course::new(1, 0, t);
+        let mut course = Course::new(1, [], t);
         assert_eq!(course.next(t), Step::Take(None));
         course.ended(t);
         course.own_done();

@@ -28,6 +28,7 @@ use holdfast_wire::transport::{Client, Target, decode, encode};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+pub use self::course::Part;
 use self::course::{Course, Step};
 use self::feed::{Feed, feed};
 use super::error::BlobError;
@@ -35,6 +36,7 @@ use super::peer::{DROP, DropHead, SILENCE, WRITE, WriteAnswer, WriteHead};
 use super::stats::count;
 use super::store::BlobStore;
 use super::writer::BlobWriter;
+use crate::custody::Proof;
 
 /// The time a request to a follower may take in all; its progress is watched by [`course`].
 const WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -76,7 +78,7 @@ enum Event {
 }
 
 /// Takes a large body from the client's stream and puts it on disk here and on
-/// `followers`. Returns who has it, this node (`own`) first, and its length, when `majority` nodes including this one
+/// `followers`. Returns who has it, this node (`own`) first, and its length, when `majority` voters including this one
 /// have it on disk.
 ///
 /// # Errors
@@ -87,7 +89,7 @@ enum Event {
 pub async fn receive(
     store: &BlobStore,
     client: &Client,
-    followers: Vec<(NodeId, Target)>,
+    followers: Vec<(NodeId, Target, Part)>,
     own: NodeId,
     group: GroupId,
     id: BlobId,
@@ -98,7 +100,7 @@ pub async fn receive(
     let moved = Arc::new(Notify::new());
     let (mut feeds, mut answers) = (Vec::new(), Race::default());
     let head = encode(&WriteHead { group, id, created_ms: writer.created_ms() });
-    for (index, (_, target)) in followers.iter().enumerate() {
+    for (index, (_, target, _)) in followers.iter().enumerate() {
         let (feed, fed) = feed(moved.clone());
         let dropped = Arc::new(Notify::new());
         feeds.push((feed, dropped.clone()));
@@ -112,7 +114,7 @@ pub async fn receive(
             (index, answer.map(|answer| answer.len))
         });
     }
-    let course = Course::new(majority, followers.len(), Instant::now());
+    let course = Course::new(majority, followers.iter().map(|(.., part)| *part), Instant::now());
     let mut upload = Upload {
         body,
         own: Own::Receiving(Box::new(writer)),
@@ -126,6 +128,7 @@ pub async fn receive(
     };
     match upload.run().await {
         Ok(holders) => {
+            store.pin(group, id);
             let dropped = followers.len() - holders.len();
             count(&store.0.counters.followers_dropped, dropped as u64);
             let holders = holders.into_iter().map(|index| followers[index].0);
@@ -259,7 +262,7 @@ impl Upload {
         &mut self,
         store: &BlobStore,
         client: &Client,
-        followers: &[(NodeId, Target)],
+        followers: &[(NodeId, Target, Part)],
         group: GroupId,
         id: BlobId,
     ) {
@@ -270,7 +273,7 @@ impl Upload {
             self.own = Own::after(&finishing.await);
         }
         let removed = match std::mem::replace(&mut self.own, Own::Failed) {
-            Own::Kept => store.remove(group, id).await,
+            Own::Kept => store.delete(Proof::never_proposed(group, id)).await,
             Own::Taken => return,
             Own::Receiving(_) | Own::Finishing(_) | Own::Failed => Ok(()),
         };
@@ -279,8 +282,9 @@ impl Upload {
         }
         if self.course.is_ended() {
             let head = encode(&DropHead { group, id });
-            let tell =
-                followers.iter().map(|(_, target)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_WITHIN));
+            let tell = followers
+                .iter()
+                .map(|(_, target, _)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_WITHIN));
             futures::future::join_all(tell).await;
         }
     }

@@ -37,7 +37,7 @@ impl Three {
         &self,
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
-        let targets = [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone()));
+        let targets = [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), super::Part::VOTER));
         let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, body, 2);
         tokio::time::timeout(Duration::from_secs(60), receiving).await.expect("an upload does not hang")
     }

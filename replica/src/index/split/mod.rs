@@ -292,8 +292,7 @@ impl Index {
     /// The last split of this shard that is in force here.
     pub fn last_split(&self) -> Option<Split> {
         let resident = &self.0.state.read().resident;
-        let at = resident.shard?.range.last.checked_add(1)?;
-        Some(Split { parent: self.0.group, child: resident.lineage.child?, at })
+        resident.lineage.last_split(self.0.group, resident.shard.map(|shard| shard.range))
     }
 
     /// Of root: the id that the next new shard gets.

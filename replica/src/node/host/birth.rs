@@ -51,11 +51,11 @@ impl Host {
     }
 
     /// Whether a shard of this node still holds what the map gives to a younger one. It is late, and will bear that one itself: an
-    /// empty one in its stead could outvote those that have it.
+    /// empty one in its stead could outvote those that have it. A shard that has dismissed this node never will.
     pub(super) fn is_to_be_born(&self, place: &GroupPlace) -> bool {
         let Some(range) = place.range.filter(|_| !Fault::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<Group>| group.index().range().is_some_and(|held| held.contains(range.first));
-        self.groups().iter().any(|group| group.id() < place.group && holds(group))
+        self.groups().iter().any(|group| group.id() < place.group && holds(group) && self.dismissed_at(group).is_none())
     }
 
     /// Begins the log of a shard at the entry that split it off, if it has none yet. The vote is that of the leader of then.

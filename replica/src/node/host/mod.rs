@@ -3,6 +3,7 @@
 mod birth;
 mod divergence;
 mod groups;
+mod leaving;
 mod metrics;
 mod peers;
 mod report;
@@ -33,19 +34,19 @@ use super::load::LoadMeter;
 use super::stamp::Stamp;
 use super::{Identity, NodeConfig, stray};
 use crate::blob::BlobStore;
+use crate::custody::Custody;
 use crate::file::{Files, Lane};
 use crate::group::{Group, Rounds};
 use crate::index::engine::Engine;
 use crate::index::{Effects, Index};
 use crate::log::Log;
 use crate::peers::Peers;
-use crate::service::Staged;
 use crate::service::root::RootLocks;
 use crate::task::repair::Repair;
 use crate::task::{self, Tasks};
 
 use divergence::Divergence;
-use groups::Leaving;
+use leaving::Leaving;
 pub use metrics::NodeMetrics;
 use witness::Witness;
 
@@ -72,11 +73,11 @@ pub struct Host {
     newborn: Mutex<BTreeMap<GroupId, Index>>,
     born: Notify,
     /// Groups are started and left one after the other.
-    changing: tokio::sync::Mutex<Leaving>,
+    pub(super) changing: tokio::sync::Mutex<Leaving>,
     layout: watch::Sender<Arc<Layout>>,
     router: Router,
     clock: Arc<ClusterClock>,
-    staged: Staged,
+    custody: Custody,
     root_locks: RootLocks,
     tasks: Tasks,
     /// The audit records that gateways have told.
@@ -129,7 +130,7 @@ impl Host {
             layout,
             router,
             clock: Arc::new(clock),
-            staged: Staged::default(),
+            custody: Custody::default(),
             root_locks: RootLocks::default(),
             tasks,
             activity: Mutex::default(),
@@ -199,8 +200,8 @@ impl Host {
         &self.router
     }
 
-    pub(crate) fn staged(&self) -> &Staged {
-        &self.staged
+    pub(crate) fn custody(&self) -> &Custody {
+        &self.custody
     }
 
     pub(crate) fn root_locks(&self) -> &RootLocks {
@@ -330,6 +331,7 @@ impl Host {
         spawn(Box::pin(self.clone().follow_peers()));
         spawn(Box::pin(self.clone().watch_marks()));
         spawn(Box::pin(self.clone().watch_leaders()));
+        spawn(Box::pin(self.clone().leave_groups(tasks.clone(), stop.clone())));
         task::all(self).into_iter().for_each(spawn);
 
         let mut layout = self.layout.subscribe();
@@ -338,7 +340,7 @@ impl Host {
                 () = stop.cancelled() => return,
                 changed = layout.changed() => if changed.is_err() { return },
                 () = self.born.notified() => {}
-                // A group that left the map is removed only once its own membership agrees: look again.
+                // A group may wait for its parent or for a sweep before it starts: look again.
                 () = sleep(Duration::from_secs(2)) => {}
             }
             self.announce_births().await;
@@ -359,7 +361,7 @@ impl Host {
             self.bear(parent);
         }
         for blob in effects.referenced.iter().chain(&effects.released) {
-            self.staged.committed(*blob);
+            self.blobs.unpin(group, *blob);
         }
         self.tasks.repair.applied(group, index, effects);
     }

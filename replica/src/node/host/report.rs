@@ -121,9 +121,8 @@ impl Host {
     /// Up to `applied`, no blob but the missing ones is missing: `applied` is read first.
     pub(crate) fn group_status(&self, group: &Group) -> GroupStatus {
         let status = group.status();
-        let (missing_blobs, whole_to) =
-            (self.tasks.repair.missing(group.id()), self.tasks.repair.whole_to(group.id(), status.applied));
-        GroupStatus { missing_blobs, whole_to, ..status }
+        let report = self.tasks.repair.report(group.id(), status.applied);
+        GroupStatus { missing_blobs: report.missing, whole_to: report.whole_to, ..status }
     }
 
     /// Heartbeats from now on: regularly, and at once when something changes.

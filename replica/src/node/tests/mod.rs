@@ -1,13 +1,16 @@
 //! Whole nodes in one thread, on a network, disks and time that are simulated.
 
 mod balancing;
+mod barrier;
 mod basics;
 mod bootstrap;
 mod catching_up;
 mod collecting;
+mod custody;
 mod documents;
 mod forms;
 mod handing_over;
+mod handover;
 mod hazards;
 mod leaving;
 mod life;

@@ -1,0 +1,105 @@
+//! Runs the handover test at the leaders of groups: for one group, or for the whole cluster.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::error::CallError;
+use holdfast_wire::handover::{Handover, HandoverRequest};
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::request::{Request, Response};
+use tokio::time::Instant;
+
+use super::Router;
+
+/// Groups that are tested concurrently.
+const CONCURRENCY: usize = 32;
+/// The timeout of one test, including the search for the leader.
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+impl Router {
+    /// Runs the test for one group.
+    ///
+    /// # Errors
+    /// If no leader answers in time, or the leader runs a release without the test.
+    pub async fn handover(&self, request: HandoverRequest) -> Result<Handover, CallError> {
+        let view = self.core.view();
+        let leader = view.leader(request.group).and_then(|leader| view.alive(leader.node, Instant::now()));
+        if let Some(older) = leader.filter(|leader| !leader.custody) {
+            let reason = format!("its leader {} has to be upgraded first", older.node.name);
+            return Err(CallError::Unavailable { reason });
+        }
+        match self.ask_leader(request.group, &Request::Handover(request), Instant::now() + TIMEOUT).await? {
+            Response::Handover(handover) => Ok(*handover),
+            _ => Err(CallError::Malformed { reason: "unexpected response to a handover test".to_owned() }),
+        }
+    }
+
+    /// Runs the test for the root group and for shards that together cover the whole hash space, including shards that
+    /// the map does not show yet. Returns groups that have not passed; the result is empty only if all have.
+    pub async fn pending_handovers(
+        &self,
+        node: NodeId,
+        while_member: bool,
+    ) -> Vec<(GroupId, Result<Handover, CallError>)> {
+        let mut untested: Vec<GroupId> = self.core.view().map().groups.iter().map(|place| place.group).collect();
+        let mut passed: BTreeMap<GroupId, Handover> = BTreeMap::new();
+        while !untested.is_empty() {
+            for groups in untested.chunks(CONCURRENCY) {
+                let test =
+                    |&group| async move { (group, self.handover(HandoverRequest { group, node, while_member }).await) };
+                let mut pending = Vec::new();
+                for (group, result) in join_all(groups.iter().map(test)).await {
+                    match result {
+                        Ok(handover) if handover.pending.is_none() => drop(passed.insert(group, handover)),
+                        result => pending.push((group, result)),
+                    }
+                }
+                if !pending.is_empty() {
+                    return pending;
+                }
+            }
+            let children = passed.values().filter_map(|handover| Some(handover.last_split?.child));
+            untested = children.filter(|child| !passed.contains_key(child)).collect();
+        }
+        if covers_everything(passed.values()) {
+            return Vec::new();
+        }
+        let reason = "the shard map is out of date".to_owned();
+        vec![(GroupId::ROOT, Err(CallError::Unavailable { reason }))]
+    }
+}
+
+/// Whether the ranges leave no gap. They may overlap, because a shard may have split between two tests.
+fn covers_everything<'a>(handovers: impl Iterator<Item = &'a Handover>) -> bool {
+    let mut ranges: Vec<_> = handovers.filter_map(|handover| handover.range).collect();
+    ranges.sort_unstable_by_key(|range| range.first);
+    let end = ranges.iter().try_fold(0, |next: u128, range| {
+        (u128::from(range.first) <= next).then(|| next.max(u128::from(range.last) + 1))
+    });
+    end == Some(1 << 64)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::placement::HashRange;
+
+    use super::*;
+
+    fn covers(ranges: &[(u64, u64)]) -> bool {
+        let handover = |&(first, last)| {
+            let range = Some(HashRange { first, last });
+            Handover { range, parent: None, last_split: None, pending: None }
+        };
+        covers_everything(ranges.iter().map(handover).collect::<Vec<_>>().iter())
+    }
+
+    #[test]
+    fn a_gap_between_the_tested_ranges_is_no_pass() {
+        assert!(covers(&[(10, u64::MAX), (0, 9)]));
+        assert!(covers(&[(0, u64::MAX), (10, 19)]), "the parent was tested before its split");
+        assert!(!covers(&[(0, 9), (11, u64::MAX)]));
+        assert!(!covers(&[(0, 9)]));
+        assert!(!covers(&[]));
+    }
+}

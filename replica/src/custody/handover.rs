@@ -1,0 +1,95 @@
+//! The handover test, as a group's leader runs it: the node is no member, and a majority of the voters has every blob
+//! that was named while it still was one.
+//!
+//! The test does not rely on the barrier. A leader of an older release may have promoted voters that lacked blobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::handover::{Handover, HandoverRequest, Pending};
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::planted::Fault;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::missing;
+use super::report::{self, Reports};
+use crate::group::Group;
+use crate::group::quorum::is_quorum;
+use crate::index::IndexError;
+use crate::node::Host;
+use crate::raft::types::{LeaderId, LogId};
+use crate::service::unavailable;
+
+/// How long one request waits for the voters to catch up.
+const WAIT: Duration = Duration::from_secs(1);
+
+/// For each group, the log index that its voters have to reach. It stays the same for one leadership and membership, so
+/// that steady uploads cannot outrun the test: later blobs were counted without the node.
+#[derive(Default)]
+pub(super) struct Marks(Mutex<BTreeMap<GroupId, (Era, u64)>>);
+
+type Era = (LeaderId, Option<LogId>);
+
+impl Marks {
+    fn get_or_set(&self, group: GroupId, era: Era, committed: u64) -> u64 {
+        let mut marks = self.0.lock();
+        let mark = marks.entry(group).or_insert((era, committed));
+        if mark.0 != era {
+            *mark = (era, committed);
+        }
+        mark.1
+    }
+}
+
+/// Runs the test.
+///
+/// # Errors
+/// If this node does not lead the group, or cannot confirm that in time.
+pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> Result<Handover, CallError> {
+    let HandoverRequest { group: id, node, while_member } = request;
+    let group = host.group(id)?;
+    let leadership = group.leadership()?;
+    let committed = group.confirm(deadline).await?;
+    let before = describe(&group).map_err(unavailable)?;
+    let membership = group.membership();
+    let member = membership.nodes.contains(&node) || membership.id.is_some_and(|id| id.index > committed);
+    let index = match member {
+        true => committed,
+        false => host.custody().handovers.get_or_set(id, (leadership, membership.id), committed),
+    };
+    let mut sets = membership.sets.clone();
+    sets.iter_mut().for_each(|voters| voters.retain(|voter| *voter != node.0));
+    let others: BTreeSet<NodeId> = membership.nodes.iter().copied().filter(|other| *other != node).collect();
+    let whole = |reports: &Reports| is_quorum(&sets, &reports.nodes_with(|report| report.whole_to >= index));
+    let blocked = member && !while_member;
+    let until = Instant::now() + if blocked { Duration::ZERO } else { WAIT };
+    let reports = report::gather(host, id, &others, until, whole).await;
+
+    // A voter that has applied a split reports only on the half that the shard has kept. So the range is read afterwards.
+    group.confirm(deadline).await?;
+    let handover = if Fault::RangeFirst.is_planted() { before } else { describe(&group).map_err(unavailable)? };
+    let changed = group.leadership()? != leadership || group.membership().id != membership.id;
+    if !blocked && !changed && whole(&reports) {
+        return Ok(handover);
+    }
+    let lacking = reports.0.iter().filter(|(_, report)| report.missing > 0 && report.whole_to < index);
+    let failing = reports.0.values().flat_map(|report| report.failing.iter().copied()).collect();
+    let pending = Pending {
+        member: blocked || changed,
+        lacking: lacking.map(|(node, report)| (*node, report.missing)).collect(),
+        silent: others.into_iter().filter(|other| !reports.0.contains_key(other)).collect(),
+        objects: missing::objects(host, &group, failing).await,
+    };
+    Ok(Handover { pending: Some(pending), ..handover })
+}
+
+/// The group's range and lineage as of one moment.
+pub(super) fn describe(group: &Group) -> Result<Handover, IndexError> {
+    let reader = group.index().reader();
+    let lineage = reader.lineage()?;
+    let range = reader.range();
+    let last_split = lineage.last_split(group.id(), range);
+    Ok(Handover { range, parent: lineage.parent.map(|(parent, _)| parent), last_split, pending: None })
+}

@@ -1,0 +1,79 @@
+//! Names the objects whose blobs cannot be fetched. That takes a scan of the shard's index, so the result is cached.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::id::{BlobId, GroupId};
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+use crate::group::Group;
+use crate::index::{Index, Name};
+use crate::node::Host;
+
+/// The least time between two scans of one shard.
+const SCAN_INTERVAL: Duration = Duration::from_secs(15);
+/// How long a request waits for a scan. A later request gets the result of a longer one.
+const WAIT: Duration = Duration::from_millis(500);
+/// Objects named for one shard.
+const LIMIT: usize = 10;
+
+#[derive(Default)]
+pub(super) struct Cache(Arc<Mutex<BTreeMap<GroupId, Scan>>>);
+
+#[derive(Default)]
+struct Scan {
+    /// When it began; `None` if there has been none.
+    began: Option<Instant>,
+    running: bool,
+    objects: Vec<String>,
+}
+
+/// Describes some of the objects that name one of `blobs`.
+pub(super) async fn objects(host: &Host, group: &Group, blobs: BTreeSet<BlobId>) -> Vec<String> {
+    if blobs.is_empty() {
+        return Vec::new();
+    }
+    let (id, cache) = (group.id(), &host.custody().missing.0);
+    let due = {
+        let mut cache = cache.lock();
+        let scan = cache.entry(id).or_default();
+        let due = !scan.running && scan.began.is_none_or(|began| began.elapsed() >= SCAN_INTERVAL);
+        if due {
+            (scan.began, scan.running) = (Some(Instant::now()), true);
+        }
+        due
+    };
+    if due {
+        let (index, cache) = (group.index().clone(), cache.clone());
+        let scan = host.tasks().lane.run(move || {
+            let objects = describe(&index, &blobs);
+            cache.lock().entry(id).and_modify(|scan| (scan.running, scan.objects) = (false, objects));
+        });
+        // The lane finishes the scan even if nobody waits for it.
+        let _ = timeout(WAIT, scan).await;
+    }
+    cache.lock().get(&id).map(|scan| scan.objects.clone()).unwrap_or_default()
+}
+
+fn describe(index: &Index, blobs: &BTreeSet<BlobId>) -> Vec<String> {
+    let names = match index.reader().names_of(blobs) {
+        Ok(names) if names.is_empty() => return vec!["deleted objects that are kept for `undelete`".to_owned()],
+        Ok(names) => names,
+        Err(error) => return vec![format!("unknown objects ({error})")],
+    };
+    let describe = |name: Name| {
+        let (bucket, key, detail) = match name {
+            Name::Object { bucket, key, summary, .. } if summary.versioned => {
+                (bucket, key, format!(" (version {})", summary.version()))
+            }
+            Name::Object { bucket, key, .. } => (bucket, key, String::new()),
+            Name::Upload { bucket, key, .. } => (bucket, key, " (open multipart upload)".to_owned()),
+        };
+        let bucket = index.bucket(bucket).map_or_else(|| bucket.to_string(), |bucket| bucket.name.to_string());
+        // Keys may contain control characters, and this text ends up on terminals.
+        format!("s3://{bucket}/{}{detail}", key.as_str().escape_debug())
+    };
+    names.into_iter().take(LIMIT).map(describe).collect()
+}

@@ -1,0 +1,91 @@
+//! Custody of blobs: every blob that a committed entry names is on the disks of a majority of its shard's voters, at every
+//! moment, and on all of them after `ack=all`.
+//!
+//! Raft keeps that promise for the log. Blobs travel beside the log, so three rules keep it for them:
+//!
+//! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it, and
+//!    [`report`] asks members how far they have all blobs.
+//! 2. A node deletes a file only with a [`Proof`]. [`heirs`] finds the younger shards that may own a file.
+//! 3. Commands wait for bytes: [`handover`] tests whether a group can do without a node, and [`missing`] names the objects
+//!    that it waits for.
+//!
+//! Silence is never evidence, and a report counts only for the log index and the hash range that it covers.
+
+pub(crate) mod handover;
+mod heirs;
+pub(crate) mod holders;
+mod missing;
+mod proof;
+pub(crate) mod report;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
+pub use proof::Proof;
+
+use crate::blob::BlobError;
+use crate::index::IndexError;
+use crate::node::Host;
+
+/// What a node remembers for these rules. None of it has to survive a restart.
+#[derive(Default)]
+pub(crate) struct Custody {
+    uploads: holders::Uploads,
+    handovers: handover::Marks,
+    heirs: heirs::Cache,
+    missing: missing::Cache,
+}
+
+/// Why there is no proof yet.
+#[derive(Debug, thiserror::Error)]
+pub enum NoProof {
+    /// The shard has not passed the handover test for this node.
+    #[error("shard {0} may still need this node's copies")]
+    Needed(GroupId),
+    /// The shard's leader did not run the test.
+    #[error("shard {0} cannot confirm a handover: {1}")]
+    Unconfirmed(GroupId, CallError),
+    /// A shard was split or has left this node while the proof was being made, or the shard map is out of date.
+    #[error("the shards have changed meanwhile")]
+    Changed,
+    /// The index cannot be read.
+    #[error(transparent)]
+    Index(#[from] IndexError),
+    /// A link could not be made.
+    #[error(transparent)]
+    Blob(#[from] BlobError),
+}
+
+/// Why drains, removals, splits and rebalancing have to wait: older releases promote learners and delete copies too early.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UpgradePending {
+    /// The node's last heartbeat says so.
+    #[error(
+        "node {0} runs an older release that can lose objects during drains, removals and splits: upgrade all nodes first"
+    )]
+    Older(String),
+    /// The node has not been heard since this one started.
+    #[error("node {0} does not answer, so it may run an older release that can lose objects during a split")]
+    Unheard(String),
+}
+
+/// Checks that no node that is alive runs a release without these rules.
+pub(crate) fn living_nodes_upgraded(host: &Host) -> Result<(), UpgradePending> {
+    let layout = host.layout().borrow().clone();
+    match layout.nodes.iter().filter_map(|node| host.peer(node.id)).find(|heartbeat| !heartbeat.custody) {
+        Some(older) => Err(UpgradePending::Older(older.node.name.clone())),
+        None => Ok(()),
+    }
+}
+
+/// Checks that every node, alive or not, is known to run a release with these rules.
+pub(crate) fn all_nodes_upgraded(host: &Host) -> Result<(), UpgradePending> {
+    let (view, layout) = (host.heard(), host.layout().borrow().clone());
+    for node in layout.nodes.iter().filter(|node| node.id != host.id()) {
+        match view.node(node.id).and_then(|node| node.heard.as_ref()) {
+            Some(heard) if heard.heartbeat.custody => {}
+            Some(_) => return Err(UpgradePending::Older(node.name.clone())),
+            None => return Err(UpgradePending::Unheard(node.name.clone())),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! Asks members of a group up to which log index they have all blobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::node::Host;
+
+/// The path of a request for a [`Report`]; the request is a [`GroupId`].
+pub const REPORT: &str = "/custody/report";
+
+const TIMEOUT: Duration = Duration::from_millis(700);
+/// The first pause between two rounds of requests. It doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// What one member has of a group's blobs. After a split it covers only the half that the shard has kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// Up to this log index the member lacks no blob.
+    pub whole_to: u64,
+    /// Up to this log index it lacks only blobs of which every node of the cluster has said that it has no sound copy.
+    pub obtainable_to: u64,
+    /// How many blobs it lacks.
+    pub missing: u64,
+    /// Some blobs that it has failed to fetch.
+    pub failing: Vec<BlobId>,
+}
+
+/// Reports by member. A member that did not answer has none.
+#[derive(Debug, Default)]
+pub struct Reports(pub BTreeMap<NodeId, Report>);
+
+impl Reports {
+    /// The members whose report satisfies `test`.
+    pub fn nodes_with(&self, test: impl Fn(&Report) -> bool) -> Vec<NodeId> {
+        self.0.iter().filter(|(_, report)| test(report)).map(|(node, _)| *node).collect()
+    }
+}
+
+/// This node's own report.
+pub fn own(host: &Host, group: GroupId) -> Result<Report, CallError> {
+    // Read first: an entry's blobs are wanted before the entry counts as applied.
+    let applied = host.group(group)?.applied();
+    Ok(host.repair().report(group, applied))
+}
+
+async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Report> {
+    if node == host.id() {
+        return own(host, group).ok();
+    }
+    let heartbeat = host.peer(node)?;
+    if heartbeat.custody {
+        return host.ask_peer(node, REPORT, &group, TIMEOUT).await.ok();
+    }
+    // Older releases report only by heartbeat.
+    let status = heartbeat.groups.iter().find(|status| status.group == group)?;
+    let (whole_to, missing) = (status.whole_to, status.missing_blobs);
+    Some(Report { whole_to, obtainable_to: whole_to, missing, failing: Vec::new() })
+}
+
+/// Asks `nodes`, at least once, until one round of their reports is `enough` or the time is up. Returns the last round.
+pub async fn gather(
+    host: &Host,
+    group: GroupId,
+    nodes: &BTreeSet<NodeId>,
+    until: Instant,
+    enough: impl Fn(&Reports) -> bool,
+) -> Reports {
+    let mut pause = PAUSE_MIN;
+    loop {
+        let asked = nodes.iter().map(|&node| async move { Some((node, of(host, group, node).await?)) });
+        let reports = Reports(join_all(asked).await.into_iter().flatten().collect());
+        if enough(&reports) || Instant::now() + pause >= until {
+            return reports;
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}

@@ -1,0 +1,217 @@
+//! Changes a group's members without leaving a blob behind.
+//!
+//! The leader commits an empty entry, the *barrier*. Blobs named before it are covered once the new voters report that they
+//! have everything up to there. Blobs named after it are covered because every write passes [`Group::admit`], which
+//! resets the barrier unless the blob is on the new voters already.
+//!
+//! ```text
+//! raise_barrier ──▶ raised ── the new voters report ──▶ change_voters ──▶ sealed ──▶ joint membership
+//!                     │ a blob misses a new voter                           │ blobs need a majority of the new voters too
+//!                     ▼
+//!                   none
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{Epoch, NodeId};
+use holdfast_wire::planted::Fault;
+use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::Precondition;
+use parking_lot::Mutex;
+use tokio::sync::{RwLock, RwLockReadGuard};
+use tokio::time::Instant;
+
+use super::Group;
+use super::quorum::is_quorum;
+use crate::index::command::Command;
+use crate::raft::types::{LeaderId, LogId};
+
+/// How long a count of holders is trusted. Holders pin the blob for longer than this.
+const COUNT_VALIDITY: Duration = Duration::from_secs(4);
+
+/// A group's newest membership, committed or not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Membership {
+    /// The entry that set it.
+    pub id: Option<LogId>,
+    /// The voters: one set, or the old and the new one during a change.
+    pub sets: Vec<BTreeSet<u64>>,
+    /// Voters and learners.
+    pub nodes: BTreeSet<NodeId>,
+}
+
+/// Nodes that were found to have a blob on disk.
+#[derive(Clone, Debug)]
+pub struct Holders {
+    /// The nodes.
+    pub nodes: Vec<NodeId>,
+    /// [`Membership::id`] when the count began. A node may have left and deleted its copies since.
+    pub membership: Option<LogId>,
+    /// When the count ended.
+    pub counted: Instant,
+}
+
+/// A barrier. It is valid for one leadership, one membership and one set of new voters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Barrier {
+    /// Its log index; 0 until it is committed.
+    pub index: u64,
+    leadership: LeaderId,
+    membership: Option<LogId>,
+    /// The epoch of the map's entry that asked for the change.
+    epoch: Epoch,
+    target: BTreeSet<u64>,
+    newcomers: Vec<NodeId>,
+    /// The voter change has been submitted, and may not show in the membership yet.
+    sealed: bool,
+}
+
+impl Barrier {
+    /// Whether `nodes` include every newcomer and a majority of the new voters.
+    ///
+    /// A majority alone would do for most writes. Requiring every newcomer also keeps the promise of `ack=all`, including
+    /// for a copy or a completed upload whose blobs were stored with a majority.
+    pub fn is_met_by(&self, nodes: &[NodeId]) -> bool {
+        self.newcomers.iter().all(|newcomer| nodes.contains(newcomer))
+            && (is_quorum(std::slice::from_ref(&self.target), nodes) || Fault::NewcomersOnly.is_planted())
+    }
+}
+
+/// Orders writes of blobs against barriers.
+#[derive(Default)]
+pub(super) struct Gate {
+    /// Shared from admitting a write until it is submitted; exclusive for raising a barrier. So a write that did not see
+    /// the barrier comes before it in the log.
+    order: RwLock<()>,
+    barrier: Mutex<Option<Barrier>>,
+}
+
+/// Allows proposing an entry that names a blob. No barrier is raised while it exists.
+pub struct Permit<'a> {
+    pub(super) leadership: LeaderId,
+    _order: RwLockReadGuard<'a, ()>,
+}
+
+impl Group {
+    /// The newest membership.
+    pub(crate) fn membership(&self) -> Membership {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let stored = &metrics.membership_config;
+        let nodes = stored.nodes().map(|(id, ())| NodeId(*id)).collect();
+        Membership { id: *stored.log_id(), sets: stored.get_joint_config().clone(), nodes }
+    }
+
+    /// The sets of voters of which a new blob needs a majority each, including that of a change just submitted.
+    pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
+        // In this order: the barrier stops counting when the membership shows the change.
+        let sealed = self.sealed_barrier().map(|barrier| barrier.target);
+        self.membership().sets.into_iter().chain(sealed).collect()
+    }
+
+    /// Admits a write whose blob is on `holders`. Returns `None` if they have to be counted again.
+    ///
+    /// # Errors
+    /// If this member does not lead.
+    pub(crate) async fn admit(&self, holders: &Holders) -> Result<Option<Permit<'_>>, CallError> {
+        let order = self.gate.order.read().await;
+        let leadership = self.leadership()?;
+        let mut barrier = self.gate.barrier.lock();
+        let Membership { id, mut sets, .. } = self.membership();
+        barrier.take_if(|barrier| (barrier.leadership, barrier.membership) != (leadership, id));
+        sets.extend(barrier.iter().filter(|barrier| barrier.sealed).map(|barrier| barrier.target.clone()));
+        let current = holders.membership == id && holders.counted.elapsed() < COUNT_VALIDITY;
+        if !(current && is_quorum(&sets, &holders.nodes) || Fault::HoldersStale.is_planted()) {
+            return Ok(None);
+        }
+        barrier.take_if(|barrier| {
+            !barrier.sealed && !barrier.is_met_by(&holders.nodes) && !Fault::BarrierStays.is_planted()
+        });
+        Ok(Some(Permit { leadership, _order: order }))
+    }
+
+    fn valid_barrier(&self) -> Option<Barrier> {
+        let barrier = self.gate.barrier.lock().clone()?;
+        (self.leadership().ok()? == barrier.leadership && self.membership().id == barrier.membership).then_some(barrier)
+    }
+
+    /// The barrier of a voter change that was submitted and has neither shown nor failed yet.
+    pub(crate) fn sealed_barrier(&self) -> Option<Barrier> {
+        self.valid_barrier().filter(|barrier| barrier.sealed)
+    }
+
+    /// The committed barrier for a change to `target`, which is raised if there is none. `None` if a write has reset it at
+    /// once.
+    ///
+    /// # Errors
+    /// If this member does not lead, or the entry is not committed in time.
+    pub(crate) async fn raise_barrier(
+        &self,
+        target: &BTreeSet<NodeId>,
+        epoch: Epoch,
+        deadline: Instant,
+    ) -> Result<Option<Barrier>, CallError> {
+        let target: BTreeSet<u64> = target.iter().map(|node| node.0).collect();
+        let fits = |barrier: &Barrier| barrier.index > 0 && barrier.epoch == epoch && barrier.target == target;
+        if let Some(barrier) = self.valid_barrier().filter(|barrier| barrier.sealed || fits(barrier)) {
+            return Ok(Some(barrier));
+        }
+        let order = self.gate.order.write().await;
+        let (leadership, membership) = (self.leadership()?, self.membership());
+        let [voters] = &membership.sets[..] else { return Ok(None) };
+        let newcomers = target.difference(voters).copied().map(NodeId).collect();
+        let raised =
+            Barrier { index: 0, leadership, membership: membership.id, epoch, target, newcomers, sealed: false };
+        *self.gate.barrier.lock() = Some(raised);
+        drop(order);
+        // Every release applies this command, and it changes nothing.
+        let committed = self.propose_in(leadership, None, Command::Collect { before_ms: 0 }, deadline).await?;
+        Ok(self.gate.barrier.lock().as_mut().map(|barrier| {
+            barrier.index = committed.index;
+            barrier.clone()
+        }))
+    }
+
+    /// Changes the voters to those of `barrier`, which the new voters have reached, unless it was reset meanwhile.
+    pub(crate) async fn change_voters(&self, barrier: Barrier) -> Result<(), String> {
+        match self.gate.barrier.lock().as_mut().filter(|current| **current == barrier) {
+            Some(current) => current.sealed = true,
+            None => return Err("a write has reset the barrier".to_owned()),
+        }
+        let Barrier { leadership, membership, target, .. } = barrier;
+        tracing::info!(group = %self.id, voters = ?target, "changing the group's voters");
+        let conditions = [
+            Precondition::CommittedLeaderId { committed_leader_id: leadership },
+            Precondition::LastMembershipLogId { last_membership_log_id: membership },
+        ];
+        let changed = self.raft.change_membership_if(ChangeMembers::ReplaceAllVoters(target), false, conditions).await;
+        changed.map(drop).map_err(|error| {
+            *self.gate.barrier.lock() = None;
+            error.to_string()
+        })
+    }
+
+    /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
+    pub(crate) async fn finish_voter_change(&self, mut joint: Membership) -> Result<(), String> {
+        let change = ChangeMembers::ReplaceAllVoters(joint.sets.pop().unwrap_or_default());
+        let condition = Precondition::LastMembershipLogId { last_membership_log_id: joint.id };
+        self.raft.change_membership_if(change, false, [condition]).await.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Adds learners.
+    pub(crate) async fn add_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
+        let nodes: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
+        let added = self.raft.change_membership(ChangeMembers::AddNodes(nodes), true).await;
+        added.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Removes learners.
+    pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
+        let nodes: BTreeSet<u64> = nodes.iter().map(|node| node.0).collect();
+        let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(nodes), false).await;
+        removed.map(drop).map_err(|error| error.to_string())
+    }
+}

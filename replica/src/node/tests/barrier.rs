@@ -1,0 +1,120 @@
+//! Voters change only when the new ones have the blobs, and `ack=all` waits for every voter's copy.
+
+use holdfast_wire::bucket::AckMode;
+use holdfast_wire::id::Epoch;
+use holdfast_wire::request::RenameObject;
+
+use super::custody::{A_WHILE, SHARD, Stand, body, soon};
+use super::*;
+use crate::group::Holders;
+
+#[tokio::test(start_paused = true)]
+async fn a_learner_that_lacks_one_blob_does_not_vote_and_the_object_is_named() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let blocked = stand.deprive(&[0], &[SHARD]).await;
+    stand.order_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    assert_eq!(stand.voters(), [1, 2, 3]);
+    let pending = stand.handover(3).await.pending.expect("it is still needed");
+    assert_eq!((pending.member, pending.lacking), (true, vec![(stand.id(0), 1)]));
+    assert_eq!(pending.objects, [format!("s3://photos/{}", stand.key)]);
+    drop(blocked);
+    stand.until_voters(&[0, 1, 2]).await;
+    assert!(stand.has(0, SHARD));
+    stand.cluster.until("the former voter is empty", || !stand.has(3, SHARD)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_stays_while_the_others_that_stay_lack_a_blob() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let blocked = stand.deprive(&[1, 2], &[SHARD]).await;
+    stand.order_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    assert!(stand.has(0, SHARD), "the newcomer is ready");
+    assert_eq!(stand.voters(), [1, 2, 3]);
+    drop(blocked);
+    stand.until_voters(&[0, 1, 2]).await;
+}
+
+fn counted(stand: &Stand, nodes: &[usize]) -> Holders {
+    let membership = stand.leader().unwrap().membership().id;
+    Holders { nodes: stand.ids(nodes).into_iter().collect(), membership, counted: Instant::now() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_that_misses_a_newcomer_resets_the_barrier() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let (leader, target) = (stand.leader().unwrap(), stand.ids(&[0, 1, 2]));
+    let barrier = async || leader.raise_barrier(&target, Epoch(9), soon()).await.unwrap().unwrap();
+    let first = barrier().await;
+    assert!(leader.admit(&counted(&stand, &[0, 1, 3])).await.unwrap().is_some());
+    assert_eq!(barrier().await, first, "that blob is on the newcomer and on a majority of the new voters");
+    assert!(leader.admit(&counted(&stand, &[1, 2, 3])).await.unwrap().is_some(), "no write is refused for a barrier");
+    assert!(barrier().await.index > first.index);
+    assert_eq!(leader.change_voters(first).await, Err("a write has reset the barrier".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn holders_are_counted_again_after_a_voter_change() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let before = counted(&stand, &[1, 3]);
+    stand.order_voters(&[0, 1, 2]).await;
+    stand.until_voters(&[0, 1, 2]).await;
+    let holders = Holders { counted: Instant::now(), ..before };
+    assert!(stand.leader().unwrap().admit(&holders).await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_survives_the_replacement_of_all_its_holders_before_its_entry() {
+    let mut stand = Stand::start(6, NodeConfig::default()).await;
+    stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
+    stand.order_voters(&[0, 4, 5]).await;
+    stand.until_voters(&[0, 4, 5]).await;
+    stand.cluster.commit(stand.bucket.id, &stand.key, stand.blob, body().len() as u64).await;
+    assert!([0, 4, 5].into_iter().filter(|at| stand.has(*at, SHARD)).count() >= 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_that_no_node_has_stops_the_handover_and_not_the_voter_change() {
+    let mut stand = Stand::start(5, NodeConfig::default()).await;
+    stand.cluster.kill(4);
+    drop(stand.deprive(&[1, 2, 3], &[SHARD]).await);
+    stand.order_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    assert_eq!(stand.voters(), [1, 2, 3], "the silent node may have it");
+    stand.cluster.start_node(4).await;
+    stand.until_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    let pending = stand.handover(3).await.pending.expect("an object has no copy");
+    assert_eq!((pending.member, pending.objects), (false, vec![format!("s3://photos/{}", stand.key)]));
+    assert!(stand.cluster.group(3).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_blobs() {
+    let mut stand = Stand::start(4, NodeConfig::default()).await;
+    let (bucket, key): (_, ObjectKey) = (stand.bucket.id, stand.key.parse().unwrap());
+    stand.blob = stand.cluster.upload(bucket, &stand.key, body()).await;
+    let blocked = stand.deprive(&[3], &[SHARD]).await;
+    let upload = Write::Put(put(bucket, key.clone(), NewBody::Blob { id: stand.blob, len: body().len() as u64 }));
+    let (condition, from_condition) = Default::default();
+    let renamed = format!("{key}2").parse().unwrap();
+    let rename = Write::Rename(RenameObject { bucket, key: renamed, from_key: key, condition, from_condition });
+    let write = async |request: u128, write: &Write| {
+        let (request, write) = (RequestId(request), write.clone());
+        let write = WriteRequest { group: SHARD, request, ack: Some(AckMode::All), deadline_ms: 2000, write };
+        let service = stand.cluster.nodes[1].as_ref().unwrap().service();
+        service.call(Request::Write(write), Body::empty()).await.map(|(response, _)| response)
+    };
+    for (request, each) in (1..).zip([&upload, &rename]) {
+        let answer = write(request, each).await;
+        assert!(matches!(answer, Err(CallError::Unknown { .. })), "{answer:?}");
+    }
+    drop(blocked);
+    for (request, each) in (1..).zip([&upload, &rename]) {
+        let answer = write(request, each).await;
+        let stored =
+            matches!(answer, Ok(Response::Written { outcome: WriteOutcome::Stored { .. }, ack: AckMode::All }));
+        assert!(stored && stand.has(3, SHARD), "{answer:?}");
+    }
+}

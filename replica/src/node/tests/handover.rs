@@ -1,0 +1,108 @@
+//! A node deletes a file only with a proof: when it leaves a shard, and when a split has given the blob to another shard.
+
+use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
+use super::*;
+use crate::custody::Proof;
+
+/// Node 3 is replaced by node 0 and does not hear of it.
+async fn replaced_unawares() -> Stand {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    stand.isolate(3, true);
+    stand.order_voters(&[0, 1, 2]).await;
+    stand.until_voters(&[0, 1, 2]).await;
+    stand
+}
+
+/// The new voters lack the blob, as they did under leaders of earlier releases.
+#[tokio::test(start_paused = true)]
+async fn a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows() {
+    let stand = replaced_unawares().await;
+    let blocked = stand.deprive(&[0, 1, 2], &[SHARD, CHILD]).await;
+    stand.split_unshown().await;
+    stand.isolate(3, false);
+    sleep(2 * A_WHILE).await;
+    assert_eq!(stand.handover(3).await.pending, None, "the parent lacks nothing any more");
+    assert!(stand.has(3, SHARD), "it has the only copy");
+    let pending = stand.cluster.host(1).router().pending_handovers(stand.id(3), false).await;
+    assert!(pending.iter().any(|(shard, _)| *shard == CHILD), "{pending:?}");
+    drop(blocked);
+    stand.cluster.until("the former voter is empty", || !stand.has(3, SHARD)).await;
+    assert!((0..3).filter(|at| stand.has(*at, CHILD)).count() >= 2);
+    assert_eq!(stand.cluster.host(1).router().pending_handovers(stand.id(3), false).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_covers_only_the_range_that_the_reports_cover() {
+    let stand = replaced_unawares().await;
+    let _blocked = stand.deprive(&[0, 1, 2], &[SHARD, CHILD]).await;
+    let split = async {
+        sleep(Duration::from_millis(50)).await;
+        stand.split_unshown().await;
+    };
+    let (handover, ()) = tokio::join!(stand.handover(3), split);
+    assert_eq!(handover.pending, None, "the voters have become whole through the split");
+    assert_eq!(handover.last_split.map(|split| split.child), Some(CHILD));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_votes_again_does_not_use_its_earlier_proof() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let host = stand.cluster.host(3);
+    let delay = host.changing.lock().await;
+    stand.order_voters(&[0, 1, 2]).await;
+    stand.until_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    stand.order_voters(&[1, 2, 3]).await;
+    stand.until_voters(&[1, 2, 3]).await;
+    let member = host.group(SHARD).unwrap();
+    drop(delay);
+    sleep(A_WHILE).await;
+    assert!(host.group(SHARD).is_ok_and(|group| Arc::ptr_eq(&group, &member)) && stand.has(3, SHARD));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_parents_file_goes_only_when_the_child_has_its_link() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    stand.split_unshown().await;
+    sleep(A_WHILE).await;
+    let host = stand.cluster.host(2);
+    host.blobs().remove(CHILD, stand.blob).await.unwrap();
+    let proof = Proof::unreferenced(&host, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    host.blobs().delete(proof).await.unwrap();
+    assert_eq!((stand.has(2, SHARD), stand.has(2, CHILD)), (false, true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_parents_names_go_soon_after_a_split() {
+    let (gc_every, gc_grace) = (Duration::from_millis(500), Duration::from_secs(3));
+    let stand = Stand::start(4, NodeConfig { gc_every, gc_grace, ..NodeConfig::default() }).await;
+    // Pins that came after the entry have expired by then.
+    sleep(Duration::from_secs(20)).await;
+    stand.split_unshown().await;
+    stand.cluster.until("only the child has it", || (1..=3).all(|at| !stand.has(at, SHARD))).await;
+    assert!((1..=3).all(|at| stand.has(at, CHILD)));
+}
+
+/// Simulated disks without a clock date every file to 1970, as a file server with a wrong clock might.
+#[tokio::test(start_paused = true)]
+async fn a_file_that_only_looks_old_is_watched_before_it_counts_as_an_orphan() {
+    let (gc_every, upload_max) = (Duration::from_millis(100), Duration::from_secs(40));
+    let mut stand = Stand::start(4, NodeConfig { gc_every, upload_max, ..NodeConfig::default() }).await;
+    stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
+    sleep(Duration::from_secs(35)).await;
+    assert!((1..=3).all(|at| stand.has(at, SHARD)));
+    stand.cluster.until("the orphan is gone", || (1..=3).all(|at| !stand.has(at, SHARD))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_is_either_counted_as_a_copy_or_deleted() {
+    let mut stand = Stand::start(4, NodeConfig::default()).await;
+    stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
+    let host = stand.cluster.host(2);
+    let prove = async || Proof::unreferenced(&host, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    assert_eq!(prove().await.blobs(), Some(&[][..]), "its entry may be on its way");
+    host.blobs().unpin(SHARD, stand.blob);
+    let proof = prove().await;
+    assert_eq!(proof.blobs(), Some(&[stand.blob][..]));
+    assert!(!host.blobs().pin(SHARD, stand.blob));
+}

@@ -1,0 +1,264 @@
+//! The blobs that this node's indexes name and that are not known to be on its disk.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use holdfast_wire::id::{BlobId, GroupId};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::custody::report::Report;
+use crate::index::Effects;
+
+/// A follower may still be receiving a blob when the entry that names it is applied: it is not fetched before this.
+const SETTLE: Duration = Duration::from_millis(300);
+/// Between two searches for a blob that no node had.
+const LOST_RETRY_DELAY: Duration = Duration::from_secs(3);
+/// The most blobs of one group in a batch.
+const BATCH: usize = 500;
+/// Failing blobs that a report lists.
+const REPORTED: usize = 10;
+
+/// What is to be fetched, and what was.
+#[derive(Default)]
+pub struct Repair {
+    state: Mutex<State>,
+    pub(super) work: Notify,
+    pub(super) fetched: AtomicU64,
+    /// Held by whoever fetches a copy that nobody misses.
+    pub(super) spare: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    wanted: BTreeMap<GroupId, BTreeMap<BlobId, Named>>,
+    /// The last blob of each group that was tried. The next batch goes on from there, so that what cannot be had now does
+    /// not keep the rest back.
+    cursors: BTreeMap<GroupId, BlobId>,
+    /// Groups to be compared with the disk as a whole, and how often that was asked for since it was last done.
+    rescan: BTreeMap<GroupId, u64>,
+}
+
+/// A blob that is wanted.
+#[derive(Clone, Copy)]
+struct Named {
+    /// The log index that named it; 0: an old one.
+    at: u64,
+    /// It is not fetched before this.
+    until: Instant,
+    /// It is here, but not as it was written.
+    corrupt: bool,
+    /// The outcome of the last attempt.
+    last: Outcome,
+}
+
+impl Named {
+    fn long_ago() -> Self {
+        Self { at: 0, until: Instant::now(), corrupt: false, last: Outcome::Expected }
+    }
+}
+
+/// One item of a batch.
+#[derive(Clone, Copy)]
+pub(super) struct Want {
+    pub group: GroupId,
+    pub blob: BlobId,
+    pub corrupt: bool,
+    /// It is not fetched before this.
+    pub until: Instant,
+}
+
+/// The outcome of an attempt to get a blob.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Outcome {
+    /// It is here and sound, or nothing names it any more.
+    Settled,
+    /// It was not fetched, because it is too early for that.
+    Expected,
+    /// It could not be fetched.
+    Failed,
+    /// Every node of the cluster has answered that it has no sound copy.
+    Lost,
+}
+
+impl Repair {
+    /// Blobs that a group waits for. A group that is still to be compared counts as one.
+    pub fn missing(&self, group: GroupId) -> u64 {
+        let state = self.state.lock();
+        let wanted = state.wanted.get(&group).map_or(0, BTreeMap::len) as u64;
+        wanted + u64::from(state.rescan.contains_key(&group))
+    }
+
+    /// What is here of a group of which that much is `applied`.
+    pub fn report(&self, group: GroupId, applied: u64) -> Report {
+        let state = self.state.lock();
+        let uncompared = state.rescan.contains_key(&group);
+        let most = if uncompared { 0 } else { applied };
+        let mut report =
+            Report { whole_to: most, obtainable_to: most, missing: uncompared.into(), failing: Vec::new() };
+        for (blob, named) in state.wanted.get(&group).into_iter().flatten() {
+            let before = named.at.saturating_sub(1);
+            report.missing += 1;
+            report.whole_to = report.whole_to.min(before);
+            if named.last != Outcome::Lost {
+                report.obtainable_to = report.obtainable_to.min(before);
+            }
+            if named.last >= Outcome::Failed && report.failing.len() < REPORTED {
+                report.failing.push(*blob);
+            }
+        }
+        report
+    }
+
+    /// Blobs fetched since the start.
+    pub fn fetched(&self) -> u64 {
+        self.fetched.load(Ordering::Relaxed)
+    }
+
+    /// The entry at `index` is being applied.
+    pub fn applied(&self, group: GroupId, index: u64, effects: Effects) {
+        if effects.everything {
+            return self.rescan(group);
+        }
+        let mut state = self.state.lock();
+        if let Some(wanted) = state.wanted.get_mut(&group) {
+            for blob in &effects.released {
+                wanted.remove(blob);
+            }
+        }
+        if !effects.referenced.is_empty() {
+            let named = Named { at: index, until: Instant::now() + SETTLE, ..Named::long_ago() };
+            let named = effects.referenced.into_iter().map(|blob| (blob, named));
+            state.wanted.entry(group).or_default().extend(named);
+            drop(state);
+            self.work.notify_one();
+        }
+    }
+
+    /// Compares the whole group with the disk: after a start or a snapshot.
+    pub fn rescan(&self, group: GroupId) {
+        *self.state.lock().rescan.entry(group).or_default() += 1;
+        self.work.notify_one();
+    }
+
+    /// A blob was asked for and is not here.
+    pub fn want(&self, group: GroupId, blob: BlobId) {
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(Named::long_ago);
+        self.work.notify_one();
+    }
+
+    /// A blob is here, but not as it was written.
+    pub(super) fn corrupted(&self, group: GroupId, blob: BlobId) {
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(Named::long_ago).corrupt = true;
+    }
+
+    /// Records an attempt.
+    pub(super) fn tried(&self, Want { group, blob, .. }: Want, outcome: Outcome) {
+        let mut state = self.state.lock();
+        state.cursors.insert(group, blob);
+        let Some(wanted) = state.wanted.get_mut(&group) else { return };
+        match (outcome, wanted.get_mut(&blob)) {
+            (Outcome::Settled, _) => drop(wanted.remove(&blob)),
+            (Outcome::Failed, Some(named)) => named.last = outcome,
+            (Outcome::Lost, Some(named)) => {
+                if named.last != Outcome::Lost {
+                    tracing::error!(%group, %blob, "no node of the cluster has a sound copy of a blob");
+                }
+                (named.last, named.until) = (outcome, Instant::now() + LOST_RETRY_DELAY);
+            }
+            (Outcome::Expected, _) | (_, None) => {}
+        }
+    }
+
+    /// The next blobs to try. Groups take turns, so that the backlog of one does not hold up another.
+    pub(super) fn batch(&self) -> VecDeque<Want> {
+        let state = self.state.lock();
+        let mut batch = Vec::new();
+        for (&group, wanted) in &state.wanted {
+            let cursor = state.cursors.get(&group).copied().unwrap_or_default();
+            let rotated = wanted.range((Bound::Excluded(cursor), Bound::Unbounded)).chain(wanted.range(..=cursor));
+            let want =
+                |(&blob, named): (&BlobId, &Named)| Want { group, blob, corrupt: named.corrupt, until: named.until };
+            batch.extend(rotated.take(BATCH).map(want).enumerate());
+        }
+        batch.sort_by_key(|(turn, _)| *turn);
+        batch.into_iter().map(|(_, want)| want).collect()
+    }
+
+    pub(super) fn next_rescan(&self) -> Option<(GroupId, u64)> {
+        self.state.lock().rescan.first_key_value().map(|(group, asked)| (*group, *asked))
+    }
+
+    /// Compared, after it had been `asked` for so often: a snapshot that came in between names what was not looked at.
+    pub(super) fn rescanned(&self, group: GroupId, asked: u64) {
+        let mut state = self.state.lock();
+        if state.rescan.get(&group) == Some(&asked) {
+            state.rescan.remove(&group);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GROUP: GroupId = GroupId(1);
+
+    fn named(blob: u128) -> Effects {
+        Effects { referenced: vec![BlobId(blob)], ..Effects::default() }
+    }
+
+    fn try_first(repair: &Repair, outcome: Outcome) {
+        repair.tried(repair.batch()[0], outcome);
+    }
+
+    #[tokio::test]
+    async fn a_group_is_whole_up_to_the_first_entry_whose_blob_is_missing() {
+        let repair = Repair::default();
+        assert_eq!(repair.report(GROUP, 9).whole_to, 9);
+        repair.applied(GROUP, 10, named(1));
+        repair.applied(GROUP, 12, named(2));
+        assert_eq!(repair.report(GROUP, 12).whole_to, 9);
+        try_first(&repair, Outcome::Settled);
+        assert_eq!((repair.missing(GROUP), repair.report(GROUP, 12).whole_to), (1, 11));
+        repair.want(GROUP, BlobId(3));
+        assert_eq!(repair.report(GROUP, 12).whole_to, 0, "an old one is missing");
+    }
+
+    #[tokio::test]
+    async fn a_lost_blob_is_excused_for_a_barrier_and_never_counts_as_present() {
+        let repair = Repair::default();
+        repair.applied(GROUP, 10, named(1));
+        let report = |obtainable_to| Report { whole_to: 9, obtainable_to, missing: 1, failing: vec![BlobId(1)] };
+        try_first(&repair, Outcome::Lost);
+        assert_eq!(repair.report(GROUP, 12), report(12));
+        try_first(&repair, Outcome::Failed);
+        assert_eq!(repair.report(GROUP, 12), report(9), "a node has stopped answering");
+    }
+
+    #[tokio::test]
+    async fn neither_a_failing_blob_nor_a_backlog_holds_up_the_rest() {
+        let repair = Repair::default();
+        (1..=2 * BATCH as u128).for_each(|blob| repair.want(GROUP, BlobId(blob)));
+        repair.want(GroupId(2), BlobId(7));
+        try_first(&repair, Outcome::Failed);
+        let first: Vec<_> = repair.batch().iter().take(2).map(|want| (want.group.0, want.blob.0)).collect();
+        assert_eq!(first, [(1, 2), (2, 7)]);
+    }
+
+    #[test]
+    fn a_snapshot_during_a_comparison_is_compared_too() {
+        let repair = Repair::default();
+        repair.rescan(GROUP);
+        let (_, asked) = repair.next_rescan().unwrap();
+        repair.applied(GROUP, 5, Effects::everything());
+        repair.rescanned(GROUP, asked);
+        assert_eq!((repair.missing(GROUP), repair.report(GROUP, 5).whole_to), (1, 0));
+        let (_, asked) = repair.next_rescan().unwrap();
+        repair.rescanned(GROUP, asked);
+        assert_eq!(repair.report(GROUP, 5).whole_to, 5);
+    }
+}
