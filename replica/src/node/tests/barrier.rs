@@ -96,6 +96,8 @@ async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_bl
     let (bucket, key): (_, ObjectKey) = (stand.bucket.id, stand.key.parse().unwrap());
     stand.blob = stand.cluster.upload(bucket, &stand.key, body()).await;
     let blocked = stand.deprive(&[3], &[SHARD]).await;
+    // The leader's count of the upload's holders expires.
+    sleep(A_WHILE).await;
     let upload = Write::Put(put(bucket, key.clone(), NewBody::Blob { id: stand.blob, len: body().len() as u64 }));
     let (condition, from_condition) = Default::default();
     let renamed = format!("{key}2").parse().unwrap();

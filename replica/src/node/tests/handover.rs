@@ -4,11 +4,12 @@ use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
 use crate::custody::Proof;
 
-/// Node 3 is replaced by node 0 and does not hear of it.
+/// Node 3 is drained, node 0 takes its place in the shard, and node 3 does not hear of it.
 async fn replaced_unawares() -> Stand {
     let stand = Stand::start(4, NodeConfig::default()).await;
     stand.isolate(3, true);
-    stand.order_voters(&[0, 1, 2]).await;
+    let drain = RootRequest::DrainNode { request: RequestId(1), node: stand.id(3), drain: true };
+    assert_eq!(stand.cluster.ask(Request::Root(drain)).await, Response::Done);
     stand.until_voters(&[0, 1, 2]).await;
     stand
 }
@@ -35,6 +36,8 @@ async fn a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows() {
 async fn a_handover_covers_only_the_range_that_the_reports_cover() {
     let stand = replaced_unawares().await;
     let _blocked = stand.deprive(&[0, 1, 2], &[SHARD, CHILD]).await;
+    // Fetches from the isolated node time out.
+    sleep(2 * A_WHILE).await;
     let split = async {
         sleep(Duration::from_millis(50)).await;
         stand.split_unshown().await;
