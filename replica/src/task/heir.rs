@@ -25,10 +25,13 @@ pub struct Heir {
     pub load: Load,
 }
 
-/// All voters but this node that are alive, ready, hardly behind, and have room on their disks.
+/// All voters but this node that are alive, ready, hardly behind, and have room on their disks. A voter that is
+/// to leave is none: it would hand the leadership back before every attempt to change the voters.
 pub fn heirs(host: &Host, group: &Group) -> Vec<Heir> {
     let Some(facts) = group.member_facts() else { return Vec::new() };
-    let others = facts.voters.iter().filter(|voter| **voter != host.id());
+    let layout = host.layout().borrow().clone();
+    let stays = |voter: &NodeId| layout.map.group(group.id()).is_none_or(|place| place.voters.contains(voter));
+    let others = facts.voters.iter().filter(|voter| **voter != host.id() && stays(voter));
     let fit = others.filter_map(|voter| {
         let heartbeat = host.peer(*voter)?;
         let behind = facts.last.saturating_sub(facts.matched.get(voter).copied().unwrap_or(0));

@@ -89,7 +89,7 @@ async fn change_voters(
         return Ok(());
     }
     match successor {
-        // Only now, because a node with a slow or full disk would hand the leadership back. It raises its own barrier.
+        // Only now, so that a slow successor does not lead during the whole copy. It raises its own barrier.
         Some(successor) => {
             let transferred = group.transfer(successor, Instant::now() + Duration::from_secs(3)).await;
             transferred.map(drop).map_err(|error| error.to_string())
