@@ -15,6 +15,24 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// After a drain was ordered, the process asked may take this long to hear of it.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
+/// The least time between two reports of a wait, which may take hours.
+const REPORT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Decides which progress reports are printed.
+#[derive(Default)]
+pub struct Reporter(Option<(String, Instant)>);
+
+impl Reporter {
+    /// Whether `text` is news, and the last report was a while ago.
+    pub fn is_due(&mut self, text: &str) -> bool {
+        let due = self.0.as_ref().is_none_or(|(last, at)| last != text && at.elapsed() >= REPORT_INTERVAL);
+        if due {
+            self.0 = Some((text.to_owned(), Instant::now()));
+        }
+        due
+    }
+}
+
 /// What a look is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Look {
@@ -44,7 +62,7 @@ pub async fn order(client: &AdminClient, node: &str, drain: bool) -> Result<(), 
 
 /// Says how far `node` is.
 pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), ClientError> {
-    let (mut said, since) = (String::new(), Instant::now());
+    let (mut reporter, since) = (Reporter::default(), Instant::now());
     let bar = progress::steps("drain", 0);
     loop {
         let status: Status = client.status().await?;
@@ -72,10 +90,9 @@ pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), C
         }
         bar.set_length(bar.length().unwrap_or(0).max(left));
         bar.set_position(bar.length().unwrap_or(0) - left);
-        if text != said {
+        if left == 0 || reporter.is_due(&text) {
             // Above the bar, where there is one.
             bar.suspend(|| println!("{text}"));
-            said = text;
         }
         if left == 0 {
             bar.finish_and_clear();

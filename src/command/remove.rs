@@ -26,12 +26,11 @@ pub async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool
     }
     let request = RemoveNode { node: node.to_owned(), last_spare, lose_data, no_wait: true };
     let mut progress = client.ask("/v1/cluster/remove-node", &request).await?;
-    let mut printed = String::new();
+    let mut reporter = drain::Reporter::default();
     while !matches!(progress, Progress::Removed { .. }) {
         let text = progress.to_string();
-        if text != printed {
+        if reporter.is_due(&text) {
             eprintln!("{text}");
-            printed = text;
         }
         sleep(POLL_INTERVAL).await;
         progress = match progress {
