@@ -35,7 +35,7 @@ const fn once(what: &'static str, module: &'static str, rows: &'static [u8]) -> 
 }
 
 /// All of them.
-pub const SUITES: [Suite; 15] = [
+pub const SUITES: [Suite; 16] = [
     suite("kills and pauses", "faults", &[1, 2, 21, 27]),
     Suite { scale: 0.5, ..suite("partitions, slow and torn connections", "network", &[16, 17, 18, 19, 20, 42]) },
     suite("lost packets, pulled cables", "packets", &[16, 17, 19, 20]),
@@ -46,6 +46,7 @@ pub const SUITES: [Suite; 15] = [
     suite("clocks that jump, scarce memory", "hosts", &[22, 23, 32]),
     suite("clients and gateways that die or crawl", "clients", &[24, 25, 33]),
     once("nodes that come and go", "members", &[26, 30]),
+    Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &[30, 31]) },
     once("scrub and repair", "scrub", &[12]),
     once("faults that testers plant", "fault_api", &[15, 16]),
     once("thousands of connections", "crowd", &[32, 33]),

@@ -11,6 +11,7 @@ mod config;
 mod console;
 mod crowd;
 mod daily;
+mod decommission;
 mod disk;
 mod elsewhere;
 mod fault_api;

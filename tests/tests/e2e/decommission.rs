@@ -1,0 +1,128 @@
+//! Drains, removals and splits of a cluster that holds large objects, while disks are slow and nodes die.
+
+use std::time::{Duration, Instant};
+
+use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
+use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::rng::Rng;
+use holdfast_tests::storm::{Storm, rounds};
+use holdfast_tests::{fault, wait};
+use http::{Method, StatusCode};
+
+type Test = Result<(), Failure>;
+
+/// Objects that are written once, before anything moves.
+const OBJECTS: u64 = 40;
+const SIZE: usize = 100_000;
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
+
+fn client(cluster: &Cluster, at: usize) -> Raw {
+    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
+}
+
+fn key(number: u64) -> String {
+    format!("d{number}/k")
+}
+
+async fn fill(cluster: &Cluster) -> Test {
+    let mut raw = client(cluster, 0);
+    assert_eq!(raw.call(Call::bucket(Method::PUT, "old")).await?.status, StatusCode::OK);
+    for number in 0..OBJECTS {
+        let put = Call::object(Method::PUT, "old", &key(number)).body(Rng::new(number).bytes(SIZE));
+        assert_eq!(raw.call(put).await?.status, StatusCode::OK);
+    }
+    Ok(())
+}
+
+async fn read_all(cluster: &Cluster, at: usize) -> Test {
+    let mut raw = client(cluster, at);
+    for number in 0..OBJECTS {
+        let reply = raw.call(Call::object(Method::GET, "old", &key(number))).await?;
+        let intact = reply.status == StatusCode::OK && reply.body == Rng::new(number).bytes(SIZE);
+        assert!(intact, "object {number}: {}", reply.status);
+    }
+    Ok(())
+}
+
+async fn run(cluster: &Cluster, at: usize, command: &str) -> Result<String, Failure> {
+    let args: Vec<&str> = command.split(' ').collect();
+    let ended = tokio::time::timeout(COMMAND_TIMEOUT, cluster.holdfast(at, &args)).await;
+    let (code, said) = ended.map_err(|_| Failure::new(format!("{command} did not end")))??;
+    if code == Some(0) { Ok(said) } else { Err(Failure::new(format!("{command}: {code:?} {said}"))) }
+}
+
+fn options() -> Options {
+    Options { shards: 1, env: vec![("HOLDFAST_ENABLE_FAULTS".to_owned(), "true".to_owned())], ..Options::default() }
+}
+
+/// Adds a node whose disk is so slow that it has the log long before it has the blobs.
+async fn add_slow(cluster: &mut Cluster, name: &str) -> Test {
+    let at = cluster.add(name).await?;
+    cluster.node_ready(at).await?;
+    let command = format!("fault slow-disk {name} --ms 60");
+    let slowed = || async { run(cluster, at, &command).await.map_err(|error| error.to_string()) };
+    wait::until("the new node to be heard", CHANGE_WITHIN, slowed).await?;
+    Ok(())
+}
+
+fn destroy(cluster: &mut Cluster, at: usize) -> Test {
+    cluster.node(at).kill();
+    Ok(cluster.node(at).wipe()?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_old_nodes_are_drained_across_a_split_and_their_disks_destroyed() {
+    on_cluster(options(), async |cluster| -> Test {
+        fill(cluster).await?;
+        run(cluster, 0, "cluster rebalance pause").await?;
+        for name in ["n4", "n5", "n6"] {
+            add_slow(cluster, name).await?;
+        }
+        for name in ["n1", "n2", "n3"] {
+            run(cluster, 5, &format!("cluster drain {name} --no-wait")).await?;
+        }
+        run(cluster, 5, "cluster split 1").await?;
+        for at in 0..3 {
+            run(cluster, 5, &format!("cluster remove n{}", at + 1)).await?;
+            destroy(cluster, at)?;
+        }
+        fault::counted("30, 31", "disks destroyed after a drain and a split", 3, "disks")?;
+        // A majority has every blob, so one more node may fail.
+        cluster.node(3).kill();
+        read_all(cluster, 5).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+async fn nodes_are_replaced_and_shards_split_under_load_while_another_node_dies() {
+    on_cluster(options(), async |cluster| -> Test {
+        fill(cluster).await?;
+        // Clients use the first three nodes, which stay. The others come and go.
+        let storm = Storm::start(cluster, 1, |plan| (plan.seed, plan.large) = (17, true)).await?;
+        for round in 0..rounds(1) {
+            let (name, at, stayer) = (format!("n{}", 4 + round), 3 + round, round % 3);
+            add_slow(cluster, &name).await?;
+            run(cluster, at, &format!("cluster drain n{} --no-wait", stayer + 1)).await?;
+            if round < 4 {
+                run(cluster, at, &format!("cluster split {}", round + 1)).await?;
+            }
+            run(cluster, at, &format!("cluster drained n{} --wait", stayer + 1)).await?;
+            run(cluster, at, &format!("cluster drain n{} --cancel", stayer + 1)).await?;
+            run(cluster, at, &format!("cluster drain {name} --no-wait")).await?;
+            let (victim, killed) = ((stayer + 1) % 3, Instant::now());
+            cluster.node(victim).kill();
+            storm.goes_on(killed + Duration::from_millis(100), 50).await?;
+            cluster.node(victim).start()?;
+            cluster.node_ready(victim).await?;
+            run(cluster, stayer, &format!("cluster remove {name}")).await?;
+            destroy(cluster, at)?;
+            fault::counted("30, 31", "a disk destroyed after its node was removed", 1, "disks")?;
+            read_all(cluster, stayer).await?;
+        }
+        storm.judge(cluster).await
+    })
+    .await;
+}
