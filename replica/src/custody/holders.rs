@@ -1,4 +1,4 @@
-//! Counts the copies of a blob: before an entry may name it, and for `ack=all` before the write is acknowledged.
+//! Counts the copies of a blob before an entry may name it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::report::{self, Reports};
 use crate::group::quorum::{self, is_quorum};
 use crate::group::{Group, Holders, Permit};
 use crate::node::Host;
@@ -61,6 +60,15 @@ pub async fn holds(host: &Host, BlobAsk { group, blob }: BlobAsk) -> Result<Opti
     Ok(host.blobs().durable_len(group, blob).await?)
 }
 
+/// The length of a node's copy; `None` if it has none or does not answer.
+pub(super) async fn held_by(host: &Host, node: NodeId, blob: BlobAsk, within: Duration) -> Option<u64> {
+    let held = match node == host.id() {
+        true => holds(host, blob).await,
+        false => host.ask_peer(node, HOLDS, &blob, within).await,
+    };
+    held.ok().flatten()
+}
+
 /// The voters that the map gives a group, if they are not its voters yet.
 pub fn next_voters(host: &Host, group: GroupId, sets: &[BTreeSet<u64>]) -> Option<Vec<NodeId>> {
     let layout = host.layout();
@@ -97,7 +105,7 @@ pub async fn admit<'a>(
     for _ in 0..ATTEMPTS {
         let (membership, sets) = (group.membership().id, group.voter_sets());
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
-        // A copy that is not counted resets the barrier, or makes `ack=all` wait for a report.
+        // A copy that is not counted resets the barrier, or makes `ack=all` ask again.
         let mut wanted = next_voters(host, group.id(), &sets).unwrap_or_default();
         wanted.extend(voters.iter().filter(|_| ack == AckMode::All));
         wanted.retain(|node| *node == host.id() || host.peer(*node).is_some());
@@ -133,13 +141,7 @@ async fn count(
     deadline: Instant,
 ) -> Vec<(NodeId, u64)> {
     let within = deadline.saturating_duration_since(Instant::now()).min(TIMEOUT);
-    let ask = |node: NodeId| async move {
-        let held = match node == host.id() {
-            true => holds(host, blob).await,
-            false => host.ask_peer(node, HOLDS, &blob, within).await,
-        };
-        (node, held.ok().flatten())
-    };
+    let ask = |node: NodeId| async move { (node, held_by(host, node, blob, within).await) };
     let mut spare: Vec<NodeId> =
         sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
     spare.sort_by_cached_key(|voter| (*voter != host.id(), host.peer(*voter).is_none()));
@@ -189,35 +191,4 @@ async fn pull(host: &Host, blob: BlobAsk, nodes: &[NodeId], deadline: Instant) -
         }
     });
     join_all(pulls).await.contains(&true)
-}
-
-/// Waits until every voter is one of `holders` or has all blobs up to the log index `index`. Returns whether it relied on
-/// a report, which covers only the range that the shard holds afterwards.
-///
-/// # Errors
-/// [`CallError::Unknown`] when the time is up: the write is committed all the same.
-pub async fn on_every_voter(
-    host: &Host,
-    group: &Group,
-    index: u64,
-    mut holders: Vec<NodeId>,
-    deadline: Instant,
-) -> Result<bool, CallError> {
-    let counted = holders.len();
-    loop {
-        let voters = group.voter_sets().into_iter().flatten().map(NodeId);
-        let lacking: BTreeSet<NodeId> = voters.filter(|voter| !holders.contains(voter)).collect();
-        if lacking.is_empty() {
-            return Ok(holders.len() > counted);
-        }
-        let whole = |reports: &Reports| reports.nodes_with(|report| report.whole_to >= index);
-        let all = |reports: &Reports| whole(reports).len() == lacking.len();
-        let reports = report::gather(host, group.id(), &lacking, deadline, all).await;
-        if !all(&reports) {
-            return Err(CallError::Unknown {
-                reason: "committed, but not every voter has the bytes in time".to_owned(),
-            });
-        }
-        holders.extend(lacking);
-    }
 }

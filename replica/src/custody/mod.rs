@@ -6,11 +6,12 @@
 //! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it, and
 //!    [`report`] asks members how far they have all blobs.
 //! 2. A node deletes a file only with a [`Proof`]. [`heirs`] finds the younger shards that may own a file.
-//! 3. Commands wait for bytes: [`handover`] tests whether a group can do without a node, and [`missing`] names the objects
+//! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a node, and [`missing`] names the objects
 //!    that it waits for.
 //!
 //! Silence is never evidence, and a report counts only for the log index and the hash range that it covers.
 
+pub(crate) mod ack_all;
 pub(crate) mod handover;
 mod heirs;
 pub(crate) mod holders;

@@ -50,7 +50,8 @@ pub fn own(host: &Host, group: GroupId) -> Result<Report, CallError> {
     Ok(host.repair().report(group, applied))
 }
 
-async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Report> {
+/// A member's report; `None` if it does not answer.
+pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Report> {
     if node == host.id() {
         return own(host, group).ok();
     }

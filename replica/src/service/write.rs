@@ -8,6 +8,7 @@ use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteReques
 use tokio::time::Instant;
 
 use super::quota;
+use crate::custody::ack_all::{self, Destination, Stored};
 use crate::custody::holders;
 use crate::group::Group;
 use crate::index::command::{Command, Outcome};
@@ -76,22 +77,17 @@ async fn propose(
         }
         None => (None, Vec::new()),
     };
-    let may_name_blobs = !matches!(write.new_body(), Some(NewBody::Inline(_)));
-    let awaited = write.stored_key().filter(|_| ack == AckMode::All && may_name_blobs).cloned();
+    let awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
     let proposed = group.propose_with(permit, request, Command::Write(write), ack, deadline).await?;
     let Outcome::Written(mut outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
-    if let (Some(key), WriteOutcome::Stored { .. }) = (awaited, &outcome)
+    if let (Some(destination), WriteOutcome::Stored { seq, .. }) = (awaited, &outcome)
         && !Fault::AllIsMajority.is_planted()
-        && Box::pin(holders::on_every_voter(host, group, proposed.index, holders, deadline)).await?
     {
-        let unknown = |reason: &str| CallError::Unknown { reason: format!("committed, but {reason}") };
-        group.confirm(deadline).await.map_err(|_| unknown("the leader may have changed"))?;
-        if !group.index().reader().holds(bucket, &key) {
-            return Err(unknown("the shard was split before every voter had the bytes"));
-        }
+        let stored = Stored { bucket, destination, seq: *seq, index: proposed.index, holders };
+        Box::pin(ack_all::wait(host, group, stored, deadline)).await?;
     }
     for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
         *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);

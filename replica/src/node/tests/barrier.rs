@@ -94,6 +94,8 @@ async fn a_blob_that_no_node_has_stops_the_handover_and_not_the_voter_change() {
 async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_blobs() {
     let mut stand = Stand::start(4, NodeConfig::default()).await;
     let (bucket, key): (_, ObjectKey) = (stand.bucket.id, stand.key.parse().unwrap());
+    // An unrelated blob that is lost must not matter. Its object stays, since it can be undeleted.
+    let _lost = stand.deprive(&[1, 2, 3], &[SHARD]).await;
     stand.blob = stand.cluster.upload(bucket, &stand.key, body()).await;
     let blocked = stand.deprive(&[3], &[SHARD]).await;
     // The leader's count of the upload's holders expires.

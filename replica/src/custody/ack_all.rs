@@ -1,0 +1,144 @@
+//! `ack=all`: waits until every voter has the blobs of a committed write.
+//!
+//! A voter proves that in one of two ways: it holds each of the write's blobs, or it reports that it lacks no blob up to the
+//! write's entry. The first is not held up by other blobs that it lacks. The second also works if the object has been
+//! replaced since, and takes one request for an object of thousands of parts.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, NodeId, ObjectKey, Seq, UploadId};
+use holdfast_wire::object::{NewBody, Piece, Source};
+use holdfast_wire::request::Write;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::holders::{BlobAsk, held_by};
+use super::report;
+use crate::group::Group;
+use crate::index::{IndexError, Reader};
+use crate::node::Host;
+
+/// Blobs about which one voter is asked concurrently.
+const CONCURRENCY: usize = 16;
+const TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
+
+/// Where a write stores bytes.
+pub struct Destination {
+    key: ObjectKey,
+    content: Content,
+}
+
+enum Content {
+    /// The write brings this blob.
+    New(BlobId),
+    /// It makes a part of an upload from existing bytes.
+    Part(UploadId, u16),
+    /// It makes the key's current object from existing bytes.
+    Object,
+}
+
+impl Destination {
+    /// `None` if the write cannot name a blob.
+    pub fn of(write: &Write) -> Option<Self> {
+        let content = match (write.new_body(), write) {
+            (Some(NewBody::Inline(_)), _) => return None,
+            (Some(NewBody::Blob { id, .. }), _) => Content::New(*id),
+            (None, Write::CopyPart(copy)) => Content::Part(copy.upload, copy.number),
+            (None, _) => Content::Object,
+        };
+        Some(Self { key: write.stored_key()?.clone(), content })
+    }
+
+    /// The blobs of what was stored as `seq`; `None` if that has been replaced since.
+    fn blobs(&self, reader: &Reader, bucket: &Bucket, seq: Seq) -> Result<Option<Vec<BlobId>>, IndexError> {
+        let stored = match self.content {
+            Content::New(blob) => return Ok(Some(vec![blob])),
+            Content::Part(upload, number) => {
+                let parts = reader.list_parts(bucket.id, &self.key, upload, number.saturating_sub(1), 1)?;
+                parts.and_then(|(_, mut parts, _)| parts.pop()).map(|part| (part.seq, part.pieces))
+            }
+            Content::Object => {
+                reader.object(bucket.id, &self.key)?.map(|object| (object.summary.seq, object.detail.pieces))
+            }
+        };
+        let blob = |piece: Piece| if let Source::Blob(blob) = piece.source { Some(blob) } else { None };
+        Ok(stored.filter(|(found, _)| *found == seq).map(|(_, pieces)| pieces.into_iter().filter_map(blob).collect()))
+    }
+}
+
+/// A write that was committed and applied.
+pub struct Stored<'a> {
+    /// Its bucket.
+    pub bucket: &'a Bucket,
+    /// Where it has stored bytes.
+    pub destination: Destination,
+    /// Its version number.
+    pub seq: Seq,
+    /// The log index of its entry. For a repeated request that is later than `seq`.
+    pub index: u64,
+    /// Nodes that are known to have its blobs.
+    pub holders: Vec<NodeId>,
+}
+
+/// Waits until every voter has the blobs of a write.
+///
+/// # Errors
+/// [`CallError::Unknown`], because the write is committed all the same.
+pub async fn wait(host: &Host, group: &Group, stored: Stored<'_>, deadline: Instant) -> Result<(), CallError> {
+    let Stored { bucket, destination, seq, index, mut holders } = stored;
+    let unknown = |reason: &str| CallError::Unknown { reason: format!("committed, but {reason}") };
+    let blobs =
+        destination.blobs(&group.index().reader(), bucket, seq).map_err(|_| unknown("the index cannot be read"))?;
+    let mut reported = false;
+    // Again and again, because the voters may change meanwhile.
+    loop {
+        let mut lacking: Vec<NodeId> = group.voter_sets().into_iter().flatten().map(NodeId).collect();
+        lacking.retain(|voter| !holders.contains(voter));
+        if lacking.is_empty() {
+            break;
+        }
+        let proofs = join_all(lacking.iter().map(|voter| until_proven(host, group, *voter, blobs.as_deref(), index)));
+        let proofs =
+            timeout_at(deadline, proofs).await.map_err(|_| unknown("not every voter has the bytes in time"))?;
+        reported |= proofs.contains(&Evidence::Report);
+        holders.extend(lacking);
+    }
+    // A report covers only the range that the shard holds afterwards.
+    if reported {
+        group.confirm(deadline).await.map_err(|_| unknown("the leader may have changed"))?;
+        if !group.index().reader().holds(bucket, &destination.key) {
+            return Err(unknown("the shard was split before every voter had the bytes"));
+        }
+    }
+    Ok(())
+}
+
+#[derive(PartialEq, Eq)]
+enum Evidence {
+    Blobs,
+    Report,
+}
+
+async fn until_proven(host: &Host, group: &Group, voter: NodeId, mut blobs: Option<&[BlobId]>, index: u64) -> Evidence {
+    loop {
+        let mut advanced = false;
+        if let Some(left) = blobs {
+            let (next, rest) = left.split_at(left.len().min(CONCURRENCY));
+            let asked = next.iter().map(|&blob| held_by(host, voter, BlobAsk { group: group.id(), blob }, TIMEOUT));
+            advanced = join_all(asked).await.iter().all(Option::is_some);
+            if advanced && rest.is_empty() {
+                return Evidence::Blobs;
+            }
+            blobs = Some(if advanced { rest } else { left });
+        }
+        if report::of(host, group.id(), voter).await.is_some_and(|report| report.whole_to >= index) {
+            return Evidence::Report;
+        }
+        if !advanced {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
