@@ -15,6 +15,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// After a drain was ordered, the process asked may take this long to hear of it.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
+const ASKED_NODE_IS_OLDER: &str = "the node that was asked runs an older release that can lose objects during drains, removals \
+    and splits: upgrade all nodes first";
+
 /// The least time between two reports of a wait, which may take hours.
 const REPORT_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -48,6 +51,10 @@ pub enum Look {
 /// the client refuses too.
 pub fn leaving<'a>(status: &'a Status, node: &str) -> Result<&'a Node, ClientError> {
     let found = status.node(node).ok_or_else(|| ClientError::Refused(format!("there is no node {node}")))?;
+    // An older node does not say which of the others are upgraded.
+    if status.nodes.iter().all(|node| !node.custody) {
+        return Err(ClientError::Refused(ASKED_NODE_IS_OLDER.to_owned()));
+    }
     removal::upgraded(status, found).map_err(|pending| ClientError::Refused(pending.to_string()))?;
     Ok(found)
 }

@@ -12,6 +12,8 @@ use super::{Node, Status};
 
 /// Groups whose pending handover is described.
 const DESCRIBED: usize = 5;
+const UNCOPIED_ADVICE: &str = "check for full disks, and bring back nodes that may have these objects. If the objects are lost, \
+    delete them and let `undelete-minutes` pass, or use `holdfast cluster remove --lose-data`";
 
 /// How far a drain or a removal has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -121,7 +123,8 @@ pub fn describe(status: &Status, pending: Vec<(GroupId, Result<Handover, CallErr
     }
     // What needs an operator comes first.
     waits.sort_by_key(|(rank, _)| *rank);
-    waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).collect()
+    let advice = waits.first().filter(|(rank, _)| *rank == 0).map(|_| UNCOPIED_ADVICE.to_owned());
+    waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).chain(advice).collect()
 }
 
 impl fmt::Display for Progress {
