@@ -18,7 +18,7 @@ use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::format::{self, FormatError};
-use holdfast_replica::node::{Node, NodeConfig, NodeError};
+use holdfast_replica::node::{Identity, Node, NodeConfig, NodeError};
 use holdfast_replica::plan::Rests;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::handshake::ClusterSecret;
@@ -388,7 +388,7 @@ async fn start_node(
     files.create_dir_all(&node.data).map_err(|error| StartError::Data { path: node.data.clone(), error })?;
     format::check(&**files, &node.data, config.release.format)?;
     // Opening the index may migrate it, so the directory of another node is refused first.
-    holdfast_replica::node::Identity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
+    Identity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
     let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
     Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)
