@@ -6,7 +6,7 @@
 # make fix     format, and let clippy repair what it can
 # make manifests        render openshift/ anew (kubectl or kustomize, and helm, must be there)
 # make manifests-check  check what is rendered: schemas, restricted-v2, references
-# make golden  make the data directory of the present format anew (tests/golden), before a release
+# make golden  write the data directory of a new format into tests/golden, before its release; never overwrites one
 # make package          a .tar.gz and a .deb with a static program; PROFILE=dev makes them in minutes, of a slower one
 # make image            the container image holdfast:dev, without pulling anything; PROFILE as above
 # make compose-test     build the image and try docker-compose.yml, where there is a Docker engine
@@ -125,8 +125,8 @@ manifests-check: manifests-tools
 manifests-tools:
 	@KUBERNETES_VALIDATE="$(KUBERNETES_VALIDATE)" HELM="$(HELM)" .ci/manifests-tools
 
-# Once a format is released its directory stays as it is: a change that an older program could not read raises FORMAT in
-# replica/src/node/format.rs first.
+# A released directory never changes, so this fails if the directory exists. A change that an older program could not read
+# raises NEWEST in replica/src/node/format.rs first.
 golden: toolchain
 	cargo build --profile test --locked --workspace --all-targets
 	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture

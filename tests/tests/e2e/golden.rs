@@ -2,21 +2,25 @@
 //! everything back, byte by byte.
 //!
 //! `tests/golden/FORMAT/data.tar.gz` is the directory of a single node, `expected.json` all that its owner read from it
-//! when it was made. `make golden` makes the ones of the present format.
+//! when it was made. `make golden` writes those of the newest format, unless they exist.
+
+mod second;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use holdfast_replica::node::format::FORMAT;
+use holdfast_replica::node::format::NEWEST;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
-use holdfast_tests::cluster::{Cluster, Options, binary};
+use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN, binary};
 use holdfast_tests::failure::Failure;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+
+use crate::elsewhere::works;
 
 type Test = Result<(), Failure>;
 
@@ -41,7 +45,12 @@ fn client(cluster: &Cluster) -> Raw {
 
 async fn start(cluster: &mut Cluster) -> Test {
     cluster.node(0).start()?;
-    Ok(cluster.ready().await?)
+    // Not `ready`: the status reports a remote that cannot be reached as a problem.
+    cluster.node_ready(0).await?;
+    for group in cluster.status(0).await?.groups {
+        cluster.leader(group.id, READY_WITHIN).await?;
+    }
+    Ok(())
 }
 
 async fn stop(cluster: &mut Cluster) -> Test {
@@ -52,6 +61,18 @@ async fn stop(cluster: &mut Cluster) -> Test {
 fn tar(args: &[&str], dir: &Path) -> Test {
     let done = Command::new("tar").args(args).current_dir(dir).output()?;
     if done.status.success() { Ok(()) } else { Err(Failure::new(String::from_utf8_lossy(&done.stderr))) }
+}
+
+fn unpack(archive: &Path, into: &Cluster) -> Test {
+    tar(&["-xzf", &archive.display().to_string()], into.dir())
+}
+
+fn pack(cluster: &Cluster, archive: &Path) -> Test {
+    tar(&["--sort=name", "--owner=0", "--group=0", "-czSf", &archive.display().to_string(), "n1"], cluster.dir())
+}
+
+fn expected(dir: &Path) -> Result<Value, Failure> {
+    Ok(serde_json::from_str(&std::fs::read_to_string(dir.join("expected.json"))?)?)
 }
 
 async fn done(s3: &mut Raw, call: Call) -> Result<Reply, Failure> {
@@ -144,7 +165,7 @@ async fn fill(cluster: &Cluster) -> Test {
 }
 
 /// Everything that can be read, but for what changes by being read.
-async fn read(cluster: &Cluster) -> Result<Value, Failure> {
+async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure> {
     const HEADERS: [&str; 12] = [
         "etag",
         "content-type",
@@ -161,7 +182,7 @@ async fn read(cluster: &Cluster) -> Result<Value, Failure> {
     ];
     let mut s3 = client(cluster);
     let mut found = BTreeMap::new();
-    for bucket in BUCKETS {
+    for &bucket in BUCKETS.iter().chain(more_buckets) {
         let listing = done(&mut s3, Call::bucket(Method::GET, bucket).query("versions", "")).await?.text();
         for element in ["Version", "DeleteMarker"] {
             let of = ["Key", "VersionId", "IsLatest", "LastModified", "ETag", "Size", "StorageClass"];
@@ -234,15 +255,18 @@ fn differences(expected: &Value, found: &Value) -> Vec<String> {
 async fn opens(format: u32, program: &Path) -> Test {
     let mut cluster = node().await?;
     let dir = golden().join(format.to_string());
-    let expected: Value = serde_json::from_str(&std::fs::read_to_string(dir.join("expected.json"))?)?;
-    let archive = dir.join("data.tar.gz").display().to_string();
-    tar(&["-xzf", &archive], cluster.dir())?;
+    let expected = expected(&dir)?;
+    unpack(&dir.join("data.tar.gz"), &cluster)?;
     let data = cluster.node(0).data.display().to_string();
     let (code, said) = cluster.holdfast(0, &["verify", "--data", &data]).await?;
     assert_eq!(code, Some(0), "format {format}: {said}");
     cluster.node(0).becomes(program);
     start(&mut cluster).await?;
-    let differ = differences(&expected, &read(&cluster).await?);
+    let (_remote, more_buckets) = match format {
+        1 => (None, &[][..]),
+        _ => (Some(second::reconnect(&mut cluster, &dir).await?), &[second::REMOTE, second::MIGRATING][..]),
+    };
+    let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
     // It is a directory to work on, and what is written to it stays beside the old.
     let more = Call::object(Method::PUT, BUCKETS[1], "more").body("more");
@@ -261,7 +285,7 @@ async fn opens(format: u32, program: &Path) -> Test {
 async fn every_released_directory_is_opened_and_read() {
     let present = binary::find().expect("a program");
     let later = binary::later(&present).expect("a program of the next release");
-    for format in 1..=FORMAT {
+    for format in 1..=NEWEST {
         for program in [&present, &later] {
             if let Err(failure) = opens(format, program).await {
                 panic!("format {format}, {}: {failure}", program.display());
@@ -273,15 +297,15 @@ async fn every_released_directory_is_opened_and_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_released_directory_splits_and_its_backup_restores() -> Test {
     let (mut cluster, dir) = (node().await?, golden().join("1"));
-    let expected: Value = serde_json::from_str(&std::fs::read_to_string(dir.join("expected.json"))?)?;
-    tar(&["-xzf", &dir.join("data.tar.gz").display().to_string()], cluster.dir())?;
+    let expected = expected(&dir)?;
+    unpack(&dir.join("data.tar.gz"), &cluster)?;
     start(&mut cluster).await?;
     let place = cluster.dir().join("backups").display().to_string();
     for command in [["cluster", "split", "1"], ["cluster", "split", "2"], ["backup", "create", &place]] {
         let (code, said) = cluster.holdfast(0, &command).await?;
         assert_eq!(code, Some(0), "{said}");
     }
-    assert_eq!(differences(&expected, &read(&cluster).await?), Vec::<String>::new());
+    assert_eq!(differences(&expected, &read(&cluster, &[]).await?), Vec::<String>::new());
     stop(&mut cluster).await?;
     let node = cluster.node(0);
     node.wipe()?;
@@ -292,32 +316,66 @@ async fn the_first_released_directory_splits_and_its_backup_restores() -> Test {
     cluster.node(0).start()?;
     cluster.node_ready(0).await?;
     assert_eq!(cluster.status(0).await?.groups.len(), 5);
-    assert_eq!(differences(&expected, &read(&cluster).await?), Vec::<String>::new());
+    assert_eq!(differences(&expected, &read(&cluster, &[]).await?), Vec::<String>::new());
     stop(&mut cluster).await
 }
 
-/// `make golden`
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it makes the directory of the present format anew"]
-async fn make() {
-    let make = async || -> Test {
-        let mut cluster = node().await?;
-        start(&mut cluster).await?;
-        fill(&cluster).await?;
-        // As it comes back from the disk.
-        stop(&mut cluster).await?;
-        start(&mut cluster).await?;
-        let expected = read(&cluster).await?;
-        stop(&mut cluster).await?;
-        let dir = golden().join(FORMAT.to_string());
-        std::fs::create_dir_all(&dir)?;
-        std::fs::write(dir.join("expected.json"), serde_json::to_string_pretty(&expected)? + "\n")?;
-        let archive = dir.join("data.tar.gz").display().to_string();
-        tar(&["--sort=name", "--owner=0", "--group=0", "-czSf", &archive, "n1"], cluster.dir())?;
-        println!("{archive}: {} bytes", std::fs::metadata(&archive)?.len());
-        Ok(())
+async fn the_migration_in_the_second_released_directory_finishes() -> Test {
+    let (mut cluster, dir) = (node().await?, golden().join("2"));
+    unpack(&dir.join("data.tar.gz"), &cluster)?;
+    second::check_files(&mut cluster)?;
+    start(&mut cluster).await?;
+    let mut remote = second::reconnect(&mut cluster, &dir).await?;
+    let finish = async {
+        works(&mut cluster, &["migrate", second::MIGRATING], "").await?;
+        works(&mut cluster, &["migrate", "finish", second::MIGRATING], "").await
     };
-    if let Err(failure) = make().await {
-        panic!("{failure}");
+    assert_eq!(tokio::time::timeout(Duration::from_secs(90), finish).await??["stage"], "finished");
+    remote.node(0).kill();
+    let mut expected = expected(&dir)?;
+    expected.as_object_mut().expect("a map").retain(|name, _| !name.starts_with(second::REMOTE));
+    assert_eq!(differences(&expected, &read(&cluster, &[second::MIGRATING]).await?), Vec::<String>::new());
+    stop(&mut cluster).await
+}
+
+/// Writes the files of the newest format into `dir`, which must not exist.
+async fn write(dir: &Path) -> Test {
+    if dir.exists() {
+        let advice = "a released directory never changes; delete it only if its format was never released";
+        return Err(Failure::new(format!("{} exists: {advice}", dir.display())));
     }
+    let (mut cluster, mut remote) = (node().await?, node().await?);
+    start(&mut cluster).await?;
+    start(&mut remote).await?;
+    fill(&cluster).await?;
+    let _front = second::begin_migration(&mut cluster, &remote).await?;
+    second::split(&cluster).await?;
+    // As it comes back from the disk.
+    stop(&mut cluster).await?;
+    start(&mut cluster).await?;
+    let expected = read(&cluster, &[second::REMOTE, second::MIGRATING]).await?;
+    second::disconnect(&mut cluster, &remote).await?;
+    stop(&mut cluster).await?;
+    stop(&mut remote).await?;
+    second::check_files(&mut cluster)?;
+    std::fs::create_dir(dir)?;
+    std::fs::write(dir.join("expected.json"), serde_json::to_string_pretty(&expected)? + "\n")?;
+    pack(&cluster, &dir.join("data.tar.gz"))?;
+    pack(&remote, &dir.join("remote.tar.gz"))
+}
+
+#[tokio::test]
+async fn an_existing_directory_is_never_overwritten() -> Test {
+    let dir = tempfile::tempdir()?;
+    let refusal = write(dir.path()).await.unwrap_err().to_string();
+    assert!(refusal.contains("a released directory never changes"), "{refusal}");
+    assert_eq!(std::fs::read_dir(dir.path())?.count(), 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make golden` runs it: it writes into the repository"]
+async fn make() {
+    write(&golden().join(NEWEST.to_string())).await.unwrap_or_else(|failure| panic!("{failure}"));
 }

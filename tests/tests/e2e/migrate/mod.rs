@@ -2,7 +2,7 @@
 
 mod endings;
 mod failures;
-mod front;
+pub mod front;
 mod load;
 mod objects;
 mod twin;
