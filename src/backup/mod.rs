@@ -14,6 +14,7 @@
 mod create;
 mod directory;
 mod manifest;
+mod order;
 pub mod progress;
 mod remove;
 mod restore;

@@ -15,7 +15,7 @@ use super::create::Chunks;
 use super::manifest::{self, Manifest};
 use super::store::Store;
 use super::trailer::CheckedFile;
-use super::{BackupError, progress};
+use super::{BackupError, order, progress};
 
 /// There while something is removed.
 const MARK: &str = "removing";
@@ -27,7 +27,7 @@ const PARALLEL: usize = 8;
 pub enum Choose {
     /// These backups, or what was left of ones that were broken off.
     Named(Vec<String>),
-    /// All but so many of the newest.
+    /// All but so many of the newest of each cluster.
     AllBut(usize),
 }
 
@@ -46,10 +46,10 @@ pub struct Removed {
 ///
 /// # Errors
 /// [`BackupError::Unfinished`] while another backup is being made; nothing was removed then.
-pub async fn remove(store: &dyn Store, choose: &Choose) -> Result<Removed, BackupError> {
+pub async fn remove(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<Removed, BackupError> {
     manifest::check(store, false).await?;
     mark(store).await?;
-    let removed = under_mark(store, choose).await;
+    let removed = under_mark(store, choose, now_ms).await;
     store.remove(MARK).await?;
     removed
 }
@@ -65,7 +65,7 @@ async fn mark(store: &dyn Store) -> Result<(), BackupError> {
     Ok(writer.finish().await?)
 }
 
-async fn under_mark(store: &dyn Store, choose: &Choose) -> Result<Removed, BackupError> {
+async fn under_mark(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<Removed, BackupError> {
     let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (path, _) in store.list("backups/").await? {
         if let Some((name, _)) = path.strip_prefix("backups/").and_then(|rest| rest.split_once('/')) {
@@ -80,10 +80,7 @@ async fn under_mark(store: &dyn Store, choose: &Choose) -> Result<Removed, Backu
             }
             names.iter().cloned().collect()
         }
-        Choose::AllBut(keep) => {
-            let old = manifests.len().saturating_sub(*keep);
-            manifests[..old].iter().map(|manifest| manifest.name.clone()).collect()
-        }
+        Choose::AllBut(keep) => order::expired(&manifests, *keep, now_ms),
     };
     let whole = |name: &str| manifests.iter().any(|manifest| manifest.name == name);
     if let Some(unfinished) = files.keys().find(|name| !whole(name) && !go.contains(*name)) {
@@ -179,7 +176,7 @@ mod tests {
     async fn old_ones_go_and_one_that_is_being_made_is_left_in_peace() {
         let dir = tempfile::tempdir().unwrap();
         let store = Directory::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
-        assert!(matches!(remove(&store, &Choose::AllBut(1)).await, Err(BackupError::Empty(_))));
+        assert!(matches!(remove(&store, &Choose::AllBut(1), 9).await, Err(BackupError::Empty(_))));
         manifest::check(&store, true).await.unwrap();
         for (at, name) in ["one", "two", "three"].into_iter().enumerate() {
             backup(&store, name, at as u64).await;
@@ -187,23 +184,23 @@ mod tests {
         put(&store, "blobs/ab/abcd", vec![0; 10]).await;
         // Rows and no manifest: it may count on that blob.
         put(&store, &manifest::group_path("four", 0), vec![]).await;
-        let refused = remove(&store, &Choose::AllBut(1)).await.unwrap_err();
+        let refused = remove(&store, &Choose::AllBut(1), 9).await.unwrap_err();
         assert!(matches!(&refused, BackupError::Unfinished(name) if name == "four"), "{refused}");
         assert!(!is_under_way(&store).await.unwrap());
         assert_eq!(names(&store).await.len(), 3);
         assert!(store.read("blobs/ab/abcd").await.unwrap().is_some());
 
-        let gone = remove(&store, &Choose::Named(vec!["four".to_owned(), "two".to_owned()])).await.unwrap();
+        let gone = remove(&store, &Choose::Named(vec!["four".to_owned(), "two".to_owned()]), 9).await.unwrap();
         assert_eq!((gone.backups, gone.blobs, gone.bytes), (vec!["four".to_owned(), "two".to_owned()], 1, 10));
         assert_eq!(names(&store).await, ["one", "three"]);
-        let none = remove(&store, &Choose::Named(vec!["two".to_owned()])).await.unwrap_err();
+        let none = remove(&store, &Choose::Named(vec!["two".to_owned()]), 9).await.unwrap_err();
         assert!(matches!(none, BackupError::NoSuchBackup(_)));
-        assert_eq!(remove(&store, &Choose::AllBut(1)).await.unwrap().backups, ["one"]);
-        assert_eq!(remove(&store, &Choose::AllBut(1)).await.unwrap(), Removed::default());
+        assert_eq!(remove(&store, &Choose::AllBut(1), 9).await.unwrap().backups, ["one"]);
+        assert_eq!(remove(&store, &Choose::AllBut(1), 9).await.unwrap(), Removed::default());
         // Damaged rows of what stays stop everything.
         put(&store, &manifest::group_path("three", 0), vec![7; 60]).await;
         put(&store, "blobs/ab/abce", vec![0; 10]).await;
-        let damaged = remove(&store, &Choose::AllBut(1)).await.unwrap_err();
+        let damaged = remove(&store, &Choose::AllBut(1), 9).await.unwrap_err();
         assert!(matches!(damaged, BackupError::Damaged { .. } | BackupError::Rows { .. }), "{damaged}");
         assert!(RealFiles.open(&dir.path().join("blobs/ab/abce"), holdfast_replica::file::Open::Read).is_ok());
     }

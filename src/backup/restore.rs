@@ -17,7 +17,7 @@ use super::create::Chunks;
 use super::manifest::{self, Manifest};
 use super::store::Store;
 use super::trailer::CheckedFile;
-use super::{BackupError, progress};
+use super::{BackupError, order, progress};
 use crate::process::lock::DataLock;
 
 /// Blobs under way at once.
@@ -49,7 +49,9 @@ pub async fn restore(
     manifest::check(store, false).await?;
     let manifest = match name {
         Some(name) => Manifest::load(store, name).await?,
-        None => manifest::list(store).await?.pop().ok_or_else(|| BackupError::Empty(store.url().to_owned()))?,
+        None => order::newest(&manifest::list(store).await?, seams.clock.unix_millis())
+            .cloned()
+            .ok_or_else(|| BackupError::Empty(store.url().to_owned()))?,
     };
     let _lock = DataLock::take(&*files, &config.data)?;
     let path = config.data.join("index");

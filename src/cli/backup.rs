@@ -76,7 +76,7 @@ pub fn command() -> Command {
                         .value_name("N")
                         .required(true)
                         .value_parser(clap::value_parser!(u64).range(1..=100_000))
-                        .help("How many stay"),
+                        .help("Number of backups to keep for each cluster"),
                 ),
         )
 }

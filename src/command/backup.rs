@@ -37,7 +37,8 @@ pub fn run(action: BackupAction, json: bool, flags: Flags) -> Done {
                 print(json, &found, |found| found.iter().map(|made| line(made) + "\n").collect());
             }
             BackupAction::Remove(place, choose) => {
-                let removed = backup::remove(&*open(&place)?, &choose).await.map_err(failed)?;
+                let now_ms = Seams::real().clock.unix_millis();
+                let removed = backup::remove(&*open(&place)?, &choose, now_ms).await.map_err(failed)?;
                 print(json, &removed, |removed| {
                     let went = match &removed.backups[..] {
                         [] => "no backup".to_owned(),
