@@ -28,7 +28,10 @@ pub const ROUTES: &[Route] = &[
         right: Right::Nobody,
         about: "Remove no object's bytes for so long, so that what a cut names can be fetched",
         command: "backup create",
-        query: &[],
+        query: &[(
+            "id",
+            "A number that identifies the backup: the request then replaces its hold, and 0 seconds release it",
+        )],
         body: Some(SchemaGenerator::subschema_for::<Hold>),
         answer: Answer::Nothing,
         handle: |context, ask| hold(context, ask).boxed(),
@@ -66,8 +69,12 @@ pub struct Hold {
 }
 
 async fn hold(context: Arc<Context>, ask: Ask) -> Response<Content> {
+    // The id is in the query because earlier releases ignore unknown parameters but refuse unknown fields.
+    let Ok(backup) = ask.query("id").map(|id| id.parse()).transpose() else {
+        return error(StatusCode::BAD_REQUEST, "id must be an unsigned 64-bit number");
+    };
     match ask.body() {
-        Ok(Hold { seconds }) => done(context.cluster.hold_blobs(seconds.saturating_mul(1000)).await),
+        Ok(Hold { seconds }) => done(context.cluster.hold_blobs(backup, seconds.saturating_mul(1000)).await),
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
     }
 }

@@ -12,6 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_replica::index::transplant::Ranges;
 use holdfast_replica::index::{IndexError, transplant};
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -19,14 +20,12 @@ use time::macros::format_description;
 use super::manifest::{self, Group, Manifest};
 use super::store::Store;
 use super::trailer::Trailer;
-use super::{BackupError, progress, remove};
+use super::{BackupError, hold, progress, remove};
 use crate::admin::backup::{Hold, INDEX};
 use crate::command::client::{AdminClient, ClientError};
 
 /// Blobs under way at once.
 const PARALLEL: usize = 8;
-/// Nodes keep their blobs for so long at a time, and are asked again three times as often.
-const HOLD_SECONDS: u32 = 600;
 /// A split that has begun is over, and shown to everybody, after so long.
 const SPLIT_WITHIN: Duration = Duration::from_secs(2);
 /// How often a stream is begun that breaks off.
@@ -35,26 +34,11 @@ const ATTEMPTS: usize = 3;
 const CHUNK_MAX: usize = 64 << 20;
 
 /// Makes a backup of the cluster behind `client`.
-pub async fn create(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Manifest, BackupError> {
+pub async fn create(client: &AdminClient, store: &dyn Store, seams: &Seams) -> Result<Manifest, BackupError> {
     manifest::check(store, true).await?;
-    hold(client).await?;
-    let holding = async {
-        loop {
-            tokio::time::sleep(Duration::from_secs(u64::from(HOLD_SECONDS) / 3)).await;
-            hold(client).await?;
-        }
-    };
-    tokio::select! {
-        made = make_whole(client, store, now_ms) => made,
-        error = holding => match error {
-            Ok(never) => never,
-            Err(error) => Err(error),
-        },
-    }
-}
-
-async fn hold(client: &AdminClient) -> Result<(), BackupError> {
-    Ok(client.post("/v1/backup/hold", &Hold { seconds: HOLD_SECONDS }).await?)
+    let path = format!("/v1/backup/hold?id={}", seams.random.next_u128() as u64);
+    let hold = async |seconds| client.post(&path, &Hold { seconds }).await.map_err(BackupError::from);
+    hold::during(hold, make_whole(client, store, seams.clock.unix_millis())).await
 }
 
 /// A shard may have been split while its nodes were being asked to hold back; none is as long as they do.

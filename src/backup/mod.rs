@@ -13,6 +13,7 @@
 
 mod create;
 mod directory;
+mod hold;
 mod manifest;
 mod order;
 pub mod progress;

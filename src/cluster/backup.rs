@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::join_all;
 use holdfast_cluster::membership::{Link, View};
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::request::{Request, Response};
+use holdfast_wire::request::{AtEnd, Request, Response};
 use holdfast_wire::service::{Answer, Body};
 use tokio::time::Instant;
 
@@ -34,13 +34,15 @@ impl Cluster {
         }
     }
 
-    /// Has every living node keep its blobs for so long.
-    pub async fn hold_blobs(&self, for_ms: u32) -> Result<(), OperationError> {
+    /// Has every living node keep its blobs for so long. 0 ms releases the hold of `backup`.
+    pub async fn hold_blobs(&self, backup: Option<u64>, for_ms: u32) -> Result<(), OperationError> {
         self.heard()?;
         let hold = |view: Arc<View>| async move {
             let living = view.nodes().filter(|node| node.alive(Instant::now()));
-            let asked: Vec<_> = living.map(|node| ask(&node.link, BackupRequest::Hold { for_ms })).collect();
-            try_join_all(asked).await.map(drop)
+            let request = BackupRequest::Hold { for_ms, backup: AtEnd(backup) };
+            let asked: Vec<_> = living.map(|node| ask(&node.link, request.clone())).collect();
+            // A node that fails must not keep a release from reaching the others.
+            join_all(asked).await.into_iter().try_for_each(|answer| answer.map(drop))
         };
         let held = self.router.until_answered(Instant::now() + AGAIN_FOR, hold).await;
         held.map_err(|error| OperationError::of(GroupId::ROOT, error))

@@ -25,8 +25,7 @@ pub fn run(action: BackupAction, json: bool, flags: Flags) -> Done {
             BackupAction::Create(place) => {
                 let client = admin(flags)?;
                 let store = open(&place)?;
-                let now_ms = Seams::real().clock.unix_millis();
-                let made = backup::create(&client, &*store, now_ms).await.map_err(failed)?;
+                let made = backup::create(&client, &*store, &Seams::real()).await.map_err(failed)?;
                 print(json, &made, |made| {
                     let (copied, bytes) = (made.copied_blobs, made.copied_bytes);
                     format!("{} ({copied} blobs of {bytes} bytes copied)\n", line(made))

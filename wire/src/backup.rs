@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{BlobId, GroupId};
+use crate::request::AtEnd;
 
 /// One request of a backup. Any member answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,5 +26,25 @@ pub enum BackupRequest {
     Hold {
         /// Milliseconds; at most 15 minutes are granted.
         for_ms: u32,
+        /// The backup. With an id, the request replaces that backup's hold, so 0 ms releases it. Without one, and on nodes
+        /// that predate the field, a hold only grows.
+        backup: AtEnd<u64>,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::Request;
+    use crate::transport::{decode, encode};
+
+    #[test]
+    fn the_id_of_a_hold_comes_behind_all_that_earlier_releases_read() {
+        let hold = |backup| Request::Backup(BackupRequest::Hold { for_ms: 7, backup: AtEnd(backup) });
+        let named = encode(&hold(Some(9)));
+        let (earlier, added) = named.split_at(named.len() - 2);
+        assert!(earlier.ends_with(&[2, 7]) && added == [1, 9], "{named:?}");
+        assert_eq!(decode::<Request>(earlier), Ok(hold(None)));
+        assert_eq!(decode::<Request>(&named), Ok(hold(Some(9))));
+    }
 }

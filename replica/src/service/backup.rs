@@ -22,8 +22,12 @@ pub async fn backup(host: &Arc<Host>, request: BackupRequest, deadline: Instant)
     match request {
         BackupRequest::Cut { group } => cut(host, group, deadline).await,
         BackupRequest::Blob { group, blob } => whole_blob(host, group, blob).await,
-        BackupRequest::Hold { for_ms } => {
-            host.tasks().hold.extend(Instant::now() + Duration::from_millis(for_ms.into()).min(HOLD_MAX));
+        BackupRequest::Hold { for_ms, backup } => {
+            let until = Instant::now() + Duration::from_millis(for_ms.into()).min(HOLD_MAX);
+            match backup.0 {
+                Some(backup) => host.tasks().hold.set(backup, until),
+                None => host.tasks().hold.extend(until),
+            }
             Ok((Response::Done, Body::empty()))
         }
     }

@@ -39,23 +39,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// How long one look may propose commands that let go of objects.
 const FORGET_FOR: Duration = Duration::from_secs(10);
 
-/// Until when no blob is removed, for a backup.
-#[derive(Debug, Default)]
-pub struct Hold(parking_lot::Mutex<Option<Instant>>);
-
-impl Hold {
-    /// What was granted before stays granted.
-    pub fn extend(&self, until: Instant) {
-        let mut held = self.0.lock();
-        *held = (*held).max(Some(until));
-    }
-
-    /// Whether a backup still needs blobs that nothing names any more.
-    pub fn lasts(&self) -> bool {
-        self.0.lock().is_some_and(|until| Instant::now() < until)
-    }
-}
-
 /// What was reclaimed since the start.
 #[derive(Debug, Default)]
 pub struct Collected {

@@ -22,6 +22,7 @@ pub(crate) mod each;
 pub mod engine;
 pub mod full;
 pub mod heir;
+pub mod hold;
 pub mod invite;
 pub mod lifecycle;
 pub mod members;
@@ -49,7 +50,7 @@ use crate::node::Host;
 pub(crate) struct Tasks {
     pub balancing: plan::Balancing,
     pub collected: collect::Collected,
-    pub hold: collect::Hold,
+    pub hold: hold::Hold,
     pub lifecycle: lifecycle::Done,
     pub repair: repair::Repair,
     pub root_changed: Notify,

@@ -264,3 +264,26 @@ fn walk(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     entries.flat_map(|path| if path.is_dir() { walk(&path) } else { vec![path] }).collect()
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_split_does_not_wait_for_a_backup_that_has_ended() {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
+        let mut s3 = client(cluster, 0);
+        s3.call(Call::bucket(Method::PUT, "photos")).await?;
+        for i in 0..8 {
+            put(&mut s3, &mut Objects::new(), "photos", format!("d{i}/k"), vec![7]).await?;
+        }
+        let place = cluster.dir().join("backups");
+        let create = ["backup", "create", &place.display().to_string()];
+        holdfast(cluster, 0, &create).await?;
+        // The next one fails after it has taken its hold.
+        std::fs::write(place.join("removing"), "")?;
+        assert!(holdfast(cluster, 0, &create).await.unwrap_err().to_string().contains("being removed"));
+        // Half of the lease: the holds were released, they did not expire.
+        let split = cluster.holdfast(0, &["cluster", "split", "1"]);
+        let (code, said) = tokio::time::timeout(Duration::from_secs(30), split).await??;
+        assert_eq!(code, Some(0), "{said}");
+        Ok(())
+    })
+    .await;
+}

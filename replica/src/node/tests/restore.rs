@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Buf;
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::condition::WriteCondition;
-use holdfast_wire::request::DeleteKey;
+use holdfast_wire::request::{AtEnd, DeleteKey};
 
 use super::*;
 use crate::index::transplant;
@@ -189,7 +189,7 @@ async fn blobs_are_kept_while_a_backup_holds_them() {
     let bucket = cluster.create_bucket("photos").await;
     let blob = cluster.put_blob(bucket.id, "a/large", Bytes::from(vec![7; 200_000])).await;
     let group = cluster.shard_of(bucket.id, &"a/large".parse().unwrap());
-    let hold = || cluster.backup(0, BackupRequest::Hold { for_ms: 6_000 });
+    let hold = || cluster.backup(0, BackupRequest::Hold { for_ms: 6_000, backup: AtEnd(None) });
     hold().await.unwrap();
     cluster.delete(bucket.id, "a/large").await;
     let ask = || cluster.backup(0, BackupRequest::Blob { group, blob });
@@ -201,4 +201,21 @@ async fn blobs_are_kept_while_a_backup_holds_them() {
     // It is let go of, and its bytes go.
     sleep(Duration::from_secs(12)).await;
     assert!(ask().await.is_err(), "without a hold it is reclaimed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_releases_its_own_hold_and_no_other() {
+    let cluster = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
+    let held = async |backup, for_ms| {
+        cluster.backup(0, BackupRequest::Hold { for_ms, backup: AtEnd(backup) }).await.unwrap();
+        cluster.host(0).tasks().hold.lasts()
+    };
+    assert!(held(Some(1), 60_000).await && held(Some(2), 60_000).await);
+    assert!(held(Some(1), 0).await, "the second backup still runs");
+    assert!(!held(Some(2), 0).await);
+    assert!(held(None, 5_000).await);
+    assert!(held(Some(1), 0).await && held(None, 0).await, "the backup of an earlier release may still run");
+    assert!(held(Some(3), 5_000).await);
+    sleep(Duration::from_secs(5)).await;
+    assert!(!cluster.host(0).tasks().hold.lasts(), "holds that are not renewed expire");
 }
