@@ -90,14 +90,16 @@ fn uploads(rows: Rows<'_>, names: &impl Fn(&[Piece]) -> bool) -> Result<Vec<Name
 }
 
 impl Index {
-    /// Gives the group other `members`, and where it is root, another state without a split under way;
-    /// shares of quotas are handed out anew. On disk
-    /// when this returns, all or nothing. Repeating it does no harm.
-    pub fn take_over(&self, members: &[u8], change: impl FnOnce(&mut Root)) -> Result<(), IndexError> {
+    /// Moves the group to a later `position` with other `members`, and gives root another state without a split under way.
+    /// Shares of quotas are handed out again. On disk when this returns, all or nothing. Repeating it does no harm.
+    pub fn take_over(&self, position: Position, members: &[u8], change: impl FnOnce(&mut Root)) -> Result<(), IndexError> {
         let prefix = key::generation(self.0.group, self.0.state.read().generation);
         let whole = |suffix: &[u8]| [&prefix[..], suffix].concat();
         let put = |table, value| Mutation::Put(Space::Records, whole(&key::table(table)), value);
-        let mut batch = vec![put(Table::Membership, record::encode_opaque(members))];
+        let mut batch = vec![
+            put(Table::Membership, record::encode_opaque(members)),
+            put(Table::Applied, record::encode(&Progress { position: Some(position), hash: self.applied().hash })),
+        ];
         if let Some(root) = self.root() {
             let mut root = (*root).clone();
             change(&mut root);

@@ -73,14 +73,13 @@ pub fn ranges(chunk: &Bytes) -> Result<Option<Ranges>, IndexError> {
 /// Rows on their way into an empty index.
 pub struct Transplant {
     installer: Installer,
-    position: Option<Position>,
-    applied: Option<Bytes>,
+    progress: Option<Progress>,
 }
 
 impl Transplant {
     /// Into `index`, which nobody uses yet.
     pub fn new(index: &Index) -> Self {
-        Self { installer: index.install(), position: None, applied: None }
+        Self { installer: index.install(), progress: None }
     }
 
     /// Takes a chunk; `change` alters root's own state, where it comes by.
@@ -90,9 +89,7 @@ impl Transplant {
             let (space, suffix, value): Row = row?;
             let is = |table| space == Space::Records && suffix[..] == key::table(table)[..];
             if is(Table::Applied) {
-                let progress: Progress = read(&suffix, record::decode(&value))?;
-                self.position = Some(progress.position.ok_or(IndexError::BrokenSnapshot)?);
-                self.applied = Some(value);
+                self.progress = Some(read(&suffix, record::decode(&value))?);
             } else if is(Table::Root) {
                 let mut root: Root = read(&suffix, record::decode(&value))?;
                 change(&mut root);
@@ -117,15 +114,21 @@ impl Transplant {
         self.installer.form()
     }
 
-    /// Puts the rows in force, on disk when this returns, with the membership that `members` encodes for the position
-    /// of the cut; that position.
+    /// Puts the rows in force, on disk when this returns, at the log index that `start` gives for that of the cut and
+    /// with the membership that `members` encodes. Returns the new position.
     ///
     /// # Errors
     /// [`IndexError::BrokenSnapshot`] when the rows have no end.
-    pub fn finish(mut self, members: impl FnOnce(Position) -> Bytes) -> Result<Position, IndexError> {
-        let (Some(position), Some(applied)) = (self.position, self.applied) else {
+    pub fn finish(
+        mut self,
+        start: impl FnOnce(u64) -> u64,
+        members: impl FnOnce(Position) -> Bytes,
+    ) -> Result<Position, IndexError> {
+        let Some(Progress { position: Some(cut), hash }) = self.progress else {
             return Err(IndexError::BrokenSnapshot);
         };
+        let position = Position { index: start(cut.index), ..cut };
+        let applied = record::encode(&Progress { position: Some(position), hash });
         let mut last = chunk::begin(applied.len());
         let membership = record::encode_opaque(&members(position));
         chunk::put_row(&mut last, Space::Records, &key::table(Table::Membership), &membership);

@@ -12,6 +12,7 @@ mod identity;
 mod leave;
 mod lives;
 mod load;
+mod log_start;
 mod restore;
 mod rollback;
 mod salvage;

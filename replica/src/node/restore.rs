@@ -1,8 +1,8 @@
 //! A data directory made of a backup: the first node of a new cluster, which holds everything. The next nodes join it as
 //! they join any cluster.
 //!
-//! Each group goes on at the log index at which it was cut: indexes, and with them version numbers and the numbers of
-//! inline bodies, never repeat. The cluster and the node get ids that were never in use, so that nothing of the old
+//! Each group continues at a log index that no earlier cluster has used (`log_start`), so version ids and the numbers
+//! of inline bodies never repeat. The cluster and the node get ids that were never in use, so that nothing of the old
 //! cluster takes this one for its own. The directory's stamp is written last: a restore that was broken off leaves a
 //! directory that no node starts on.
 
@@ -15,7 +15,7 @@ use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 
 use super::format::{Format, FormatError};
-use super::{Identity, IdentityError, NodeConfig, log_salt};
+use super::{Identity, IdentityError, NodeConfig, log_salt, log_start};
 use crate::blob::{BlobError, BlobStore, BlobWriter};
 use crate::file::Files;
 use crate::index::engine::Engine;
@@ -83,6 +83,7 @@ pub enum RestoreError {
 /// A restore under way.
 pub struct Restore {
     config: NodeConfig,
+    seams: Seams,
     files: Arc<dyn Files>,
     format: Format,
     engine: Arc<dyn Engine>,
@@ -115,7 +116,7 @@ impl Restore {
         let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
         let cluster = ClusterId(seams.random.next_u128());
         let format = Format::open(files.clone(), config.data.clone(), config.secret.clone())?;
-        Ok(Self { config, files, format, engine, log, blobs, cluster, node: None, groups: Vec::new(), current: None })
+        Ok(Self { config, seams: seams.clone(), files, format, engine, log, blobs, cluster, node: None, groups: Vec::new(), current: None })
     }
 
     /// Begins a group; root comes first. Its rows follow, chunk by chunk, until [`end_group`](Self::end_group).
@@ -146,7 +147,8 @@ impl Restore {
         };
         let data_error = |source| RestoreError::Data { path: self.config.data.clone(), source };
         self.format.need(transplant.form().into()).map_err(data_error)?;
-        let position = transplant.finish(members).map_err(|source| RestoreError::Rows { group, source })?;
+        let start = |cut| log_start::after(cut, &self.seams);
+        let position = transplant.finish(start, members).map_err(|source| RestoreError::Rows { group, source })?;
         let log = self.log.group(group);
         log.purge(position);
         // The id is the highest of all: its vote is behind whatever the old members voted for in that term.

@@ -22,7 +22,7 @@ use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
 use super::restore::settle;
-use super::{Identity, IdentityError, NodeConfig, log_salt, stray};
+use super::{Identity, IdentityError, NodeConfig, log_salt, log_start, stray};
 use crate::blob::{BlobError, BlobStore};
 use crate::file::{self, Files};
 use crate::index::command::{Command, Envelope, Outcome};
@@ -32,9 +32,6 @@ use crate::log::{Log, LogError, LogOptions};
 use crate::position::{Ballot, Position};
 use crate::raft::types::{self, Members};
 
-/// Where a group begins of which nothing is left: behind every index that it can have reached, for version numbers never
-/// repeat.
-const BEGINNING: u64 = 1 << 40;
 /// Blobs looked up in one go.
 const PAGE: usize = 1000;
 /// Bytes of log read at once.
@@ -191,6 +188,12 @@ impl Salvage {
         let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
         let map = self.settle_splits(root.layout.map.clone())?;
+        let mut held = BTreeMap::new();
+        for place in &map.groups {
+            held.extend(self.applied(place.group, true)?.map(|index| (place.group, index)));
+        }
+        let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
+        let start = log_start::after(highest.unwrap_or(0), &self.seams);
         let mut lost = Vec::new();
         // Root comes last: the map in it says what else there is to do, should this be interrupted.
         for place in map.groups.iter().rev() {
@@ -198,19 +201,19 @@ impl Salvage {
             let failed = |source| SalvageError::Index { group, source };
             let only = BTreeSet::from([node]);
             let members = |at| Members { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
-            let position = match self.applied(group, true)? {
+            let position = match held.remove(&group) {
                 Some(index) => {
                     lost.extend(self.let_go_of_lost(&index).await?);
-                    let position = index.applied().position.unwrap_or_default();
+                    let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
                     let change = |root: &mut Root| {
                         root.layout.map = map.clone();
                         settle(root, &self.config, cluster);
                     };
-                    index.take_over(&members(position), change).map_err(failed)?;
+                    index.take_over(position, &members(position), change).map_err(failed)?;
                     position
                 }
                 None => {
-                    let position = Position { term: 1, node, index: BEGINNING };
+                    let position = Position { term: 1, node, index: start };
                     let index = Index::open(self.engine.clone(), group).map_err(failed)?;
                     index.begin_empty(position, &members(position)).map_err(failed)?;
                     position
@@ -285,7 +288,8 @@ impl Salvage {
             }
         }
         let held = match index.applied().position {
-            Some(position) => position.index != BEGINNING,
+            // A group that an interrupted salvage began empty has applied no entry.
+            Some(_) => index.applied().hash != 0,
             // Nothing of it was known to be committed yet.
             None => state.last.is_some() && log.first_index() == 0,
         };

@@ -217,7 +217,7 @@ fn of_two_workers_one_saves_and_a_salvage_forgets_how_far_it_was() {
         let outcome = side.apply(Command::Root(RootCommand::ChangeMove(change)));
         assert_eq!(outcome == Outcome::RootRefused(RootRefusal::Changed), refused);
     }
-    side.index.take_over(&[], |_| ()).unwrap();
+    side.index.take_over(side.index.applied().position.unwrap(), &[], |_| ()).unwrap();
     let after = side.index.reader().moves(None).unwrap().remove(0);
     assert_eq!((after.origin.stage, after.copied), (Stage::Copying, Cursor::Start));
 }

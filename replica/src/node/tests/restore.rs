@@ -1,6 +1,6 @@
 //! A cut of a running cluster, and another cluster made of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Buf;
 use holdfast_wire::backup::BackupRequest;
@@ -84,6 +84,15 @@ impl Cluster {
         }
     }
 
+    /// A single node that runs on a backup.
+    async fn restored(kept: &Kept) -> Self {
+        let mut cluster = Self::empty(1, 1);
+        cluster.restore(0, kept).await.expect("the backup is whole");
+        cluster.start_node(0).await;
+        cluster.whole_again(1).await;
+        cluster
+    }
+
     async fn restore(&self, at: usize, kept: &Kept) -> Result<u64, RestoreError> {
         let config = NodeConfig {
             name: name(at),
@@ -160,6 +169,24 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
     }
     let other = new.create_bucket("others").await;
     assert!(other.id > bucket.id, "bucket ids go on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_version_id_repeats_however_often_a_backup_is_restored() {
+    let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
+    let bucket = old.create_bucket("photos").await;
+    let kept = old.keep(0).await;
+    let mut used = BTreeSet::new();
+    let mut write = async |cluster: &Cluster| {
+        for _ in 0..8 {
+            let index = cluster.put(bucket.id, "d/k", b"bytes").await;
+            assert!(used.insert(index), "{index} was used before");
+        }
+    };
+    write(&old).await;
+    for _ in 0..2 {
+        write(&Cluster::restored(&kept).await).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -147,6 +147,23 @@ async fn it_is_refused_who_still_runs_and_an_interrupted_one_is_repeated() {
     assert_eq!(cluster.get(0, bucket.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"old"[..]));
 }
 
+#[tokio::test(start_paused = true)]
+async fn version_ids_that_the_survivor_never_saw_do_not_repeat() {
+    let mut cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await;
+    cluster.whole_again(3).await;
+    cluster.stop_node(0).await;
+    let mut newest = 0;
+    for _ in 0..30 {
+        newest = cluster.put(bucket.id, "d/k", b"unseen").await;
+    }
+    cluster.lose_others();
+    cluster.salvage(0).await;
+    cluster.start_node(0).await;
+    cluster.whole_again(1).await;
+    assert!(cluster.put(bucket.id, "d/k", b"new").await > newest);
+}
+
 impl Cluster {
     fn lose_others(&mut self) {
         for at in 1..self.nodes.len() {
