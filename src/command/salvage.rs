@@ -52,6 +52,7 @@ struct Gone {
     key: String,
     version: Option<String>,
     upload: bool,
+    deleted: bool,
 }
 
 impl From<Remains> for Report {
@@ -69,8 +70,8 @@ impl From<Remains> for Report {
 }
 
 impl From<Lost> for Gone {
-    fn from(Lost { bucket, key, version, upload }: Lost) -> Self {
-        Self { bucket, key: key.as_str().to_owned(), version, upload }
+    fn from(Lost { bucket, key, version, upload, deleted }: Lost) -> Self {
+        Self { bucket, key: key.as_str().to_owned(), version, upload, deleted }
     }
 }
 
@@ -98,9 +99,13 @@ impl Report {
     /// What became of it.
     fn outcome(&self, config: &Config) -> String {
         let mut text = String::new();
-        for Gone { bucket, key, version, upload } in &self.lost {
+        for Gone { bucket, key, version, upload, deleted } in &self.lost {
             let version = version.as_ref().map_or(String::new(), |version| format!(" version {version}"));
-            let what = if *upload { "open upload" } else { "object" };
+            let what = match (upload, deleted) {
+                (true, _) => "open upload",
+                (_, true) => "deleted object",
+                _ => "object",
+            };
             text += &format!("lost: {what} {bucket}/{key}{version}: its bytes had not come here\n");
         }
         text + &format!(

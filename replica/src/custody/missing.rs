@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::group::Group;
-use crate::index::{Index, Name};
+use crate::index::{Index, Name, Named};
 use crate::node::Host;
 
 /// The least time between two scans of one shard.
@@ -59,17 +59,15 @@ pub(super) async fn objects(host: &Host, group: &Group, blobs: BTreeSet<BlobId>)
 
 fn describe(index: &Index, blobs: &BTreeSet<BlobId>) -> Vec<String> {
     let names = match index.reader().names_of(blobs) {
-        Ok(names) if names.is_empty() => return vec!["deleted objects that are kept for `undelete`".to_owned()],
         Ok(names) => names,
         Err(error) => return vec![format!("unknown objects ({error})")],
     };
-    let describe = |name: Name| {
-        let (bucket, key, detail) = match name {
-            Name::Object { bucket, key, summary, .. } if summary.versioned => {
-                (bucket, key, format!(" (version {})", summary.version()))
-            }
-            Name::Object { bucket, key, .. } => (bucket, key, String::new()),
-            Name::Upload { bucket, key, .. } => (bucket, key, " (open multipart upload)".to_owned()),
+    let describe = |Name { bucket, key, named }| {
+        let detail = match named {
+            Named::Version(summary) if summary.versioned => format!(" (version {})", summary.version()),
+            Named::Version(_) => String::new(),
+            Named::Deleted(_) => " (deleted, kept for `undelete`)".to_owned(),
+            Named::Upload(_) => " (open multipart upload)".to_owned(),
         };
         let bucket = index.bucket(bucket).map_or_else(|| bucket.to_string(), |bucket| bucket.name.to_string());
         // Keys may contain control characters, and this text ends up on terminals.

@@ -1,98 +1,25 @@
 //! What a group's index needs to go on in another cluster, on the disk that it is on: other members, another root, and no
 //! objects whose bytes are lost. For an index that no group runs on; it is to be opened anew afterwards.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
-use holdfast_wire::id::{BlobId, BucketId, ObjectKey, UploadId};
-use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::moving::KeyState;
-use holdfast_wire::object::{Part, Piece, Source, Summary};
 
+use super::apply::{Changes, Draft, Place};
 use super::engine::{Durability, Mutation, Space};
 use super::key::{self, Table};
-use super::record::{self, Progress, Root, UploadPlace};
-use super::rows::{Rows, read};
-use super::{Index, IndexError, Reader, chunk};
+use super::record::{self, Progress, Root};
+use super::rows::Rows;
+use super::{Index, IndexError, chunk};
 use crate::position::Position;
-
-/// What names a blob.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Name {
-    /// A version of an object.
-    Object {
-        /// Its bucket.
-        bucket: BucketId,
-        /// Its key.
-        key: ObjectKey,
-        /// Which version, and its size.
-        summary: Box<Summary>,
-        /// What protects it.
-        lock: ObjectLock,
-    },
-    /// An open upload, by one of its parts.
-    Upload {
-        /// Its bucket.
-        bucket: BucketId,
-        /// Its key.
-        key: ObjectKey,
-        /// The upload.
-        upload: UploadId,
-    },
-}
-
-impl Reader {
-    /// Everything that is to be read and names one of `blobs`. Looks at every row.
-    pub fn names_of(&self, blobs: &BTreeSet<BlobId>) -> Result<Vec<Name>, IndexError> {
-        let names = |pieces: &[Piece]| {
-            pieces.iter().any(|piece| matches!(piece.source, Source::Blob(blob) if blobs.contains(&blob)))
-        };
-        let rows = self.rows();
-        let mut found = Vec::new();
-        for table in [Table::Objects, Table::Versions] {
-            for row in rows.under(&key::table(table)) {
-                let (suffix, value) = row?;
-                let object = read(&suffix, record::decode_object(&value))?;
-                if names(&object.detail.pieces) {
-                    let (bucket, key) = place(table, &suffix).ok_or(IndexError::Corrupt { table: table as u8 })?;
-                    let (summary, lock) = (Box::new(object.summary), object.detail.lock);
-                    found.push(Name::Object { bucket, key, summary, lock });
-                }
-            }
-        }
-        found.extend(uploads(rows, &names)?);
-        Ok(found)
-    }
-}
-
-fn place(table: Table, suffix: &[u8]) -> Option<(BucketId, ObjectKey)> {
-    let bucket = BucketId(u64::from_be_bytes(suffix.get(1..9)?.try_into().ok()?));
-    let key = if table == Table::Objects { suffix.get(9..)?.to_vec() } else { key::read_version_key(suffix)? };
-    Some((bucket, String::from_utf8(key).ok()?.parse().ok()?))
-}
-
-fn uploads(rows: Rows<'_>, names: &impl Fn(&[Piece]) -> bool) -> Result<Vec<Name>, IndexError> {
-    let mut found = Vec::new();
-    for row in rows.under(&key::table(Table::UploadIds)) {
-        let (suffix, value) = row?;
-        let id = key::read_id(&suffix).ok_or(IndexError::Corrupt { table: Table::UploadIds as u8 })?;
-        let UploadPlace { bucket, key, .. } = read(&suffix, record::decode(&value))?;
-        for row in rows.under(&key::by_upload(Table::Parts, UploadId(id))) {
-            let (suffix, value) = row?;
-            let part: Part = read(&suffix, record::decode(&value))?;
-            if names(&part.pieces) {
-                found.push(Name::Upload { bucket, key, upload: UploadId(id) });
-                break;
-            }
-        }
-    }
-    Ok(found)
-}
 
 impl Index {
     /// Moves the group to a later `position` with other `members`, and gives root another state without a split under way.
     /// Shares of quotas are handed out again. On disk when this returns, all or nothing. Repeating it does no harm.
-    pub fn take_over(&self, position: Position, members: &[u8], change: impl FnOnce(&mut Root)) -> Result<(), IndexError> {
+    pub fn take_over(
+        &self,
+        position: Position,
+        members: &[u8],
+        change: impl FnOnce(&mut Root),
+    ) -> Result<(), IndexError> {
         let prefix = key::generation(self.0.group, self.0.state.read().generation);
         let whole = |suffix: &[u8]| [&prefix[..], suffix].concat();
         let put = |table, value| Mutation::Put(Space::Records, whole(&key::table(table)), value);
@@ -120,17 +47,31 @@ impl Index {
         Ok(self.0.engine.write(batch, Durability::Synced)?)
     }
 
-    /// Has the report of a move name this key, if its bucket is moving in.
-    pub fn note_lost(&self, bucket: BucketId, key: &ObjectKey) -> Result<(), IndexError> {
-        let prefix = key::generation(self.0.group, self.0.state.read().generation);
-        let row = key::state(bucket, key.as_str());
-        let Some(state) = Rows::new(&*self.0.engine, prefix).record::<KeyState>(&row)? else { return Ok(()) };
-        let lost = Mutation::Put(
-            Space::Records,
-            [&prefix[..], &row].concat(),
-            record::encode(&KeyState { lost: true, ..state }),
-        );
-        Ok(self.0.engine.write(vec![lost], Durability::Buffered)?)
+    /// Changes rows outside the log, in one buffered batch. The applied position stays.
+    pub(super) fn edit(
+        &self,
+        now_ms: u64,
+        change: impl FnOnce(&mut Draft<'_>) -> Result<(), IndexError>,
+    ) -> Result<(), IndexError> {
+        let inner = &*self.0;
+        let mut state = inner.state.write();
+        let prefix = key::generation(inner.group, state.generation);
+        let place = Place { group: inner.group, position: state.progress.position.unwrap_or_default(), now_ms };
+        let mut draft = Draft::new(place, Rows::new(&*inner.engine, prefix), &state.resident);
+        change(&mut draft)?;
+        let Changes { records, bodies, resident, .. } = draft.finish();
+        let records = records.into_iter().map(|(suffix, value)| (Space::Records, suffix, value));
+        let bodies = bodies.into_iter().map(|(number, value)| (Space::Bodies, key::body(number), value));
+        let batch = records.chain(bodies).map(|(space, suffix, value)| {
+            let key = [&prefix[..], &suffix].concat();
+            match value {
+                Some(value) => Mutation::Put(space, key, value),
+                None => Mutation::Remove(space, key),
+            }
+        });
+        inner.engine.write(batch.collect(), Durability::Buffered)?;
+        state.resident.adopt(resident);
+        Ok(())
     }
 
     /// Begins a group of which nothing is left: without rows, as if everything up to `position` had been applied.

@@ -16,6 +16,7 @@ pub mod engine;
 mod key;
 mod leftover;
 mod moving;
+mod names;
 mod page;
 mod reader;
 mod record;
@@ -61,8 +62,8 @@ use self::rows::Rows;
 use self::split::Halving;
 use crate::position::Position;
 
-pub use anew::Name;
 pub use apply::Effects;
+pub use names::{Name, Named};
 pub use page::UploadPage;
 pub use reader::Reader;
 pub use record::{Kept, Lineage, Root, SplitUnderWay, Usage};

@@ -13,11 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, ObjectKey};
-use holdfast_wire::lock::ObjectLock;
+use holdfast_wire::object::{Piece, Source};
 use holdfast_wire::placement::{HashRange, ShardMap};
-use holdfast_wire::request::{Amend, Amendment, DeleteKey, Write, WriteOutcome};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
@@ -27,7 +25,7 @@ use crate::blob::{BlobError, BlobStore};
 use crate::file::{self, Files};
 use crate::index::command::{Command, Envelope, Outcome};
 use crate::index::engine::Engine;
-use crate::index::{Entry, Index, IndexError, Name, Root};
+use crate::index::{Entry, Index, IndexError, Name, Named, Root};
 use crate::log::{Log, LogError, LogOptions};
 use crate::position::{Ballot, Position};
 use crate::raft::types::{self, Members};
@@ -121,6 +119,8 @@ pub struct Lost {
     pub version: Option<String>,
     /// Whether it was an upload that had not been completed.
     pub upload: bool,
+    /// Whether it was already deleted or overwritten, and kept only for `undelete`.
+    pub deleted: bool,
 }
 
 /// A data directory that is to become a cluster.
@@ -326,24 +326,25 @@ impl Salvage {
         let buckets: BTreeMap<BucketId, String> =
             index.buckets().iter().map(|bucket| (bucket.id, bucket.name.to_string())).collect();
         let mut lost = Vec::new();
-        for name in index.reader().names_of(&missing).map_err(failed)? {
-            let (bucket, key) = match &name {
-                Name::Object { bucket, key, .. } | Name::Upload { bucket, key, .. } => (*bucket, key.clone()),
-            };
-            let (version, upload) = match &name {
-                Name::Object { summary, .. } => (summary.versioned.then(|| summary.version().to_string()), false),
-                Name::Upload { .. } => (None, true),
-            };
+        let is_missing = |piece: &Piece| matches!(piece.source, Source::Blob(blob) if missing.contains(&blob));
+        let report = |Name { bucket, key, named }| {
             let bucket = buckets.get(&bucket).cloned().unwrap_or_else(|| format!("bucket {bucket}"));
-            remove(index, name, self.seams.clock.unix_millis()).map_err(failed)?;
-            lost.push(Lost { bucket, key, version, upload });
-        }
+            let version = match &named {
+                Named::Version(summary) => summary.versioned.then(|| summary.version().to_string()),
+                Named::Deleted(_) | Named::Upload(_) => None,
+            };
+            let (upload, deleted) = (matches!(named, Named::Upload(_)), matches!(named, Named::Deleted(_)));
+            lost.push(Lost { bucket, key, version, upload, deleted });
+        };
+        let now_ms = self.seams.clock.unix_millis();
+        index.remove_where(now_ms, |_, pieces| pieces.iter().any(is_missing), report).map_err(failed)?;
         Ok(lost)
     }
 
+    /// Whether the blob is here. A file under an older shard is linked.
     async fn holds(&self, group: GroupId, blob: BlobId, len: u64) -> Result<bool, SalvageError> {
-        match self.blobs.open_blob(group, blob).await {
-            Ok(held) => Ok(held.is_some_and(|reader| reader.len() == len)),
+        match self.blobs.durable_len(group, blob).await {
+            Ok(held) => Ok(held == Some(len)),
             Err(BlobError::Corrupt { .. }) => Ok(false),
             // The disk may read it again another time.
             Err(error @ BlobError::Unreadable { .. }) => {
@@ -355,44 +356,9 @@ impl Salvage {
     }
 }
 
-/// Removes an object's version for good, or an upload. What protected it has nothing to protect any more.
-fn remove(index: &Index, name: Name, now_ms: u64) -> Result<(), IndexError> {
-    let (write, at_ms) = match name {
-        Name::Upload { bucket, key, upload } => (Write::AbortUpload { bucket, key, upload }, now_ms),
-        Name::Object { bucket, key, summary, lock } => {
-            index.note_lost(bucket, &key)?;
-            let version = Some(summary.version());
-            if lock.is_held() {
-                let change = Amendment::LegalHold(false);
-                write_one(index, Write::Amend(Amend { bucket, key: key.clone(), version, change }), now_ms)?;
-            }
-            let keys = vec![DeleteKey { key, version, condition: WriteCondition::default() }];
-            (Write::Delete { bucket, keys, bypass_governance: true }, now_ms.max(end_of(&lock)))
-        }
-    };
-    write_one(index, write, at_ms)
-}
-
-fn end_of(lock: &ObjectLock) -> u64 {
-    lock.retention.map_or(0, |retention| retention.until_ms + 1)
-}
-
 /// Applies a command that no log has.
 fn apply_one(index: &Index, command: Command, now_ms: u64) -> Result<Outcome, IndexError> {
     let last = index.applied().position.unwrap_or_default();
     let envelope = Envelope { request: None, now_ms, command }.encode();
     Ok(index.apply(Position { index: last.index + 1, ..last }, Entry::Command(&envelope))?.0)
-}
-
-fn write_one(index: &Index, write: Write, now_ms: u64) -> Result<(), IndexError> {
-    let outcome = apply_one(index, Command::Write(write), now_ms)?;
-    let refusal = match &outcome {
-        Outcome::Written(WriteOutcome::Refused(refusal)) => Some(refusal),
-        Outcome::Written(WriteOutcome::Deleted { keys, .. }) => keys.iter().find_map(|key| key.as_ref().err()),
-        _ => None,
-    };
-    if let Some(refusal) = refusal {
-        tracing::warn!(group = %index.group(), %refusal, "something stays whose bytes are lost");
-    }
-    Ok(())
 }

@@ -11,6 +11,7 @@ mod lock;
 mod moves;
 mod multipart;
 mod object;
+pub(super) mod offline;
 mod quota;
 mod remote;
 mod root;

@@ -91,7 +91,7 @@ pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -
 }
 
 /// The inverse of [`keep`].
-fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: Leaving, object: &Object) {
+pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: Leaving, object: &Object) {
     let (bytes, seq) = (key.as_str().as_bytes(), object.summary.seq);
     draft.remove(key::deleted(bucket, bytes, seq));
     draft.remove(key::deleted_at(leaving.since_ms, bucket, bytes, seq));

@@ -243,7 +243,8 @@ fn what_a_salvage_loses_is_not_taken_for_a_clients_delete() {
     let mut side = Side::new();
     side.enter(Stage::Copying, 1);
     side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
-    side.index.note_lost(BucketId(1), &key("a")).unwrap();
-    side.take((Step::Delete, 0), 0);
-    assert!(state(&side.index, "a").unwrap().lost);
+    // Shards refuse every write in this stage.
+    side.enter(Stage::Frozen, 1);
+    side.index.remove_where(0, |_, _| true, drop).unwrap();
+    assert!(state(&side.index, "a").unwrap().lost && side.index.usage(BucketId(1)).is_empty());
 }

@@ -20,6 +20,7 @@ mod replacing;
 mod restore;
 mod returning;
 mod rollback;
+mod salvaged_entries;
 mod salvaging;
 mod scrubbing;
 mod splitting;

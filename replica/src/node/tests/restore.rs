@@ -53,7 +53,7 @@ impl Cluster {
         kept
     }
 
-    async fn delete(&self, bucket: BucketId, key: &str) {
+    pub(super) async fn delete(&self, bucket: BucketId, key: &str) {
         let key: ObjectKey = key.parse().expect("a key");
         let write = WriteRequest {
             group: self.shard_of(bucket, &key),

@@ -61,7 +61,13 @@ async fn one_disk_of_three_becomes_a_cluster_that_grows_again() {
     assert_eq!((remains.cluster, &remains.nodes[..]), (old, &["n1", "n2", "n3"].map(str::to_owned)[..]));
     assert!(remains.running.is_empty());
     assert!(remains.groups.len() == 3 && remains.groups.iter().all(|held| held.copy.is_some()), "{remains:?}");
-    let gone = Lost { bucket: "photos".into(), key: "late/large".parse().unwrap(), version: None, upload: false };
+    let gone = Lost {
+        bucket: "photos".into(),
+        key: "late/large".parse().unwrap(),
+        version: None,
+        upload: false,
+        deleted: false,
+    };
     assert_eq!(lost, [gone]);
 
     cluster.start_node(0).await;

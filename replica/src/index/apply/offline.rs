@@ -1,0 +1,34 @@
+//! Changes that a restore or salvage makes outside the log. No command leads here, and nothing is refused.
+
+use holdfast_wire::moving::KeyState;
+
+use super::draft::Draft;
+use super::{multipart, undelete, version};
+use crate::index::IndexError;
+use crate::index::key::{self, Table};
+use crate::index::names::{Name, Named};
+
+/// Removes an entry and releases its bytes.
+pub fn remove(draft: &mut Draft<'_>, Name { bucket, key, named }: &Name) -> Result<(), IndexError> {
+    match named {
+        Named::Version(summary) => {
+            // The report of a migration then names the key: the source may have the last copy.
+            let row = key::state(*bucket, key.as_str());
+            if let Some(state) = draft.record::<KeyState>(&row)? {
+                draft.put(row, &KeyState { lost: true, ..state });
+            }
+            let found = version::find(draft, *bucket, key, summary.version())?;
+            found.map_or(Ok(()), |found| version::remove(draft, *bucket, key, &found))
+        }
+        Named::Deleted(summary) => {
+            let found = draft.deleted_at(&key::deleted(*bucket, key.as_str().as_bytes(), summary.seq))?;
+            let Some((leaving, object)) = found else { return Ok(()) };
+            undelete::remove(draft, *bucket, key, leaving, &object);
+            draft.release(&object.detail.pieces)
+        }
+        Named::Upload(upload) => {
+            let place = draft.record(&key::by_upload(Table::UploadIds, *upload))?;
+            place.map_or(Ok(()), |place| multipart::abandon(draft, *upload, &place))
+        }
+    }
+}
