@@ -20,7 +20,7 @@ use crate::blob::{BlobError, BlobStore, BlobWriter};
 use crate::file::Files;
 use crate::index::engine::Engine;
 use crate::index::transplant::Transplant;
-use crate::index::{Index, IndexError, Root};
+use crate::index::{Index, IndexError, Root, reconcile_buckets};
 use crate::log::{Log, LogError, LogOptions};
 use crate::position::Ballot;
 use crate::raft::types::Members;
@@ -116,7 +116,19 @@ impl Restore {
         let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
         let cluster = ClusterId(seams.random.next_u128());
         let format = Format::open(files.clone(), config.data.clone(), config.secret.clone())?;
-        Ok(Self { config, seams: seams.clone(), files, format, engine, log, blobs, cluster, node: None, groups: Vec::new(), current: None })
+        Ok(Self {
+            config,
+            seams: seams.clone(),
+            files,
+            format,
+            engine,
+            log,
+            blobs,
+            cluster,
+            node: None,
+            groups: Vec::new(),
+            current: None,
+        })
     }
 
     /// Begins a group; root comes first. Its rows follow, chunk by chunk, until [`end_group`](Self::end_group).
@@ -163,11 +175,11 @@ impl Restore {
         Ok(self.blobs.create_copy(group, blob, created_ms)?)
     }
 
-    /// Checks that every blob that the rows name is here with its length, and stamps the directory: from now on a node
-    /// can be started on it. How many blobs were checked.
+    /// Checks that every blob that the rows name is here with its length, removes buckets that were deleted while the
+    /// backup was made, and stamps the directory: from now on a node can be started on it. How many blobs were checked.
     pub async fn finish(self) -> Result<u64, RestoreError> {
         let node = self.node.ok_or(RestoreError::NoRoot)?;
-        let mut checked = 0;
+        let (mut checked, mut indexes) = (0, Vec::new());
         for &group in &self.groups {
             let rows = |source| RestoreError::Rows { group, source };
             let index = Index::open(self.engine.clone(), group).map_err(rows)?;
@@ -184,7 +196,11 @@ impl Restore {
                     checked += 1;
                 }
             }
+            indexes.push(index);
         }
+        let (root, shards) = indexes.split_first().ok_or(RestoreError::NoRoot)?;
+        reconcile_buckets(root, shards, self.seams.clock.unix_millis())
+            .map_err(|source| RestoreError::Rows { group: GroupId::ROOT, source })?;
         self.log.close().await;
         let identity = Identity::joined(self.cluster, node, self.config.name.clone());
         identity.save(&*self.files, &self.config.data)?;

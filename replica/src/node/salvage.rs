@@ -25,7 +25,7 @@ use crate::blob::{BlobError, BlobStore};
 use crate::file::{self, Files};
 use crate::index::command::{Command, Envelope, Outcome};
 use crate::index::engine::Engine;
-use crate::index::{Entry, Index, IndexError, Name, Named, Root};
+use crate::index::{Entry, Index, IndexError, Name, Named, Root, reconcile_buckets};
 use crate::log::{Log, LogError, LogOptions};
 use crate::position::{Ballot, Position};
 use crate::raft::types::{self, Members};
@@ -192,6 +192,13 @@ impl Salvage {
         for place in &map.groups {
             held.extend(self.applied(place.group, true)?.map(|index| (place.group, index)));
         }
+        let shards: Vec<Index> = held.values().filter(|index| index.group() != GroupId::ROOT).cloned().collect();
+        reconcile_buckets(
+            held.get(&GroupId::ROOT).ok_or(SalvageError::NoRoot)?,
+            &shards,
+            self.seams.clock.unix_millis(),
+        )
+        .map_err(|source| SalvageError::Index { group: GroupId::ROOT, source })?;
         let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
         let start = log_start::after(highest.unwrap_or(0), &self.seams);
         let mut lost = Vec::new();

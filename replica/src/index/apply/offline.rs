@@ -1,9 +1,11 @@
 //! Changes that a restore or salvage makes outside the log. No command leads here, and nothing is refused.
 
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::id::BucketId;
 use holdfast_wire::moving::KeyState;
 
 use super::draft::Draft;
-use super::{multipart, undelete, version};
+use super::{bucket, multipart, undelete, version};
 use crate::index::IndexError;
 use crate::index::key::{self, Table};
 use crate::index::names::{Name, Named};
@@ -31,4 +33,12 @@ pub fn remove(draft: &mut Draft<'_>, Name { bucket, key, named }: &Name) -> Resu
             place.map_or(Ok(()), |place| multipart::abandon(draft, *upload, &place))
         }
     }
+}
+
+/// Removes a shard's copy of an empty bucket, as the last step of its deletion would have.
+pub fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<(), IndexError> {
+    if let Some(copy) = draft.bucket(id) {
+        draft.put_bucket(Bucket { state: BucketState::Deleting, ..(*copy).clone() });
+    }
+    bucket::remove(draft, id).map(drop)
 }

@@ -189,6 +189,64 @@ async fn no_version_id_repeats_however_often_a_backup_is_restored() {
     }
 }
 
+impl Cluster {
+    async fn delete_bucket(&self, bucket: &Bucket) {
+        let request = RootRequest::DeleteBucket { request: RequestId(OsRandom.next_u128()), name: bucket.name.clone() };
+        assert_eq!(self.ask(Request::Root(request)).await, Response::Done);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_was_deleted_between_the_cuts_leaves_nothing_behind() {
+    let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
+    let (deleted, other) = (old.create_bucket("photos").await, old.create_bucket("other").await);
+    old.put(other.id, "d/k", b"stays").await;
+    let keys: Vec<_> = (0..8).map(|i| format!("d{i}/k")).collect();
+    for key in &keys {
+        old.put(deleted.id, key, b"overwritten").await;
+        old.put_blob(deleted.id, key, Bytes::from(vec![7; 100_000])).await;
+    }
+    let mut kept = old.keep(0).await;
+    for key in &keys {
+        old.delete(deleted.id, key).await;
+    }
+    old.delete_bucket(&deleted).await;
+    let again = old.create_bucket("photos").await;
+    kept.groups.insert(GroupId::ROOT, old.cut(0).await.remove(&GroupId::ROOT).unwrap());
+
+    let new = Cluster::restored(&kept).await;
+    for shard in [1, 2] {
+        let index = new.host(0).group(GroupId(shard)).unwrap().index().clone();
+        new.until("the shard has the new bucket", || index.bucket(again.id).is_some()).await;
+        assert_eq!((index.bucket(deleted.id), index.usage(deleted.id)), (None, Default::default()));
+        assert_eq!((index.blobs(None, 1).unwrap(), index.kept().objects), (Vec::new(), 0));
+        assert_eq!(index.reader().unsound().unwrap(), Vec::<String>::new());
+    }
+    assert_eq!(new.get(0, other.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"stays"[..]));
+}
+
+/// As on a salvaged node whose copy of root lags behind its shards. A restore shares that code and can mix moments at will.
+#[tokio::test(start_paused = true)]
+async fn buckets_that_root_missed_are_kept_and_their_ids_do_not_repeat() {
+    let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
+    let (replaced, revived) = (old.create_bucket("photos").await, old.create_bucket("revived").await);
+    let root = old.cut(0).await.remove(&GroupId::ROOT).unwrap();
+    old.delete_bucket(&replaced).await;
+    old.delete_bucket(&revived).await;
+    let (missed, last) = (old.create_bucket("photos").await, old.create_bucket("last").await);
+    old.put(missed.id, "d/k", b"stays").await;
+    old.delete_bucket(&last).await;
+    let mut kept = old.keep(0).await;
+    kept.groups.insert(GroupId::ROOT, root);
+
+    let new = Cluster::restored(&kept).await;
+    let buckets = new.host(0).group(GroupId::ROOT).unwrap().index().buckets();
+    assert_eq!(buckets.iter().map(|bucket| bucket.id).collect::<Vec<_>>(), [missed.id, revived.id]);
+    assert_eq!(new.get(0, missed.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"stays"[..]));
+    assert!(new.create_bucket("next").await.id > last.id);
+    new.until("a shard accepts the bucket again", || new.group(0).unwrap().index().bucket(revived.id).is_some()).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_backup_that_lacks_something_is_not_started_on() {
     let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;

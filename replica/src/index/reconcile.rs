@@ -1,0 +1,77 @@
+//! Makes root and the shards agree on the buckets after a restore or salvage, which takes each group from another moment.
+//!
+//! Bucket ids only grow. So a bucket that a shard has and root lacks was deleted if root has given out its id, and was created
+//! after root's copy ends otherwise.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::BucketId;
+
+use super::key::{self, Table};
+use super::record::Root;
+use super::{Index, IndexError, apply};
+
+/// Gives root the newest state of every bucket, and removes deleted buckets from the shards with all their contents. On disk
+/// when this returns. Repeating it does no harm; only for indexes on which no group runs.
+pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<(), IndexError> {
+    let mut next = root.root().ok_or(IndexError::Corrupt { table: Table::Root as u8 })?.next_bucket;
+    let live = live(root.buckets(), shards.iter().flat_map(Index::buckets), next);
+    for replaced in root.buckets().iter().filter(|bucket| !live.contains_key(&bucket.id)) {
+        root.edit(now_ms, |draft| {
+            draft.remove(key::bucket(Table::Moves, replaced.id));
+            draft.remove_bucket(replaced.id);
+            Ok(())
+        })?;
+    }
+    for shard in shards {
+        let deleted: BTreeSet<_> =
+            shard.buckets().iter().map(|bucket| bucket.id).filter(|id| !live.contains_key(id)).collect();
+        if !deleted.is_empty() {
+            shard.remove_where(now_ms, |bucket, _| deleted.contains(&bucket), drop)?;
+        }
+        for id in deleted {
+            shard.edit(now_ms, |draft| apply::offline::remove_bucket(draft, id))?;
+        }
+        for row in shard.reader().rows().under(&key::table(Table::Gone)) {
+            let (suffix, _) = row?;
+            let id = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Gone as u8 })?;
+            next = next.max(BucketId(id.0 + 1));
+            // The deletion has not reached root. This row would make the shard refuse the bucket for ever.
+            if live.contains_key(&id) {
+                shard.edit(now_ms, |draft| {
+                    draft.remove(suffix.to_vec());
+                    Ok(())
+                })?;
+            }
+        }
+    }
+    let next_bucket = live.keys().map(|id| BucketId(id.0 + 1)).fold(next, BucketId::max);
+    root.edit(now_ms, |draft| {
+        live.values().for_each(|bucket| draft.put_bucket((**bucket).clone()));
+        draft.put_root(Root { next_bucket, ..draft.root() });
+        Ok(())
+    })?;
+    root.persist()
+}
+
+/// The newest copy of each bucket that is not known to be deleted. Root has given out all ids below `next`.
+fn live(
+    of_root: Vec<Arc<Bucket>>,
+    of_shards: impl Iterator<Item = Arc<Bucket>>,
+    next: BucketId,
+) -> BTreeMap<BucketId, Arc<Bucket>> {
+    let mut by_name: BTreeMap<_, _> = of_root.into_iter().map(|bucket| (bucket.name.clone(), bucket)).collect();
+    for copy in of_shards {
+        let newer = match by_name.get(&copy.name) {
+            Some(known) if known.id == copy.id => copy.revision > known.revision,
+            // A name is given out again only after its bucket was deleted.
+            known => copy.id >= next && known.is_none_or(|known| known.id < copy.id),
+        };
+        if newer {
+            by_name.insert(copy.name.clone(), copy);
+        }
+    }
+    by_name.into_values().map(|bucket| (bucket.id, bucket)).collect()
+}
