@@ -21,6 +21,8 @@ pub(super) struct Leftovers(Mutex<VecDeque<Leftover>>);
 struct Leftover {
     prefix: [u8; PREFIX],
     from: [Vec<u8>; AT_ONCE.len()],
+    /// Bytes of the keys and values removed so far.
+    removed: u64,
 }
 
 impl Leftovers {
@@ -53,7 +55,7 @@ impl Leftovers {
     pub fn add(&self, prefix: [u8; PREFIX]) {
         let mut all = self.0.lock();
         if all.iter().all(|leftover| leftover.prefix != prefix) {
-            all.push_back(Leftover { prefix, from: AT_ONCE.map(|_| prefix.to_vec()) });
+            all.push_back(Leftover { prefix, from: AT_ONCE.map(|_| prefix.to_vec()), removed: 0 });
         }
     }
 }
@@ -63,10 +65,15 @@ impl Index {
     pub fn sweep(&self) -> Result<bool, IndexError> {
         let inner = &*self.0;
         let mut all = inner.leftovers.0.lock();
-        let Some(Leftover { prefix, from }) = all.front_mut() else { return Ok(false) };
+        let Some(Leftover { prefix, from, removed }) = all.front_mut() else { return Ok(false) };
         for ((space, at_once), from) in AT_ONCE.into_iter().zip(from) {
             let rows = inner.engine.range(space, from, &behind(prefix)).take(at_once);
-            let keys: Vec<Vec<u8>> = rows.map(|row| Ok(row?.0.into())).collect::<Result<_, IndexError>>()?;
+            let mut keys: Vec<Vec<u8>> = Vec::new();
+            for row in rows {
+                let (key, value) = row?;
+                *removed += (key.len() + value.len()) as u64;
+                keys.push(key.into());
+            }
             if let Some(last) = keys.last().cloned() {
                 let batch = keys.into_iter().map(|key| Mutation::Remove(space, key)).collect();
                 inner.engine.write(batch, Durability::Buffered)?;
@@ -74,6 +81,7 @@ impl Index {
                 return Ok(true);
             }
         }
+        inner.engine.reclaim(*removed);
         all.pop_front();
         Ok(!all.is_empty())
     }

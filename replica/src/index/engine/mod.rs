@@ -101,6 +101,8 @@ pub trait Engine: View + 'static {
     fn finish(&self) -> Result<(), EngineError> {
         self.write(Vec::new(), Durability::Synced)
     }
+    /// Rows of so many bytes were removed in bulk. An engine that would keep their space starts to free it in the background.
+    fn reclaim(&self, _bytes: u64) {}
     /// The process is about to end: whoever waits for an engine that does not answer is not to wait for long any more.
     fn leave(&self) {}
     /// What keeps it from answering, or from going on.

@@ -32,8 +32,8 @@ impl Litter {
         Ok(Self { folder, known, at_work: RwLock::default() })
     }
 
-    /// Does work that makes files and names them in the tree's next version. `None`: the disk was full, and nothing is left
-    /// of it.
+    /// Does work that makes files and names them in the tree's next version. `None`: the disk was full or the work was
+    /// abandoned, and nothing is left of it.
     pub fn without<T>(
         &self,
         tree: &AnyTree,
@@ -53,6 +53,9 @@ impl Litter {
                 tracing::warn!(%error, "no room for the index's files: trying again");
                 self.remove(tree)?;
                 Ok(None)
+            }
+            Err(lsm_tree::Error::Io(error)) if error.kind() == io::ErrorKind::Interrupted => {
+                self.remove(tree).map(|()| None)
             }
             Err(error) => Err(error),
         }

@@ -13,6 +13,7 @@
 mod litter;
 mod pace;
 mod pins;
+mod reclaim;
 mod stored;
 mod upkeep;
 
@@ -78,6 +79,8 @@ struct Shared {
     pins: Arc<Pins>,
     /// Somebody waits for the merge that is under way.
     closing: AtomicBool,
+    /// The merge that is under way only frees space, and may be abandoned.
+    reclaiming: AtomicBool,
 }
 
 impl Shared {
@@ -143,6 +146,7 @@ impl Lsm {
             writer: Mutex::default(),
             pins: Arc::new(Pins::default()),
             closing: AtomicBool::new(false),
+            reclaiming: AtomicBool::new(false),
         });
         pace.follow(&shared);
         let upkeep = Upkeep::start(shared.clone())?;
@@ -229,6 +233,10 @@ impl Engine for Lsm {
             self.shared.tree.rotate_memtable();
         }
         self.upkeep.wait(Wait::End)
+    }
+
+    fn reclaim(&self, bytes: u64) {
+        self.upkeep.reclaim(bytes);
     }
 
     fn snapshot(&self) -> Box<dyn View> {

@@ -11,7 +11,7 @@ use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 use lsm_tree::file::TABLES_FOLDER;
 
-use super::Shared;
+use super::{Shared, reclaim};
 use crate::file::File;
 
 /// Rows between two looks at the clock.
@@ -57,6 +57,7 @@ impl CompactionFilter for Merge {
             write_back(shared);
         }
         if self.rows.is_multiple_of(LOOK_EVERY) && self.rested.elapsed() >= WORK {
+            reclaim::give_way(shared)?;
             if shared.tree.l0_run_count() < HURRY_AT && !shared.closing.load(Ordering::Relaxed) {
                 std::thread::sleep(REST);
             }

@@ -366,3 +366,58 @@ fn a_version_that_is_not_what_was_written_is_refused_and_found_by_scrubs() {
         std::fs::write(&path, good).unwrap();
     }
 }
+
+/// Bytes of the files with separately stored values.
+fn value_files(directory: &Path) -> u64 {
+    let files = std::fs::read_dir(directory.join("tree").join(lsm_tree::file::BLOBS_FOLDER)).unwrap();
+    files.filter_map(|file| file.ok()?.metadata().ok()).map(|file| file.len()).sum()
+}
+
+#[test]
+fn a_sweep_gives_the_space_of_its_rows_back() {
+    use crate::index::{Index, key};
+    use holdfast_wire::id::GroupId;
+
+    let directory = tempfile::tempdir().unwrap();
+    let engine = Arc::new(small(directory.path()));
+    // Generation 1 is in force. At first the other has files to itself, then both share them, as shards of one node do.
+    let row = |generation, number: u64| [&key::generation(GroupId(1), generation)[..], &key::body(number)].concat();
+    let body = |number: u64| Bytes::from(vec![number as u8; 20_000]);
+    for number in 0..300 {
+        let generations = if number < 100 { &[2][..] } else { &[1, 2] };
+        let batch = generations.iter().map(|at| Mutation::Put(Space::Bodies, row(*at, number), body(number)));
+        // Up to three partly stale files remain, so their size must not depend on how many buffers one flush finds.
+        let durability = if number % 5 == 4 { Durability::Synced } else { Durability::Buffered };
+        engine.write(batch.collect(), durability).unwrap();
+    }
+    assert!(value_files(directory.path()) >= 10_000_000);
+    let index = Index::open(engine.clone(), GroupId(1)).unwrap();
+    while index.sweep().unwrap() {}
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while value_files(directory.path()) > 4_800_000 {
+        assert!(std::time::Instant::now() < deadline, "{} bytes for 4,000,000", value_files(directory.path()));
+        thread::sleep(std::time::Duration::from_millis(10));
+    }
+    drop((index, engine));
+    let engine = small(directory.path());
+    assert_eq!(engine.range(Space::Bodies, b"", b"").count(), 200);
+    assert!((100..300).all(|number| engine.get(Space::Bodies, &row(1, number)).unwrap() == Some(body(number))));
+}
+
+#[test]
+fn a_pass_that_gives_way_leaves_the_tree_as_it_was() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = small(directory.path());
+    engine.write((0..20_000).map(|key| put(Space::Records, key, vec![7; 20])).collect(), Durability::Synced).unwrap();
+    // Stopping marks the engine as closing.
+    engine.upkeep.stop();
+    let (shared, litter) = (&*engine.shared, litter::Litter::of(&engine.shared.tree).unwrap());
+    let tables =
+        || std::fs::read_dir(directory.path().join("tree").join(lsm_tree::file::TABLES_FOLDER)).unwrap().count();
+    let before = tables();
+    assert_eq!(litter.without(&shared.tree, || reclaim::pass(shared, 8 << 20)).unwrap(), None);
+    assert_eq!(tables(), before);
+    shared.closing.store(false, Ordering::Relaxed);
+    assert_eq!(litter.without(&shared.tree, || reclaim::pass(shared, 8 << 20)).unwrap(), Some(()));
+    assert_eq!(engine.range(Space::Records, b"", b"").count(), 20_000);
+}

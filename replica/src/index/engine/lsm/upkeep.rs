@@ -10,12 +10,13 @@ use std::sync::atomic::Ordering;
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
-use lsm_tree::AbstractTree;
 use lsm_tree::compaction::Leveled;
+use lsm_tree::{AbstractTree, AnyTree};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::Shared;
 use super::litter::Litter;
+use super::reclaim::{self, Reclaim};
 use crate::index::engine::EngineError;
 
 /// Buffers that wait to be flushed before writers wait for them.
@@ -61,6 +62,7 @@ struct State {
     flushing: bool,
     /// The last flush found no room.
     full: bool,
+    reclaim: Reclaim,
 }
 
 /// Why the threads have stopped.
@@ -110,6 +112,18 @@ impl Upkeep {
         }
     }
 
+    /// Has the space of removed rows freed, if they are enough.
+    pub fn reclaim(&self, bytes: u64) {
+        let shared = &*self.common.shared;
+        if bytes > 0 {
+            // A merge sees only the tombstones that are flushed.
+            let _writer = shared.writer.lock();
+            shared.tree.rotate_memtable();
+        }
+        self.common.state.lock().reclaim.add(bytes, &shared.tree);
+        self.common.changed.notify_all();
+    }
+
     /// Why the threads have stopped, if they have.
     pub fn failed(&self) -> Option<String> {
         self.common.state.lock().failed.clone()
@@ -148,7 +162,11 @@ impl Common {
     fn wait_until(&self, ready: impl Fn(&State) -> bool) -> bool {
         let mut state = self.state.lock();
         while !state.stopped && state.failed.is_none() && !ready(&state) {
-            self.changed.wait(&mut state);
+            match state.reclaim.due {
+                // Nobody announces that a delayed pass has become due.
+                Some(_) => drop(self.changed.wait_for(&mut state, Duration::from_secs(1))),
+                None => self.changed.wait(&mut state),
+            }
         }
         !state.stopped && state.failed.is_none()
     }
@@ -209,8 +227,7 @@ impl Common {
     fn compact(&self) -> lsm_tree::Result<()> {
         let (tree, watermark) = (&self.shared.tree, self.shared.watermark());
         let before = tree.current_version().id();
-        let all = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
-        let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(all));
+        let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(tree));
         tree.compact(Arc::new(usual), watermark)?;
         if tree.current_version().id() == before && tree.l0_run_count() >= MERGED_AT.into() {
             // The library does nothing at all where the fullest level has no table that fits into fifty of the next, as among
@@ -220,10 +237,27 @@ impl Common {
         Ok(())
     }
 
+    /// One pass of freeing space.
+    fn reclaim(&self) -> lsm_tree::Result<()> {
+        let tree = &self.shared.tree;
+        self.state.lock().reclaim.due = None;
+        let completed = self.litter.without(tree, || reclaim::pass(&self.shared, table_bytes(tree)))?.is_some();
+        self.litter.sync_names()?;
+        self.release()?;
+        self.state.lock().reclaim.passed(completed, tree);
+        self.changed.notify_all();
+        Ok(())
+    }
+
     fn merge(&self) -> lsm_tree::Result<()> {
         let tree = &self.shared.tree;
-        while self.wait_until(|state| state.unmerged) {
-            self.state.lock().unmerged = false;
+        let flushed = |state: &State| !state.flushing && tree.sealed_memtable_count() == 0;
+        let reclaims = |state: &State| state.reclaim.due.is_some_and(|due| due <= Instant::now()) && flushed(state);
+        while self.wait_until(|state| state.unmerged || reclaims(state)) {
+            if !std::mem::take(&mut self.state.lock().unmerged) {
+                self.reclaim()?;
+                continue;
+            }
             loop {
                 let before = tree.current_version().id();
                 let merged = self.litter.without(tree, || self.compact())?;
@@ -253,9 +287,10 @@ impl Common {
     }
 }
 
-/// The size of merged tables where `all` bytes are in tables. Every flushed table spans all groups, so merging them rewrites the
+/// The size of merged tables. Every flushed table spans all groups, so merging them rewrites the
 /// whole first level, which holds [`MERGED_AT`] of these: they are small. But no more than the library keeps open, 256.
-fn table_bytes(all: u64) -> u64 {
+fn table_bytes(tree: &AnyTree) -> u64 {
+    let all: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
     (all / 128).next_power_of_two().clamp(8 << 20, 64 << 20)
 }
 

@@ -1,0 +1,80 @@
+//! Frees the space of rows that were removed in bulk, as after a split or a move.
+//!
+//! The library frees a separately stored value only when a merge meets its tombstone, and it schedules merges by the size of
+//! the keys alone. So the whole tree is merged, in passes: the first finds the stale values, and each further one drops the
+//! files that hold nothing else and rewrites a quarter of the partly stale ones, rounded down, so up to three of those
+//! remain. A pass gives way to writers and to shutdown.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use lsm_tree::{AbstractTree, AnyTree};
+
+use super::Shared;
+use crate::file::{Files, RealFiles};
+
+/// Removed rows are worth merging the whole tree once they are one part in so many of it. This bounds the work per byte freed.
+const WORTH: u64 = 8;
+/// Passes end when stale values are less than one part in so many of the tree.
+const TOLERATED: u64 = 16;
+/// Unmerged runs at which a pass is abandoned, well before writers have to wait.
+const GIVE_WAY_AT: usize = 16;
+/// After a pass that was abandoned or had no room.
+const RETRY_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 120 });
+
+/// What is to be freed.
+#[derive(Default)]
+pub struct Reclaim {
+    /// Bytes removed since passes last began.
+    removed: u64,
+    /// When the next pass is due, if one is.
+    pub due: Option<Instant>,
+    /// Stale bytes after the previous pass.
+    stale: Option<u64>,
+}
+
+impl Reclaim {
+    /// Counts removed bytes, and schedules a pass if they are worth it.
+    pub fn add(&mut self, bytes: u64, tree: &AnyTree) {
+        self.removed += bytes;
+        if self.removed >= (tree.disk_space() / WORTH).max(1 << 20) {
+            *self = Self { due: Some(Instant::now()), ..Self::default() };
+        }
+    }
+
+    /// Schedules what follows a pass, unless more was removed meanwhile.
+    pub fn passed(&mut self, completed: bool, tree: &AnyTree) {
+        if self.due.is_some() {
+            return;
+        }
+        if !completed {
+            self.due = Some(Instant::now() + RETRY_DELAY);
+            return;
+        }
+        let stale = tree.stale_blob_bytes();
+        let progress = self.stale.replace(stale).is_none_or(|before| stale < before);
+        self.due = (progress && stale > tree.disk_space() / TOLERATED).then(Instant::now);
+    }
+}
+
+/// Merges the whole tree once, into tables of `table_bytes`. Fails with [`io::ErrorKind::Interrupted`] if it has to wait.
+pub fn pass(shared: &Shared, table_bytes: u64) -> lsm_tree::Result<()> {
+    let tree = &shared.tree;
+    let tables: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
+    // The log needs the disk more. Only files that are at least a quarter stale are rewritten, and a quarter of those.
+    let needed = tables + tree.stale_blob_bytes().min(tree.disk_space() / 4);
+    if RealFiles.space(&tree.tree_config().path)?.free < 2 * needed {
+        return Err(io::Error::from(io::ErrorKind::Interrupted).into());
+    }
+    shared.reclaiming.store(true, Ordering::Relaxed);
+    let merged = tree.major_compact(table_bytes, shared.watermark());
+    shared.reclaiming.store(false, Ordering::Relaxed);
+    merged
+}
+
+/// Called during every merge: ends one that is a pass if flushed tables pile up behind it, or if the engine is closing.
+pub fn give_way(shared: &Shared) -> io::Result<()> {
+    let urgent = || shared.closing.load(Ordering::Relaxed) || shared.tree.l0_run_count() >= GIVE_WAY_AT;
+    if shared.reclaiming.load(Ordering::Relaxed) && urgent() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
+}
