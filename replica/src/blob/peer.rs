@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::error::{BlobError, Damage};
+use super::rebuild::{Expected, rebuild};
 use super::store::BlobStore;
 use super::writer::BlobWriter;
 use crate::custody::Proof;
@@ -28,7 +29,7 @@ pub const DROP: &str = "/blob/drop";
 /// A sender that is silent for so long has gone.
 pub const SILENCE: Duration = Duration::from_secs(30);
 /// A holder that sends nothing for so long is given up.
-const PROGRESS_WITHIN: Duration = Duration::from_secs(5);
+pub(super) const PROGRESS_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct WriteHead {
@@ -75,6 +76,9 @@ pub enum FetchError {
     /// This node could not keep it.
     #[error(transparent)]
     Store(#[from] BlobError),
+    /// Every copy that could be read is damaged in this block, counted from 0.
+    #[error("no reachable node has an intact copy of block {0}")]
+    NoGoodBlock(u64),
 }
 
 /// Answers [`WRITE`]: keeps what the receiver of an upload sends. On disk before the answer; without a sound end frame nothing is kept.
@@ -145,14 +149,15 @@ pub async fn fetch(
     if let Some(len) = store.durable_len(group, id).await? {
         return Ok(len);
     }
-    copy(client, target, group, id, |created_ms| store.create_copy(group, id, created_ms)).await
+    copy(client, target, group, id, |answer| store.create_copy(group, id, answer.created_ms)).await
 }
 
 /// Reads this node's copy again and, if it is bad or missing, replaces it by a holder's: the first in `targets` that
-/// has a good one. `true` if it was replaced.
+/// has a good one. If none has, it is rebuilt from the good blocks of all copies. `true` if it was replaced.
 ///
 /// # Errors
-/// The last holder's, when none had a good copy; [`CallError::NotHeld`] when there was none to ask.
+/// [`FetchError::NoGoodBlock`] when a block is bad everywhere. If no footer can be read, the last holder's error, or
+/// [`CallError::NotHeld`] when there was none to ask.
 pub async fn repair(
     store: &BlobStore,
     client: &Client,
@@ -170,15 +175,23 @@ pub async fn repair(
         Err(error) => return Err(error.into()),
     }
     let mut last = FetchError::Holder(CallError::NotHeld);
+    let mut told = None;
     for target in targets {
-        match copy(client, target, group, id, |created_ms| store.replace(group, id, created_ms)).await {
+        let replace = |answer: &ReadAnswer| {
+            told = Some(Expected { created_ms: answer.created_ms, table: answer.table.clone() });
+            store.replace(group, id, answer.created_ms)
+        };
+        match copy(client, target, group, id, replace).await {
             Ok(_) => return Ok(true),
             Err(error @ FetchError::Store(BlobError::Corrupt { damage: Damage::Differs, .. })) => last = error,
             Err(error @ FetchError::Holder(_)) => last = error,
             Err(error) => return Err(error),
         }
     }
-    Err(last)
+    let own = store.open_blob(group, id).await.ok().flatten();
+    let stored = own.as_ref().map(|own| Expected { created_ms: own.created_ms(), table: own.table().to_vec() });
+    let Some(expected) = stored.or(told) else { return Err(last) };
+    rebuild(store, client, targets, (group, id), expected, own).await.map(|()| true)
 }
 
 async fn copy(
@@ -186,12 +199,12 @@ async fn copy(
     target: &Target,
     group: GroupId,
     id: BlobId,
-    create: impl FnOnce(u64) -> Result<BlobWriter, BlobError>,
+    create: impl FnOnce(&ReadAnswer) -> Result<BlobWriter, BlobError>,
 ) -> Result<u64, FetchError> {
     let head = encode(&ReadHead { group, id, range: None });
     let (answer, mut payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_WITHIN).await?;
     let answer: ReadAnswer = decode(&answer)?;
-    let mut writer = create(answer.created_ms)?;
+    let mut writer = create(&answer)?;
     let mut len = 0;
     let silent = |_| CallError::Unknown { reason: format!("no byte within {PROGRESS_WITHIN:?}") };
     while let Some(chunk) = timeout(PROGRESS_WITHIN, payload.stream.next()).await.map_err(silent)? {

@@ -234,3 +234,43 @@ async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_a
     assert!(!repair(&targets).await.unwrap());
     three.end().await;
 }
+
+#[tokio::test]
+async fn copies_with_different_bad_blocks_repair_each_other() {
+    let three = Three::new().await;
+    let data = bytes(1_000_000, 1);
+    let targets: Vec<Target> = three.followers.iter().map(|node| node.target.clone()).collect();
+    let rigs = [&three.own, &three.followers[0].rig, &three.followers[1].rig];
+    // Each of the blocks 0, 1 and 15, which is the last and shorter, is intact in exactly one copy.
+    for (rig, blocks) in rigs.into_iter().zip([[0, 15], [0, 1], [1, 15]]) {
+        rig.put(ID, &data).await;
+        let file = crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::Open::Write).unwrap();
+        blocks.iter().for_each(|block| file.write_all_at(b"rot", block * 65_536 + 9).unwrap());
+    }
+    let repair = |targets| peer::repair(&three.own.store, &three.client, targets, GROUP, ID);
+    assert!(matches!(repair(&targets[1..]).await, Err(FetchError::NoGoodBlock(15))));
+    assert_eq!(
+        read(&three.own.store, ID, 65_536..131_072).await.unwrap(),
+        data[65_536..131_072],
+        "its good blocks stay"
+    );
+    assert!(repair(&targets).await.unwrap());
+    assert_eq!(read(&three.own.store, ID, 0..u64::MAX).await.unwrap(), data);
+    assert!(three.own.store.damaged().is_empty());
+    three.end().await;
+}
+
+#[tokio::test]
+async fn a_missing_copy_is_assembled_from_damaged_ones() {
+    let three = Three::new().await;
+    let data = bytes(1_000_000, 1);
+    let targets: Vec<Target> = three.followers.iter().map(|node| node.target.clone()).collect();
+    for (node, at) in three.followers.iter().zip([9, 900_000]) {
+        node.rig.put(ID, &data).await;
+        let file = crate::file::Files::open(&crate::file::RealFiles, &node.rig.file(ID), crate::file::Open::Write);
+        file.unwrap().write_all_at(b"rot", at).unwrap();
+    }
+    assert!(peer::repair(&three.own.store, &three.client, &targets, GROUP, ID).await.unwrap());
+    assert_eq!(read(&three.own.store, ID, 0..u64::MAX).await.unwrap(), data);
+    three.end().await;
+}

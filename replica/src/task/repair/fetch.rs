@@ -57,7 +57,7 @@ async fn transfer(host: &Host, ask: BlobAsk, corrupt: bool) -> Outcome {
             Ok(()) => return Outcome::Settled,
             Err(FetchError::Store(_)) => return Outcome::Failed,
             // Damaged copies may still add up to a sound one.
-            Err(FetchError::Holder(_)) => {}
+            Err(FetchError::Holder(_) | FetchError::NoGoodBlock(_)) => {}
         }
     }
     match blob_peer::repair(host.blobs(), host.client(), &sources, group, blob).await {
