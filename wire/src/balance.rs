@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
+use crate::request::AtEnd;
 use crate::split::{SplitProgress, SplitReason};
 
 /// The path of a [`Pause`], with which root's leader asks a node for its [`Figures`].
@@ -34,6 +35,8 @@ pub struct Figures {
     pub memory: u64,
     /// Its groups.
     pub groups: Vec<GroupFigures>,
+    /// Bytes of its index on disk, for all groups together. Earlier releases do not report them.
+    pub index_bytes: AtEnd<u64>,
 }
 
 /// A group as one of its members has it.

@@ -20,6 +20,8 @@ const PER_NODE: usize = 2;
 const HOT: f64 = 0.7;
 /// There is no way back yet: a shard that holds less waits until it has grown.
 const WORTH: u64 = 50_000;
+/// Bytes that an object takes in the index besides an inline body, generously.
+const ROW_BYTES: u64 = 1024;
 
 /// What a shard holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +32,19 @@ pub struct Size {
     pub rows: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// Bytes of the largest index among its voters, with all their groups; [`u64::MAX`] if one does not report that.
+    pub index: u64,
     /// The smallest disk that it is on, bytes.
     pub disk: u64,
     /// What is free on the fullest, bytes: the halves stand beside the shard for a while.
     pub free: u64,
+}
+
+impl Size {
+    /// The most that a split writes. It copies the shard's part of the index and only links its blobs.
+    fn copied(&self) -> u64 {
+        self.index.min(self.bytes + self.rows * ROW_BYTES)
+    }
 }
 
 /// Shards that alone keep their leader's node busy, with the percent of its CPU in use. Moving such a shard helps nobody.
@@ -58,7 +69,7 @@ pub fn due(layout: &Layout, sizes: &[Size], hot: &BTreeMap<GroupId, u32>, rows: 
     if rows == 0 {
         return None;
     }
-    let has_room = |size: &&Size| size.bytes < size.free;
+    let has_room = |size: &&Size| size.copied() < size.free;
     let is_shard = |size: &&Size| layout.map.group(size.group).is_some_and(|place| place.range.is_some());
     let shards = || sizes.iter().filter(is_shard).filter(has_room);
     let too_large = |size: &&Size| size.rows > rows || size.bytes > BYTES && size.bytes > size.disk / PART_OF_DISK;
@@ -102,7 +113,7 @@ mod tests {
     }
 
     fn size(group: u32, rows: u64, gib: u64) -> Size {
-        Size { group: GroupId(group), rows, bytes: gib << 30, disk: 500 << 30, free: 100 << 30 }
+        Size { group: GroupId(group), rows, bytes: gib << 30, index: u64::MAX, disk: 500 << 30, free: 100 << 30 }
     }
 
     #[test]
@@ -116,6 +127,15 @@ mod tests {
         assert_eq!(due(&three, &[Size { free: 1 << 30, ..size(1, 1001, 1) }]), None, "no room for the halves");
         assert_eq!(due(&three, &[Size { disk: 4000 << 30, ..size(1, 10, 11) }]), None, "a large disk");
         assert_eq!(super::due(&three, &[size(1, 1001, 99)], &BTreeMap::new(), 0), None, "it is turned off");
+    }
+
+    #[test]
+    fn a_split_needs_room_for_the_index_and_none_for_blobs() {
+        let splits = |size| due(&layout(3, 4), &[size], &BTreeMap::new(), 1000).is_some();
+        assert!(splits(Size { index: 1 << 30, ..size(1, 900, 300) }), "300 GiB of blobs, 100 GiB free");
+        assert!(!splits(Size { index: 300 << 30, ..size(1, 5_000_000, 300) }), "as much in inline bodies");
+        assert!(splits(Size { index: 300 << 30, ..size(1, 2000, 1) }), "the index is mostly that of other shards");
+        assert!(!splits(Size { index: 2 << 30, free: 1 << 30, ..size(1, 5_000_000, 0) }), "empty objects take room");
     }
 
     #[test]

@@ -248,7 +248,8 @@ impl Looks {
             let least = |bytes: fn(&Load) -> u64| disks.clone().map(|(heartbeat, _)| bytes(&heartbeat.load)).min();
             let (disk, free) = (least(|load| load.disk_total), least(|load| load.disk_free));
             let (disk, free) = (disk.unwrap_or_default(), free.unwrap_or_default());
-            self.sizes.push(Size { group: seen.group, rows, bytes, disk, free });
+            let index = disks.map(|(_, figures)| figures.index_bytes.0.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
+            self.sizes.push(Size { group: seen.group, rows, bytes, index, disk, free });
             let past = self.groups.get(&seen.group).copied();
             let before =
                 past.unwrap_or(Past { written: seen.led.committed, read, moved_ms: now_ms, ..Past::default() });

@@ -8,6 +8,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{Figures, GroupFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
+use holdfast_wire::request::AtEnd;
 use holdfast_wire::usage::Usage;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -115,6 +116,7 @@ impl Host {
             cpu_millis: self.config.cpu_millis,
             memory: crate::node::load::memory(&*self.files).unwrap_or(0),
             groups: held.collect(),
+            index_bytes: AtEnd(Some(self.engine.stats().disk_bytes)),
         }
     }
 
