@@ -1,5 +1,6 @@
 //! The cluster as it will be once everything has happened that is under way or planned, and the rules of a move.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use holdfast_wire::balance::{Busy, Move, What, Why};
@@ -254,31 +255,33 @@ impl<'a> Board<'a> {
         if let Some(voter) = voters.iter().find(closed) {
             return Some((*voter, Why::Draining));
         }
-        if self.zones_of(voters.iter().copied()) >= self.zones.min(voters.len()) {
+        let crowd = |voter: usize| self.in_zone_of(group, voter);
+        // Each voter counts those in its zone: the sum is lowest when zones differ by one voter at most.
+        let zones = self.zones.max(1);
+        let (each, more) = (voters.len() / zones, voters.len() % zones);
+        let lowest = more * (each + 1).pow(2) + (zones - more) * each.pow(2);
+        if voters.iter().map(|voter| crowd(*voter)).sum::<usize>() <= lowest {
             return None;
         }
-        let doubled = |voter: &&usize| {
-            let zone = self.nodes[**voter].zone;
-            voters.iter().filter(|other| self.nodes[**other].zone == zone).count() > 1
-        };
-        // One that does not lead, if there is one.
-        let candidates = voters.iter().filter(doubled);
-        candidates.min_by_key(|voter| self.groups[group].leader == Some(**voter)).map(|voter| (*voter, Why::Zones))
+        // From the most crowded zone, and one that does not lead, if there is one.
+        let first = |voter: &&usize| (Reverse(crowd(**voter)), self.groups[group].leader == Some(**voter));
+        voters.iter().min_by_key(first).map(|voter| (*voter, Why::Zones))
     }
 
-    fn zones_of(&self, voters: impl Iterator<Item = usize> + Clone) -> usize {
-        let zone = |voter: usize| self.nodes[voter].zone;
-        let first = |(at, voter): &(usize, usize)| voters.clone().take(*at).all(|before| zone(before) != zone(*voter));
-        voters.clone().enumerate().filter(first).count()
+    /// How many voters of a group are in the zone of a node.
+    fn in_zone_of(&self, group: usize, node: usize) -> usize {
+        self.groups[group].voters.iter().filter(|voter| self.share_a_zone(**voter, node)).count()
     }
 
-    fn zones_after(&self, group: usize, from: usize, to: usize) -> usize {
-        self.zones_of(self.groups[group].voters.iter().map(|voter| if *voter == from { to } else { *voter }))
-    }
-
-    /// Whether the group would be in more zones.
+    /// Whether the group's voters would be spread more evenly over the zones.
     pub fn spreads(&self, group: usize, from: usize, to: usize) -> bool {
-        self.zones_after(group, from, to) > self.zones_of(self.groups[group].voters.iter().copied())
+        self.in_zone_of(group, to) + 1 < self.in_zone_of(group, from)
+    }
+
+    /// Whether they would be spread at least as evenly. A node that has to give up its replica only must not vacate a zone.
+    fn keeps_spread(&self, group: usize, from: usize, to: usize) -> bool {
+        let (leaves, joins) = (self.in_zone_of(group, from), self.in_zone_of(group, to));
+        self.share_a_zone(from, to) || joins < leaves || !self.nodes[from].open && leaves > 1
     }
 
     /// Whether a node can take one more now.
@@ -325,7 +328,7 @@ impl<'a> Board<'a> {
             && self.takes_more(What::Replica, to)
             && self.gives_more(from)
             && (target.has[DISK] == 0.0 || target.taken[DISK] + report.takes.disk <= FULL * target.has[DISK])
-            && self.zones_after(group, from, to) >= self.zones_of(moved.voters.iter().copied())
+            && self.keeps_spread(group, from, to)
     }
 
     /// The groups that a node could lead, and who does.

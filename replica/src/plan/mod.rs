@@ -121,7 +121,7 @@ pub fn is_stranded(layout: &Layout, place: &GroupPlace, voters: &[NodeId], alive
     place.voters.iter().any(silent) && voters.len() >= place.voters.len() && voters.iter().all(known)
 }
 
-/// Moves replicas off nodes that are to have none, and out of zones that have two.
+/// Moves replicas off nodes that are to have none, and out of zones that have more than their share.
 fn mend(board: &mut Board<'_>) -> Vec<Move> {
     let mut order = None;
     let mut moves = Vec::new();

@@ -19,8 +19,8 @@ struct World {
 
 impl World {
     /// `count` nodes with 100 GiB each, of which these hold groups with 1 GiB each.
-    fn new(count: u64, groups: &[[u64; 3]]) -> Self {
-        let ids = |all: &[u64; 3]| all.iter().copied().map(NodeId).collect::<Vec<_>>();
+    fn new<const N: usize>(count: u64, groups: &[[u64; N]]) -> Self {
+        let ids = |all: &[u64; N]| all.iter().copied().map(NodeId).collect::<Vec<_>>();
         let places = groups.iter().enumerate().map(|(at, voters)| GroupPlace {
             group: GroupId(at as u32),
             range: (at > 0).then_some(HashRange { first: 0, last: 0 }),
@@ -57,7 +57,7 @@ impl World {
                 nodes: (1..=count).map(info).collect(),
                 draining: Vec::new(),
                 map: ShardMap { epoch: Epoch(1), groups: places.collect() },
-                copies: 3,
+                copies: N as u8,
             },
             nodes: (1..=count).map(report).collect(),
             groups: reports.collect(),
@@ -246,4 +246,23 @@ fn nobody_leads_who_would_give_it_away() {
     world.run();
     assert_eq!(world.leaders()[2], 0);
     assert_eq!(sorted(world.leaders()), [0, 4, 5]);
+}
+
+#[test]
+fn five_voters_are_spread_evenly_over_the_zones_and_stay_so() {
+    for (zones, expected) in
+        [("aaabcbc", &[1, 2, 2][..]), ("aaaabbb", &[2, 3]), ("aabbcdd", &[1, 1, 1, 2]), ("aaabcaa", &[1, 1, 3])]
+    {
+        // The last two nodes are empty, so balancing moves replicas too.
+        let mut world = World::new(7, &[[1, 2, 3, 4, 5]; 8]);
+        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+        world.run();
+        for place in &world.layout.map.groups {
+            let zone = |voter: &NodeId| zones.as_bytes()[voter.0 as usize - 1];
+            let counts = (b'a'..=b'd').map(|name| place.voters.iter().filter(|voter| zone(voter) == name).count());
+            let mut counts: Vec<_> = counts.filter(|count| *count > 0).collect();
+            counts.sort_unstable();
+            assert_eq!(counts, expected, "{zones}: {place:?}");
+        }
+    }
 }
