@@ -1,5 +1,7 @@
 # make dev     build and run a whole cluster in one process: S3 on http://127.0.0.1:9000
 # make test    install what the tests need, then run the gate and every test
+# make test-long  the ignored tests that take minutes and install no faults
+# make measure    microbenchmarks of log, index, blobs and gateway, optimised; they assert nothing
 # make search  what CI runs besides, in five to ten minutes: the compose file, and other seeds, suites or fuzz targets at each commit
 # make verify  the gate alone: format, clippy, licences and sources, tests; changes nothing
 # make compat  real S3 tools against a cluster of three nodes; writes the table in docs/s3-compatibility.md
@@ -52,7 +54,7 @@ CARGO_MUTANTS := 27.1.0
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
-.PHONY: growth fuzz fuzz-corpus mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
+.PHONY: test-long measure growth fuzz fuzz-corpus mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
 
 help:
 	@sed -n 's/^# make/make/p' Makefile
@@ -161,7 +163,7 @@ fmt:
 
 # What the comments of the console's modules say about types.
 types:
-	@if command -v tsc >/dev/null; then tsc -p console; else echo 'no tsc here: the types of the console are not checked'; fi
+	@if command -v tsc >/dev/null; then tsc -p console; else echo 'no tsc here: the types of the console are not checked'; [ "$${CI:-}" != true ]; fi
 
 clippy:
 	cargo clippy --workspace --all-targets --locked $(AS_PACKAGED) -- -D warnings
@@ -176,10 +178,21 @@ deny:
 build-tests:
 	cargo build --profile test --workspace --all-targets --locked $(AS_PACKAGED)
 
-# The last line says how many tests there were.
+# It ends with what was skipped and why, and with how many tests there were.
 check-tests: build-tests
 	.ci/count bash -c '"$$@" --test-threads $(TEST_THREADS) $(TIMED:%=--skip %); first=$$?; "$$@" --test-threads 2 $(TIMED) && exit $$first' - \
 	  cargo test --workspace --tests --locked --no-fail-fast $(AS_PACKAGED) --
+
+test-long: toolchain tools build-tests
+	.ci/count cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- --ignored --exact --nocapture --test-threads 1 \
+	  console::first_rows_of_100_000_keys_come_at_once \
+	  migrate::endings::a_write_that_does_not_end_leaves_all_as_it_was \
+	  migrate::load::ten_thousand_objects_move_under_load
+
+measure: toolchain
+	cargo test --release --locked -p holdfast-replica -p holdfast-gateway --lib -- --ignored --exact --nocapture --test-threads 1 \
+	  log::tests::load::cost_of_an_entry index::tests::cost::cost blob::measure::the_cost_of_uploads_and_reads \
+	  http::tests::cost::cost_of_the_outer_layer
 
 search: toolchain
 	.ci/search

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use crate::failure::Failure;
+use crate::skip::{Need, skip};
 
 /// Begins every line about a fault.
 pub const MARK: &str = "FAULT ";
@@ -54,7 +55,9 @@ pub fn counted(rows: &str, what: &str, times: u64, unit: &str) -> Result<(), Fai
     state(rows, what, &outcome)
 }
 
-/// A fault that this machine cannot have.
-pub fn skipped(rows: &str, what: &str, reason: &dyn fmt::Display) {
+/// A fault that could not be installed because `need` failed: a [`skip`], and no pass for `prove`.
+#[track_caller]
+pub fn skipped(need: Need, rows: &str, what: &str, reason: &dyn fmt::Display) {
     println!("{MARK}{rows} | {what} | {}", Outcome::Skipped(reason.to_string()));
+    skip(need, what, reason);
 }

@@ -22,5 +22,6 @@ pub mod proxy;
 pub mod redis;
 pub mod rng;
 pub mod sim;
+pub mod skip;
 pub mod storm;
 pub mod wait;

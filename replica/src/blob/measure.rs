@@ -52,7 +52,7 @@ async fn upload(own: &Rig, followers: &[Node], client: &holdfast_wire::transport
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement"]
+#[ignore = "`make measure` runs it: a measurement"]
 async fn the_cost_of_uploads_and_reads() {
     let data = bytes(SIZE, 1);
     let mib = SIZE >> 20;

@@ -211,33 +211,6 @@ mod tests {
     use super::*;
     use crate::file::ALIGNED;
 
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn what_is_forgotten_is_read_from_the_disk() {
-        use rustix::io::{Errno, ReadWriteFlags, preadv2};
-        let dir = tempfile::tempdir().unwrap();
-        let file = fs::File::create_new(dir.path().join("a")).unwrap();
-        File::write_all_at(&file, &[7; 2 * ALIGNED], 0).unwrap();
-        File::sync_data(&file).unwrap();
-        let file = fs::File::open(dir.path().join("a")).unwrap();
-        let remembered = || {
-            let mut bytes = [0; ALIGNED];
-            preadv2(&file, &mut [io::IoSliceMut::new(&mut bytes)], 0, ReadWriteFlags::NOWAIT)
-        };
-        if remembered() != Ok(ALIGNED) {
-            return println!("this file system does not tell what it remembers");
-        }
-        // A page that the system itself holds at this moment, to reclaim it perhaps, stays until it is asked again.
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-        while remembered() != Err(Errno::AGAIN) {
-            assert!(std::time::Instant::now() < deadline, "nothing is forgotten");
-            file.forget_cached().unwrap();
-        }
-        let mut bytes = [0; ALIGNED];
-        File::read_exact_at(&file, &mut bytes, 0).unwrap();
-        assert_eq!(bytes, [7; ALIGNED]);
-    }
-
     /// Wherever the memory lies: what cannot go past the cache goes through it.
     #[test]
     fn direct_writes_are_read_back_and_others_follow_them() {

@@ -31,6 +31,14 @@ pub struct Disk {
 }
 
 impl Kind {
+    /// As the kernel calls it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ext4 => "ext4",
+            Self::Xfs => "xfs",
+        }
+    }
+
     /// Makes a file system of it in a file or on a device. Nothing is discarded first: whoever records the writes would
     /// take that for content.
     pub fn format(self, path: &Path) -> io::Result<()> {

@@ -12,6 +12,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::history::gap::percentile;
 use holdfast_tests::plot::{self, Line, Panel};
+use holdfast_tests::skip::Need;
 use holdfast_tests::{fault, wait};
 use http::Method;
 
@@ -43,7 +44,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
     let disks: Vec<Disk> = match made.collect() {
         Ok(disks) => disks,
         Err(error) => {
-            fault::skipped("30", "disks of their own", &error);
+            fault::skipped(Need::Loop("ext4"), "30", "disks of their own", &error);
             Vec::new()
         }
     };

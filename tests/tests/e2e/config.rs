@@ -15,6 +15,7 @@ use holdfast_tests::cluster::disk::{Disk, Kind};
 use holdfast_tests::cluster::ports::Ports;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::fault::{self, Outcome};
+use holdfast_tests::skip::Need;
 use tempfile::TempDir;
 
 type Test = Result<(), Failure>;
@@ -257,7 +258,9 @@ fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
                 refused(&env, "clock", "this machine's clock says 198")?;
                 fault::state("–", "a clock forty years behind at a start", &Outcome::Installed("1986".to_owned()))?;
             }
-            Err(error) => fault::skipped("–", "a clock forty years behind at a start", &error),
+            Err(error) => {
+                fault::skipped(Need::Package("faketime"), "–", "a clock forty years behind at a start", &error)
+            }
         }
         match Disk::make(dir.path(), "full", Kind::Ext4, 16 << 20) {
             Ok(disk) => {
@@ -266,7 +269,7 @@ fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
                 let evidence = Outcome::Installed(format!("{filled} bytes fill it"));
                 fault::state("–", "a full disk at a first start", &evidence)?;
             }
-            Err(error) => fault::skipped("–", "a full disk at a first start", &error),
+            Err(error) => fault::skipped(Need::Loop("ext4"), "–", "a full disk at a first start", &error),
         }
         Ok(())
     };

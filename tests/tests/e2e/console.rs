@@ -11,6 +11,7 @@ use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::wait;
 use http::{Method, Request, Response};
 use http_body_util::Full;
@@ -326,7 +327,7 @@ async fn a_refusal_is_found_at_every_gateway_once() {
 /// Runs a script of `tests/console` with a real browser.
 async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test {
     let Some(browser) = BROWSERS.into_iter().find(|path| Path::new(path).exists()) else {
-        println!("skipped: there is no chromium here (`make tools` installs it where there is a package)");
+        skip(Need::Package("chromium-headless-shell"), script, &"no Chromium is installed");
         return Ok(());
     };
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("console").join(script);
@@ -374,7 +375,7 @@ async fn people_sign_in_by_key_provider_and_proxy() {
 }
 
 #[tokio::test]
-#[ignore = "writing the keys takes minutes"]
+#[ignore = "`make test-long` runs it: writing the keys takes minutes"]
 async fn first_rows_of_100_000_keys_come_at_once() {
     let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;
     checked.unwrap_or_else(|failure| panic!("{failure}"));

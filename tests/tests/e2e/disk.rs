@@ -13,6 +13,7 @@ use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::fault;
 use holdfast_tests::history::gap::Through;
 use holdfast_tests::history::workload::Plan;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
@@ -180,7 +181,7 @@ impl Drop for Small {
 async fn full_disks_refuse_writes_and_recover() {
     let disks: Vec<Small> = (0..3).filter_map(|_| Small::mount(320).ok().flatten()).collect();
     if disks.len() < 3 {
-        return fault::skipped("9", "all disks full", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "9", "all disks full", &"mounting a tmpfs takes root");
     }
     let data = disks.iter().enumerate().map(|(at, disk)| (at, disk.0.path().join("data"))).collect();
     on_cluster(Options { data, shards: 1, ..Options::default() }, async |cluster| -> Test {
@@ -247,7 +248,7 @@ async fn told(cluster: &Cluster, code: i32, text: &str) -> Test {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_full_disk_stops_nobody() {
     let Some(disk) = Small::mount(256).ok().flatten() else {
-        return fault::skipped("9", "one full disk", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "9", "one full disk", &"mounting a tmpfs takes root");
     };
     let data = vec![(0, disk.0.path().join("data"))];
     on_cluster(Options { data, ..Options::default() }, async |cluster| -> Test {

@@ -12,6 +12,7 @@ use holdfast_tests::cluster::tool::run;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::fault;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
 use holdfast_tests::wait;
 use holdfast_wire::id::Seq;
@@ -42,7 +43,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
     let home = tempfile::TempDir::with_prefix("holdfast-clock-").unwrap_or_else(|error| panic!("{error}"));
     let clock = match Clock::make(home.path()) {
         Ok(clock) => clock,
-        Err(error) => return fault::skipped("22", "a wall clock that jumps", &error),
+        Err(error) => return fault::skipped(Need::Package("faketime"), "22", "a wall clock that jumps", &error),
     };
     let env = vec![("HOLDFAST_LIFECYCLE_DAY_SECONDS".to_owned(), DAY.as_secs().to_string())];
     let mut options = Options { env, ..Options::default() };
@@ -51,7 +52,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
             let wrap = ["unshare", "--time", "--monotonic", "86400", "--"].map(str::to_owned).to_vec();
             options.wraps.push((2, wrap));
         }
-        Err(error) => fault::skipped("23", "a monotonic clock of another host", &error),
+        Err(error) => fault::skipped(Need::TimeNamespace, "23", "a monotonic clock of another host", &error),
     }
     let mut cluster = Cluster::lay_out(options).unwrap_or_else(|error| panic!("{error}"));
     cluster.node(0).env.extend(clock.env());
@@ -185,7 +186,7 @@ async fn scarce_memory_kills_nobody_and_elects_nobody() {
         (0..3).map(|at| Cgroup::make(&format!("holdfast-test-{}-{at}", std::process::id()), MEMORY)).collect();
     let groups = match groups {
         Ok(groups) => groups,
-        Err(error) => return fault::skipped("32", "256 MiB of memory", &error),
+        Err(error) => return fault::skipped(Need::Cgroup, "32", "256 MiB of memory", &error),
     };
     let wraps = groups.iter().map(Cgroup::wrap).enumerate().collect();
     on_cluster(Options { shards: 1, wraps, ..Options::default() }, async |cluster| -> Test {

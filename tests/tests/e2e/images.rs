@@ -20,6 +20,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::Failure;
 use holdfast_tests::fault;
 use holdfast_tests::rng::Rng;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::rounds;
 use http::{Method, StatusCode};
 use tokio::sync::Mutex;
@@ -215,7 +216,7 @@ async fn images(kind: Kind, count: usize) -> Test {
     let recorder = match Recorder::make(home.path(), kind, BYTES) {
         Ok(recorder) => recorder,
         Err(error) => {
-            fault::skipped("6", &what, &error);
+            fault::skipped(Need::Fuse(kind.name()), "6", &what, &error);
             return Ok(());
         }
     };

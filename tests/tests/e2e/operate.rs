@@ -11,6 +11,7 @@ use holdfast_tests::cluster::node::Node;
 use holdfast_tests::cluster::ports::Ports;
 use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
 use tempfile::TempDir;
@@ -192,9 +193,11 @@ async fn a_stop_hands_leaders_over_first_then_finishes_what_is_under_way() {
 /// As `docker run --read-only --user 123456:0 --cap-drop ALL` and restricted-v2 do it.
 #[tokio::test]
 async fn any_user_id_with_group_0_and_a_read_only_root_will_do() {
-    if !rustix::process::getuid().is_root() || !Path::new("/usr/bin/setpriv").exists() {
-        println!("not root: nothing tested");
-        return;
+    if !rustix::process::getuid().is_root() {
+        return skip(Need::Root, "running as another user", &"not root");
+    }
+    if !Path::new("/usr/bin/setpriv").exists() {
+        return skip(Need::Package("util-linux"), "running as another user", &"setpriv is not installed");
     }
     let test = async || -> Test {
         let (dir, ports) = (TempDir::new()?, Ports::take()?);

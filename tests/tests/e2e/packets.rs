@@ -10,6 +10,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::fault;
 use holdfast_tests::history::gap::Through;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
 use http::{Method, StatusCode};
 
@@ -52,7 +53,9 @@ async fn spell(
 async fn lost_packets_and_pulled_cables_lose_nothing_else() {
     let network = match Network::make(3) {
         Ok(network) => network,
-        Err(error) => return fault::skipped("16, 17, 19, 20", "packets lost between namespaces", &error),
+        Err(error) => {
+            return fault::skipped(Need::NetworkNamespace, "16, 17, 19, 20", "packets lost between namespaces", &error);
+        }
     };
     let options = Options { hosts: network.hosts(), wraps: network.wraps(), ..Options::default() };
     on_cluster(options, async |cluster| -> Test {

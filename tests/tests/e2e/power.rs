@@ -9,6 +9,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::Failure;
 use holdfast_tests::fault;
 use holdfast_tests::history::gap::percentile;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
 
 type Test = Result<(), Failure>;
@@ -42,7 +43,7 @@ async fn power_cuts(kind: Kind) -> Test {
     let mut disks = match disks {
         Ok(disks) => disks,
         Err(error) => {
-            fault::skipped("4, 5", &format!("power cuts on {kind:?}"), &error);
+            fault::skipped(Need::Loop(kind.name()), "4, 5", &format!("power cuts on {kind:?}"), &error);
             return Ok(());
         }
     };

@@ -12,6 +12,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::fault;
 use holdfast_tests::history::gap::Through;
+use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
@@ -29,7 +30,7 @@ fn raw(cluster: &Cluster, at: usize) -> Raw {
 fn trace(cluster: &mut Cluster, at: usize, (rows, what): (&str, &str), arguments: &[&str]) -> Option<Strace> {
     let log = cluster.dir().join(format!("strace-{at}-{}", what.replace(' ', "-")));
     let pid = cluster.node(at).pid().unwrap_or(0);
-    Strace::attach(pid, arguments, &log).inspect_err(|error| fault::skipped(rows, what, error)).ok()
+    Strace::attach(pid, arguments, &log).inspect_err(|error| fault::skipped(Need::Ptrace, rows, what, error)).ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
+use holdfast_tests::skip::{Need, skip};
 use tokio::process::Command;
 
 /// What `.ci/tools` installs.
@@ -40,6 +41,9 @@ async fn what_tools_wrote_comes_back_byte_for_byte() {
         let done = done.map_err(|error| Failure::new(format!("{}: {error} (`make tools`)", python.display())))?;
         let said = String::from_utf8_lossy(&done.stdout);
         println!("{said}");
+        for tool in BESIDES.split(',').filter(|tool| said.contains(&format!("{tool}: not installed"))) {
+            skip(Need::Package(tool), &format!("the round trip of {tool}"), &"it is not installed");
+        }
         match done.status.success() {
             true => Ok(()),
             false => Err(Failure::new(format!("{said}{}", String::from_utf8_lossy(&done.stderr)))),

@@ -8,6 +8,8 @@
 
 mod checkers;
 mod docs;
+mod page_cache;
 mod policy_differential;
 mod s3_rules;
 mod sim;
+mod skips;

@@ -95,7 +95,7 @@ async fn a_write_that_misses_the_switch_is_not_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "waits 16 s for a time-out"]
+#[ignore = "`make test-long` runs it: it waits 16 s for a timeout"]
 async fn a_write_that_does_not_end_leaves_all_as_it_was() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
