@@ -28,6 +28,10 @@ impl Strace {
         let start = Instant::now();
         while !traced(pid) {
             if let Some(status) = own.tracer.try_wait()? {
+                // An injected SIGKILL can end the process, and with it the tracer, between two looks.
+                if own.lines().is_ok_and(|lines| lines.iter().any(|line| line.contains("killed by SIGKILL"))) {
+                    break;
+                }
                 return Err(io::Error::other(format!("strace may not attach: {status}")));
             }
             if start.elapsed() > ATTACHED_WITHIN {
