@@ -8,7 +8,7 @@ mod admin;
 mod backup;
 mod cache;
 mod cli;
-mod cluster;
+pub mod cluster;
 mod command;
 mod config;
 mod console;
@@ -17,7 +17,7 @@ mod import;
 mod process;
 mod release;
 mod sdk;
-mod status;
+pub mod status;
 mod text;
 mod tls;
 

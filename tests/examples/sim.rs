@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use holdfast_tests::sim::custody::Demand;
 use holdfast_tests::sim::run::{Options, run};
 use holdfast_tests::sim::scenario::Scenario;
 use holdfast_wire::planted::Fault;
@@ -39,7 +40,7 @@ pub unsafe extern "C" fn getrandom(buffer: *mut u8, len: usize, _flags: u32) -> 
 #[derive(Parser)]
 #[command(about = "Runs whole clusters in simulated time")]
 struct Arguments {
-    /// One of `tests/src/sim/scenario.rs` in lower case (kill, power, partition, mixed, …), or all
+    /// One of `tests/src/sim/scenario.rs` in lower case (kill, power, partition, mixed, …), several with commas, or all
     scenario: String,
     /// The first seed
     #[arg(long, default_value_t = 1)]
@@ -59,6 +60,9 @@ struct Arguments {
     /// A bug to plant, in a build with the feature `planted-faults`
     #[arg(long, default_value = "")]
     planted: String,
+    /// Leaders promote learners that lack blobs, as before the barrier existed: only the last copy of each blob is then promised
+    #[arg(long)]
+    old_leaders: bool,
     /// Where to write the trace
     #[arg(long)]
     trace: Option<std::path::PathBuf>,
@@ -76,7 +80,7 @@ fn main() -> ExitCode {
     }
     let scenarios: Vec<Scenario> = match arguments.scenario.as_str() {
         "all" => Scenario::ALL.to_vec(),
-        one => Scenario::of(one).into_iter().collect(),
+        names => names.split(',').map(Scenario::of).collect::<Option<_>>().unwrap_or_default(),
     };
     if scenarios.is_empty() {
         eprintln!("sim: there is no scenario {}", arguments.scenario);
@@ -96,6 +100,7 @@ fn main() -> ExitCode {
         safety: Duration::from_secs(arguments.safety),
         nodes: arguments.nodes,
         shards: 2,
+        demand: if arguments.old_leaders { Demand::LastCopy } else { Demand::Majority },
     };
     let run = run(&options);
     if let Some(path) = &arguments.trace
@@ -128,6 +133,7 @@ fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
                 .args([&scenario.to_string(), "--seed", &seed.to_string()])
                 .args(["--planted", &arguments.planted])
                 .args(["--safety", &arguments.safety.to_string(), "--nodes", &arguments.nodes.to_string()])
+                .args(arguments.old_leaders.then_some("--old-leaders"))
                 .status();
             runs += 1;
             if !status.as_ref().is_ok_and(ExitStatus::success) {

@@ -4,7 +4,8 @@ use std::sync::mpsc;
 
 use tokio::sync::oneshot;
 
-type Job = Box<dyn FnOnce() + Send>;
+/// One piece of work on a lane.
+pub type Job = Box<dyn FnOnce() + Send>;
 
 /// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when the
 /// last clone is dropped.
@@ -23,6 +24,11 @@ impl Lane {
     /// A lane that runs its work at once, where it is asked for: for simulations, which have one thread.
     pub fn inline() -> Self {
         Self(None)
+    }
+
+    /// A lane whose work is run by the receiver of `jobs`: for simulations in which disks take time.
+    pub fn queued(jobs: mpsc::Sender<Job>) -> Self {
+        Self(Some(jobs))
     }
 
     /// Runs `work` behind everything that was asked for before. Dropping the future does not stop the work.

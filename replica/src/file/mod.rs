@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-pub use lane::Lane;
+pub use lane::{Job, Lane};
 pub use real::RealFiles;
 pub use simulated::{Cut, Fault, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};

@@ -1,10 +1,13 @@
 //! What a running node tells those who audit it: tests, simulations, operators with doubts.
 
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use std::collections::BTreeSet;
+
+use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 
 use super::Node;
 use crate::index::{IndexError, SplitUnderWay};
+use crate::raft::types::Members;
 
 /// Rows read in one go.
 const PAGE: usize = 1000;
@@ -52,6 +55,24 @@ impl Node {
     /// Its id, once it has one and its groups run.
     pub fn id(&self) -> Option<NodeId> {
         self.inner.host().ok().map(|host| host.id())
+    }
+
+    /// The id of its cluster, once its groups run.
+    pub fn cluster_id(&self) -> Option<ClusterId> {
+        self.inner.host().ok().map(|host| host.identity().cluster)
+    }
+
+    /// A group's voters as of its last applied entry: one set, or two during a joint change.
+    pub fn applied_voters(&self, group: GroupId) -> Option<Vec<BTreeSet<NodeId>>> {
+        let applied = self.inner.host().ok()?.group(group).ok()?.index().applied();
+        Members::decode(&applied.membership).ok().map(|members| members.voters)
+    }
+
+    /// Whether this node finds a blob of `shard` that is stored in the directory of `under`. `None` if it does not run the shard.
+    pub fn finds_under(&self, shard: GroupId, under: GroupId) -> Option<bool> {
+        let host = self.inner.host().ok()?;
+        host.group(shard).ok()?;
+        Some(shard == under || host.blobs().is_descendant(shard, under))
     }
 
     /// The last entry that a group has applied: its place, and a hash over all changes up to there. `None` before the

@@ -8,15 +8,12 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::auth::{Buckets, RootKey, Secret};
-use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_replica::file::{Cut, Files, SimulatedFiles};
 use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::Memory;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::{Node, NodeConfig, SplitStep};
+use holdfast_replica::plan::Rests;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -25,15 +22,18 @@ use holdfast_wire::seam::{Clock, Net, Random, Seams, Turns};
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
+use super::disk::Device;
+use super::gateway::gateway;
 use super::host::Host;
 use super::net::SimNet;
 use super::scenario::Scenario;
+use super::setup::{MACHINES_MAX, Setup};
 use crate::client::sign::Keys;
 use crate::rng::Rng;
 
 /// Length of a tick.
 pub const TICK: Duration = Duration::from_millis(1);
-const SECRET: &str = "a-secret-of-the-simulation";
+pub(super) const SECRET: &str = "a-secret-of-the-simulation";
 /// Unix milliseconds at the start of every run.
 const EPOCH_MS: u64 = 1_800_000_000_000;
 
@@ -68,6 +68,24 @@ impl Random for Seeded {
     }
 }
 
+/// Whether a machine is meant to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Duty {
+    /// A supervisor restarts its process.
+    On,
+    /// The operator has stopped it.
+    Stopped,
+    /// It is decommissioned, and its disk is destroyed.
+    Retired,
+}
+
+/// A data volume that is not attached to its machine.
+pub struct Volume {
+    id: Option<NodeId>,
+    disk: SimulatedFiles,
+    engine: Memory,
+}
+
 /// A replica's machine.
 pub struct Machine {
     /// Its process.
@@ -76,6 +94,12 @@ pub struct Machine {
     pub disk: SimulatedFiles,
     /// Its index, on the same disk as far as power cuts go.
     pub engine: Memory,
+    /// The pace of its blob writes, and the blob files that it deletes.
+    pub device: Device,
+    /// The node id that its disk was last seen to run under.
+    pub id: Option<NodeId>,
+    /// Whether it is meant to run.
+    pub duty: Duty,
     /// What runs, once it has started.
     pub node: Arc<Mutex<Option<Node>>>,
     /// Why its process ended by itself, or did not start.
@@ -92,9 +116,19 @@ pub struct Cluster {
     pub net: SimNet,
     /// The replicas.
     pub machines: Vec<Machine>,
+    /// Disks that the simulator has taken from nodes or damaged, as they were then. Each counts as long as its node votes.
+    pub lost: BTreeMap<NodeId, SimulatedFiles>,
+    /// Machines that have got another volume since this was last emptied.
+    pub swapped: Vec<usize>,
+    /// What was drawn from the seed.
+    pub setup: Setup,
+    /// The addresses that gateways and clients dial.
+    seeds: Vec<String>,
     gateways: Vec<Host>,
     /// Processes of gateways so far.
     gateway_lives: u64,
+    /// Whether blobs take time to be written.
+    slow: bool,
     /// The clients' host.
     pub clients: Host,
     seed: u64,
@@ -115,6 +149,11 @@ fn drawn_rate(rng: &mut Rng) -> u64 {
 /// Replica number `at` as it is called.
 pub fn name(at: usize) -> String {
     format!("n{}", at + 1)
+}
+
+/// The name and the peer address of replica number `at`.
+fn peer(at: usize) -> (String, String) {
+    (name(at), format!("{}:9003", name(at)))
 }
 
 /// The keys of the root user.
@@ -141,19 +180,19 @@ impl Cluster {
         self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
 
-    /// `nodes` replicas and two gateways, all starting.
-    pub fn new(seed: u64, nodes: usize, shards: u32, scenario: Scenario) -> Self {
+    /// The first replicas and two gateways, all starting.
+    pub fn new(seed: u64, setup: Setup, scenario: Scenario) -> Self {
         let now = Arc::new(AtomicU64::new(0));
         let config = NodeConfig {
-            peers: (0..nodes).map(|at| (name(at), format!("{}:9003", name(at)))).collect(),
+            peers: (0..setup.peers).map(peer).collect(),
             secret: ClusterSecret::new(SECRET),
-            shards,
-            replicas: scenario.copies(),
+            shards: setup.shards,
+            replicas: setup.replicas,
             timings: Timings { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 },
             log: LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() },
-            // Small, so that snapshots and purges happen in nearly every run.
-            log_retain_bytes: 2 << 20,
-            log_retain_entries: 20,
+            log_retain_bytes: if setup.keeps_whole_log { 256 << 20 } else { 2 << 20 },
+            log_retain_entries: if setup.keeps_whole_log { 50_000 } else { 20 },
+            rests: if scenario.has_operator() { Rests::after(1) } else { Rests::default() },
             undelete: UNDELETE,
             gc_grace: Duration::from_secs(2),
             upload_max: scenario.upload_max(),
@@ -163,8 +202,14 @@ impl Cluster {
         let mut cluster = Self {
             net: SimNet::new(seed ^ 0x6e65_7477_6f72_6b00),
             machines: Vec::new(),
+            lost: BTreeMap::new(),
+            swapped: Vec::new(),
+            setup,
+            // An operator may remove every first node.
+            seeds: (0..if scenario.has_operator() { MACHINES_MAX } else { setup.peers }).map(|at| peer(at).1).collect(),
             gateways: Vec::new(),
             gateway_lives: 0,
+            slow: false,
             clients: Host::default(),
             seed,
             now,
@@ -172,7 +217,7 @@ impl Cluster {
             order: Rng::new(seed ^ 0x6f72_6465_7200_0000),
             config,
         };
-        for _ in 0..nodes {
+        for _ in 0..setup.nodes {
             cluster.add();
         }
         let mut rates = Rng::new(seed ^ 0x7261_7465_7300_0000);
@@ -193,8 +238,7 @@ impl Cluster {
     fn start_gateway(&mut self, at: usize, life: u64) {
         let name = format!("g{}", at + 1);
         let seams = self.seams(&name, HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() }, life);
-        let seeds = self.config.peers.iter().map(|(_, address)| address.clone()).collect();
-        self.gateways[at].start(gateway(seams, seeds, name));
+        self.gateways[at].start(gateway(seams, self.seeds.clone(), name));
     }
 
     /// The process of a gateway dies with whatever is under way, and another one starts.
@@ -214,6 +258,9 @@ impl Cluster {
             host: Host::default(),
             disk: disk.with_clock(Arc::new(clock.clone())),
             engine: Memory::with_power_cuts(),
+            device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }),
+            id: None,
+            duty: Duty::On,
             node: Arc::default(),
             died: Arc::default(),
             clock,
@@ -223,15 +270,23 @@ impl Cluster {
         at
     }
 
-    /// A router of the clients' host, for what S3 has no request for.
-    pub fn router(&self) -> impl Future<Output = Router> + Send + use<> {
+    /// From now on every disk takes its time for a blob.
+    pub fn slow_down(&mut self) {
+        self.slow = true;
+        for (at, machine) in self.machines.iter_mut().enumerate() {
+            machine.device.blob_ms = self.setup.blob_ms(at);
+        }
+    }
+
+    /// A router and an operator's handle on the clients' host, for what S3 has no request for.
+    pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster)> + Send + use<> {
         let clock = HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() };
-        let seams = self.seams("c1", clock, 1);
-        let seeds = self.config.peers.iter().map(|(_, address)| address.clone()).collect();
+        let (seams, seeds) = (self.seams("c1", clock, 1), self.seeds.clone());
         async move {
             let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
-            let membership = Membership::start(client, None, seeds, seams.clone());
-            Router::new(membership, seams, RouterOptions::default())
+            let membership = Membership::start(client.clone(), None, seeds, seams.clone());
+            let admin = holdfast::cluster::Cluster::new(membership.clone(), client, &seams);
+            (Router::new(membership, seams, RouterOptions::default()), admin)
         }
     }
 
@@ -275,7 +330,7 @@ impl Cluster {
             address: format!("{}:9003", name(at)),
             ..self.config.clone()
         };
-        let files: Arc<dyn Files> = Arc::new(machine.disk.process());
+        let files = machine.device.attach(machine.disk.process());
         let engine = Arc::new(machine.engine.clone());
         machine.node = Arc::default();
         machine.died = Arc::default();
@@ -301,6 +356,20 @@ impl Cluster {
         machine.node = Arc::default();
     }
 
+    /// The operator stops a replica.
+    pub fn stop(&mut self, at: usize) {
+        self.kill(at);
+        self.machines[at].duty = Duty::Stopped;
+    }
+
+    /// The operator starts a replica again, if it is stopped.
+    pub fn resume(&mut self, at: usize) {
+        if self.machines[at].duty == Duty::Stopped {
+            self.machines[at].duty = Duty::On;
+            self.start(at);
+        }
+    }
+
     /// The machine of a replica loses its power: it falls silent, and what was not synced is lost, or a part of it.
     pub fn cut_power(&mut self, at: usize, torn: bool, rng: &mut Rng) {
         self.net.kill(&name(at), true);
@@ -312,12 +381,52 @@ impl Cluster {
         machine.engine.cut_power(kept);
     }
 
-    /// Everything that a replica has stored is gone. Its process must not run.
-    pub fn wipe(&mut self, at: usize) {
-        let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * self.machines[at].lives;
-        let clock = Arc::new(self.machines[at].clock.clone());
-        self.machines[at].disk = SimulatedFiles::new(seed).with_clock(clock);
-        self.machines[at].engine = Memory::with_power_cuts();
+    /// A replica gets an empty volume in place of its own, which is returned. Its process must not run.
+    pub fn wipe(&mut self, at: usize) -> Volume {
+        let machine = &mut self.machines[at];
+        let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
+        let disk = SimulatedFiles::new(seed).with_clock(Arc::new(machine.clock.clone()));
+        let old = self.mount(at, Volume { id: None, disk, engine: Memory::with_power_cuts() });
+        if let Some(id) = old.id {
+            // A disk that was damaged before counts as it was then.
+            self.lost.entry(id).or_insert_with(|| old.disk.clone());
+        }
+        old
+    }
+
+    /// Attaches a volume to a replica's machine, and returns the one that it had. Its process must not run.
+    pub fn mount(&mut self, at: usize, volume: Volume) -> Volume {
+        self.swapped.push(at);
+        let machine = &mut self.machines[at];
+        Volume {
+            id: std::mem::replace(&mut machine.id, volume.id),
+            disk: std::mem::replace(&mut machine.disk, volume.disk),
+            engine: std::mem::replace(&mut machine.engine, volume.engine),
+        }
+    }
+
+    /// Destroys a machine that a command has declared unneeded. Unlike a lost disk, its disk counts for nothing. `heir` takes its
+    /// place in the `peers` of nodes that start from now on.
+    pub fn retire(&mut self, at: usize, heir: usize) {
+        self.kill(at);
+        if let Some(id) = self.wipe(at).id {
+            self.lost.remove(&id);
+        }
+        self.machines[at].duty = Duty::Retired;
+        if self.config.peers.contains(&peer(at)) {
+            self.config.peers.retain(|known| *known != peer(at) && *known != peer(heir));
+            self.config.peers.push(peer(heir));
+        }
+    }
+
+    /// Whether a machine is the only one in `peers`, so that it has nobody to ask whether a cluster exists.
+    pub fn is_only_peer(&self, at: usize) -> bool {
+        self.config.peers == [peer(at)]
+    }
+
+    /// The machines that are meant to run.
+    pub fn on_duty(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..self.machines.len()).filter(|at| self.machines[*at].duty == Duty::On)
     }
 
     /// One tick: bytes arrive, and every process runs a little, in an order drawn from the seed. A process that has
@@ -337,8 +446,15 @@ impl Cluster {
             host.step(TICK);
         }
         for at in 0..self.machines.len() {
-            if self.machines[at].host.runs() && self.machines[at].died.lock().is_some() {
+            if let Some(id) = self.node_id(at) {
+                self.machines[at].id = Some(id);
+                self.lost.remove(&id);
+            }
+            let machine = &mut self.machines[at];
+            if machine.host.runs() && machine.died.lock().is_some() {
                 self.kill(at);
+            } else if machine.host.runs() && !machine.host.is_paused() {
+                machine.device.step();
             }
         }
     }
@@ -348,9 +464,9 @@ impl Cluster {
         self.machines[at].node.lock().as_ref()?.id()
     }
 
-    /// Whether every replica runs and says that it is ready.
+    /// Whether every replica that is meant to run does, and says that it is ready.
     pub fn is_ready(&self) -> bool {
-        self.machines.iter().all(|machine| {
+        self.on_duty().map(|at| &self.machines[at]).all(|machine| {
             machine.host.runs() && machine.node.lock().as_ref().is_some_and(|node| node.not_ready().is_none())
         })
     }
@@ -368,22 +484,4 @@ impl Cluster {
         }
         found
     }
-}
-
-/// The process of a gateway: the product's own parts, put together as the product does.
-async fn gateway(seams: Seams, seeds: Vec<String>, name: String) {
-    let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
-    let membership = Membership::start(client, None, seeds, seams.clone());
-    let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-    let keys = keys();
-    let root = RootKey::new(keys.access.clone(), Secret::new(keys.secret)).expect("a sound key");
-    let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys.access));
-    let buckets: Arc<dyn Buckets> = Arc::new(router);
-    let config = GatewayConfig::new(format!("{name}:9000"), root);
-    let metrics = Arc::new(GatewayMetrics::default());
-    let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
-        .await
-        .expect("the simulated port is free");
-    let _heard = membership;
-    std::future::pending().await
 }

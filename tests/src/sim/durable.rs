@@ -2,22 +2,20 @@
 //! time, because every look costs as much as a start.
 //!
 //! - *durable quorum*: what anybody knows to be committed is on the disks of a majority of its group's voters;
-//! - *durable copies*: what committed entries name is, too, with all its bytes;
 //! - *log matching*: where two logs have an entry of one leader at one place, they are the same up to there;
 //! - *what is durable stays*: a committed entry that was on a disk is there at every later look.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_replica::file::{Cut, Files, SimulatedFiles};
 use holdfast_replica::position::Position;
 use holdfast_replica::verify::{Marks, marks};
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::{GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
-use super::invariants::Commit;
-use super::scenario::Scenario;
+use super::custody::{Custody, Shard};
 
 /// What earlier looks saw.
 #[derive(Default)]
@@ -28,15 +26,8 @@ pub struct Durable {
     pub purged: BTreeSet<(GroupId, usize)>,
     /// A machine whose disk is known to be damaged, until it has another: its log cannot be read.
     pub damaged: Option<usize>,
-}
-
-/// A group as the most advanced of its members has it.
-struct Known {
-    applied: u64,
-    voters: Vec<NodeId>,
-    blobs: Vec<(BlobId, u64)>,
-    /// The shard that it was split off, and by which entry.
-    born: Option<(GroupId, u64)>,
+    /// Where the logs on lost disks end.
+    lost: BTreeMap<NodeId, BTreeMap<GroupId, u64>>,
 }
 
 impl Durable {
@@ -46,30 +37,18 @@ impl Durable {
         self.damaged = self.damaged.filter(|damaged| *damaged != at);
     }
 
-    /// Looks at `cluster`, in which the places in `committed` are known to be committed. `scenario` says what must be
-    /// there.
+    /// Looks at `cluster`, in which the places in `committed` are known to be committed; `custody` knows the voters.
     pub fn look(
         &mut self,
         cluster: &Cluster,
-        committed: &BTreeMap<GroupId, Commit>,
-        scenario: Scenario,
+        committed: &BTreeMap<GroupId, u64>,
+        custody: &Custody,
     ) -> Result<(), String> {
-        let disks: Vec<SimulatedFiles> = cluster
-            .machines
-            .iter()
-            .map(|machine| {
-                let disk = machine.disk.fork();
-                disk.set_capacity(1 << 40);
-                disk.power_cut(Cut::Clean);
-                disk
-            })
-            .collect();
-        let ids: Vec<Option<NodeId>> = (0..disks.len()).map(|at| cluster.node_id(at)).collect();
         let mut lasts: BTreeMap<(GroupId, usize), u64> = BTreeMap::new();
         let mut leaders: BTreeMap<(GroupId, usize), (u64, u64)> = BTreeMap::new();
         let mut logs: BTreeMap<GroupId, Vec<(usize, Entries)>> = BTreeMap::new();
-        for (at, disk) in disks.iter().enumerate() {
-            let Some(found) = log_of(disk) else { continue };
+        for (at, machine) in cluster.machines.iter().enumerate() {
+            let Some(found) = log_of(&machine.disk) else { continue };
             if found.is_err() && self.damaged == Some(at) {
                 continue;
             }
@@ -95,37 +74,30 @@ impl Durable {
             }
         }
         self.stays(&lasts, &leaders, committed)?;
-        for (group, known) in known(cluster)? {
-            // Machines that do not run now have a disk all the same.
-            let holders = |voters: &[NodeId], holds: &dyn Fn(usize) -> bool| {
-                let of_voter = |at: &usize| ids[*at].is_none_or(|id| voters.contains(&id));
-                (0..disks.len()).filter(of_voter).filter(|at| holds(*at)).count()
+        self.lost.retain(|id, _| cluster.lost.contains_key(id));
+        for (id, disk) in &cluster.lost {
+            self.lost.entry(*id).or_insert_with(|| {
+                let found = log_of(disk).and_then(Result::ok).unwrap_or_default();
+                found.into_iter().map(|marks| (marks.group, marks.last)).collect()
+            });
+        }
+        for (group, Shard { applied, voters, born, .. }) in &custody.groups {
+            let holds = |group: GroupId, voter: &NodeId| {
+                let at = cluster.machines.iter().position(|machine| machine.id == Some(*voter));
+                let lost = self.lost.get(voter).and_then(|lasts| lasts.get(&group));
+                at.and_then(|at| lasts.get(&(group, at))).or(lost).is_some_and(|last| last >= applied)
             };
-            let Commit { index, voters } = committed.get(&group).cloned().unwrap_or_default();
-            let holds = |group, at| lasts.get(&(group, at)).is_some_and(|last| *last >= index);
             // What a shard began with is where the entry is that split it off.
-            let born = known.born.filter(|(_, at)| *at == index);
-            let count = holders(&voters, &|at| holds(group, at) || born.is_some_and(|(parent, _)| holds(parent, at)));
-            // While one voter takes another's place both count, and half of them may be a majority.
-            if count < voters.len().div_ceil(2) && scenario.keeps_logs() {
+            let parent = born.filter(|(_, at)| at == applied).map(|(parent, _)| parent);
+            // Once a joint membership is committed the leader may append the final one, which needs the new voters alone.
+            let Some(voters) = voters.last() else { continue };
+            let holders = voters.iter().filter(|id| holds(*group, id) || parent.is_some_and(|of| holds(of, id)));
+            let count = holders.count();
+            if count <= voters.len() / 2 {
                 return Err(format!(
-                    "durable quorum: entry {index} of group {group} is committed, and on {count} of {} disks: {lasts:?}",
+                    "durable quorum: entry {applied} of group {group} is committed, and on {count} of {} disks: {lasts:?}",
                     voters.len()
                 ));
-            }
-            let majority = known.voters.len() / 2 + 1;
-            for (blob, len) in known.blobs.iter().filter(|_| scenario.keeps_copies()) {
-                // Of a shard that was split off another one it may have its name there still.
-                let is_at =
-                    |at: usize, of| disks[at].len_of(&file_of(GroupId(of), *blob)).is_some_and(|held| held >= *len);
-                let count = holders(&known.voters, &|at| (1..=group.0).rev().any(|of| is_at(at, of)));
-                if count < majority {
-                    return Err(format!(
-                        "durable copies: blob {blob} of {len} bytes is named by group {group} up to {}, and on {count} \
-                         disks",
-                        known.applied
-                    ));
-                }
             }
         }
         Ok(())
@@ -135,7 +107,7 @@ impl Durable {
         &mut self,
         lasts: &BTreeMap<(GroupId, usize), u64>,
         leaders: &BTreeMap<(GroupId, usize), (u64, u64)>,
-        committed: &BTreeMap<GroupId, Commit>,
+        committed: &BTreeMap<GroupId, u64>,
     ) -> Result<(), String> {
         for ((group, at), held) in &self.held {
             // A group that has left the machine has no log there.
@@ -153,9 +125,7 @@ impl Durable {
         self.held = lasts
             .iter()
             .filter(|((group, at), _)| leaders.get(&(*group, *at)).copied() == newest(*group))
-            .map(|((group, at), last)| {
-                ((*group, *at), (*last).min(committed.get(group).map_or(0, |commit| commit.index)))
-            })
+            .map(|((group, at), last)| ((*group, *at), (*last).min(committed.get(group).copied().unwrap_or(0))))
             .collect();
         Ok(())
     }
@@ -179,35 +149,15 @@ fn matching(one: &[(Position, u64)], two: &[(Position, u64)]) -> Result<(), u64>
     }
 }
 
-/// `None` while there is no log.
+/// The log that a power cut would leave on a disk. `None` while there is none.
 fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<Marks>, String>> {
-    let data = Path::new("/data");
+    let (data, disk) = (Path::new("/data"), disk.fork());
+    disk.set_capacity(1 << 40);
+    disk.power_cut(Cut::Clean);
     disk.read_dir(&data.join("log")).ok()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
-    Some(runtime.block_on(marks(Arc::new(disk.clone()), data)))
-}
-
-fn file_of(group: GroupId, blob: BlobId) -> PathBuf {
-    let name = blob.to_string();
-    Path::new("/data/blobs").join(group.to_string()).join(&name[..2]).join(name)
-}
-
-fn known(cluster: &Cluster) -> Result<BTreeMap<GroupId, Known>, String> {
-    let mut all: BTreeMap<GroupId, Known> = BTreeMap::new();
-    for machine in &cluster.machines {
-        let node = machine.node.lock();
-        let Some(node) = node.as_ref() else { continue };
-        for status in node.statuses() {
-            if all.get(&status.group).is_none_or(|known| known.applied < status.applied) {
-                let blobs = node.named_blobs(status.group).map_err(|error| error.to_string())?;
-                let born = node.born_of(status.group);
-                let known = Known { applied: status.applied, voters: status.voters, blobs, born };
-                all.insert(status.group, known);
-            }
-        }
-    }
-    Ok(all)
+    Some(runtime.block_on(marks(Arc::new(disk), data)))
 }
 
 #[cfg(test)]

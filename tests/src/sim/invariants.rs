@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::heartbeat::{GroupStatus, Role};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
 
@@ -14,15 +14,6 @@ struct Seen {
     committed: u64,
     applied: u64,
     life: u64,
-}
-
-/// The highest place of a group that is known to be committed.
-#[derive(Clone, Debug, Default)]
-pub struct Commit {
-    /// Its index.
-    pub index: u64,
-    /// The voters, as who knew of it first knew them then; while they change, those before and after.
-    pub voters: Vec<NodeId>,
 }
 
 /// What has been seen so far.
@@ -35,8 +26,12 @@ pub struct Watch {
     members: BTreeMap<(GroupId, usize), Seen>,
     /// The hash over all changes up to each place that somebody was seen at, and who was first.
     applied: BTreeMap<(GroupId, u64), (u64, usize)>,
-    /// What is known to be committed.
-    pub committed: BTreeMap<GroupId, Commit>,
+    /// The id of the cluster that was bootstrapped first.
+    cluster: Option<ClusterId>,
+    /// The highest index of each group that is known to be committed.
+    pub committed: BTreeMap<GroupId, u64>,
+    /// The highest index of each group that was applied, and the machine that applied it first.
+    pub furthest: BTreeMap<GroupId, (u64, usize)>,
     /// Places and terms compared.
     pub checks: u64,
 }
@@ -52,6 +47,11 @@ impl Watch {
         for (at, machine) in cluster.machines.iter().enumerate() {
             let node = machine.node.lock();
             let Some(node) = node.as_ref() else { continue };
+            if let Some(id) = node.cluster_id()
+                && *self.cluster.get_or_insert(id) != id
+            {
+                return Err(format!("one cluster: {} has bootstrapped or joined a second cluster", name(at)));
+            }
             let statuses = node.statuses();
             // A group that has left a running node may come back, and begins anew.
             self.members.retain(|(group, member), seen| {
@@ -106,8 +106,10 @@ impl Watch {
                     }
                 }
                 let highest = self.committed.entry(group).or_default();
-                if status.committed > highest.index {
-                    *highest = Commit { index: status.committed, voters: status.voters };
+                *highest = status.committed.max(*highest);
+                let furthest = self.furthest.entry(group).or_default();
+                if status.applied > furthest.0 {
+                    *furthest = (status.applied, at);
                 }
             }
         }
@@ -139,7 +141,7 @@ impl Watch {
         for (at, machine) in cluster.machines.iter().enumerate() {
             let node = machine.node.lock();
             for status in node.iter().flat_map(|node| node.statuses()).filter(|status| status.role == Role::Leader) {
-                let highest = self.committed.get(&status.group).map_or(0, |commit| commit.index);
+                let highest = self.committed.get(&status.group).copied().unwrap_or(0);
                 if status.last_log < highest {
                     return Err(format!(
                         "leader completeness: {} leads group {} with {} entries of {highest} committed",

@@ -6,15 +6,21 @@
 //! has no disks, and it would add io features to tokio in every build of the workspace.
 //!
 //! From the bottom up: [`net`], [`host`] (a process: its runtime can be dropped, paused, restarted), [`cluster`] (who
-//! runs where), [`faults`] (what is done to them, drawn from the seed), [`invariants`] (checked after every tick),
-//! [`run`] (safety phase, liveness phase, verdict).
+//! runs where), [`faults`] and [`operator`] (what is done to them, drawn from the seed), [`invariants`] and [`custody`]
+//! (checked after every tick), [`run`] (safety phase, liveness phase, verdict).
 
+mod archive;
 pub mod cluster;
+pub mod custody;
+pub mod disk;
 pub mod durable;
 pub mod faults;
+mod gateway;
 pub mod host;
 pub mod invariants;
 pub mod net;
+pub mod operator;
 pub mod run;
 pub mod scenario;
+pub mod setup;
 mod undelete;

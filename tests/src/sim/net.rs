@@ -107,10 +107,11 @@ impl SimNet {
         let (now, cut) = (state.now_us, &state.cut);
         for stream in state.streams.values_mut().filter(|stream| !stream.dead) {
             for at in 0..2 {
-                if cut.contains(&(stream.hosts[at].clone(), stream.hosts[1 - at].clone())) {
+                let pipe = &mut stream.pipes[at];
+                let idle = pipe.under_way.is_empty() && (pipe.ended || pipe.fin.is_none());
+                if idle || cut.contains(&(stream.hosts[at].clone(), stream.hosts[1 - at].clone())) {
                     continue;
                 }
-                let pipe = &mut stream.pipes[at];
                 let mut news = false;
                 while pipe.under_way.front().is_some_and(|(due, _)| *due <= now) {
                     pipe.arrived.extend(pipe.under_way.pop_front().map(|(_, bytes)| bytes));

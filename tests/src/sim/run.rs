@@ -7,14 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_replica::verify::{State, verify};
+use holdfast_wire::heartbeat::GroupStatus;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
+use super::archive::Archive;
 use super::cluster::{Cluster, keys, name};
+use super::custody::{Custody, Demand};
 use super::durable::Durable;
 use super::faults::{Adversary, GROWN};
 use super::invariants::Watch;
+use super::operator::Operator;
 use super::scenario::Scenario;
+use super::setup::Setup;
 use super::undelete::{self, Regret};
 use crate::check::replicas::{self, Replica};
 use crate::check::{CheckResult, Report};
@@ -35,6 +40,8 @@ pub struct Options {
     pub nodes: usize,
     /// Shards.
     pub shards: u32,
+    /// How many copies of each blob there must be.
+    pub demand: Demand,
 }
 
 /// Between looks at what is durable, ms.
@@ -43,6 +50,8 @@ const LOOK_EVERY: u64 = 457;
 const FORMED_WITHIN: u64 = 20_000;
 /// After the last fault everything must be whole after this long, and have served.
 const WHOLE_WITHIN: u64 = 40_000;
+/// After the last fault the operator's commands, and the moves that they began, must end within this long.
+const MOVED_WITHIN: u64 = 120_000;
 /// Operations that must go through after healing.
 const SERVED: u64 = 60;
 /// The final scan may take this long.
@@ -100,14 +109,18 @@ impl Run {
 
 /// Runs.
 pub fn run(options: &Options) -> Run {
+    let setup = Setup::draw(options);
     let mut course = Course {
-        cluster: Cluster::new(options.seed, options.scenario.nodes(options.nodes), options.shards, options.scenario),
+        cluster: Cluster::new(options.seed, setup, options.scenario),
+        custody: Custody::new(options.demand),
+        archive: Archive::default(),
+        operator: None,
         watch: Watch::default(),
         durable: Durable::default(),
         look_ms: 0,
         scenario: options.scenario,
         adversary: Adversary::new(options.scenario, options.seed),
-        trace: vec![format!("scenario {} seed {}", options.scenario, options.seed)],
+        trace: vec![format!("scenario {} seed {}: {setup:?}", options.scenario, options.seed)],
     };
     let mut figures = Figures::default();
     let violation = course.through(options, &mut figures).err();
@@ -125,6 +138,9 @@ struct Course {
     cluster: Cluster,
     watch: Watch,
     durable: Durable,
+    custody: Custody,
+    archive: Archive,
+    operator: Option<Operator>,
     /// When to look at what is durable.
     look_ms: u64,
     scenario: Scenario,
@@ -141,18 +157,37 @@ impl Course {
     }
 
     fn tick(&mut self) -> Result<(), String> {
+        if let Some(operator) = &mut self.operator {
+            for event in operator.act(&mut self.cluster, &self.custody, self.adversary.is_idle())? {
+                self.trace.push(format!("{:>7} {event}", self.cluster.now_ms()));
+            }
+            self.adversary.holds_off = operator.needs_calm();
+        }
+        for at in std::mem::take(&mut self.cluster.swapped) {
+            self.watch.forget(at);
+            self.durable.forget(at);
+            self.custody.check_all(&self.cluster, &format!("when the disk of {} was taken", name(at)))?;
+        }
         self.cluster.tick();
         self.watch.check(&self.cluster)?;
+        for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
+            self.note(event);
+        }
         if self.cluster.now_ms() < self.look_ms {
             return Ok(());
         }
         self.look_ms = self.cluster.now_ms() + LOOK_EVERY;
-        self.durable.look(&self.cluster, &self.watch.committed, self.scenario)
+        self.custody.check_all(&self.cluster, "at a periodic look")?;
+        self.durable.look(&self.cluster, &self.watch.committed, &self.custody)
     }
 
     fn until(&mut self, what: &str, within: u64, mut done: impl FnMut(&Cluster) -> bool) -> Result<(), String> {
+        self.until_seen(what, within, |course| done(&course.cluster))
+    }
+
+    fn until_seen(&mut self, what: &str, within: u64, mut done: impl FnMut(&Self) -> bool) -> Result<(), String> {
         let deadline = self.cluster.now_ms() + within;
-        while !done(&self.cluster) {
+        while !done(self) {
             if self.cluster.now_ms() > deadline {
                 return Err(format!("liveness: waited {within} ms in vain for {what}: {:?}", self.complaints()));
             }
@@ -163,32 +198,44 @@ impl Course {
     }
 
     fn complaints(&self) -> Vec<String> {
-        let machines = self.cluster.machines.iter().enumerate();
+        let machines = self.cluster.on_duty().map(|at| (at, &self.cluster.machines[at]));
         machines
             .map(|(at, machine)| {
                 let node = machine.node.lock();
+                let groups = node.iter().flat_map(|node| node.statuses()).map(|status| {
+                    let GroupStatus { group, role, applied, whole_to, missing_blobs, .. } = status;
+                    format!(", group {group} {role:?} at {applied} whole to {whole_to} lacks {missing_blobs}")
+                });
+                let groups: String = groups.collect();
                 let state = match (&*machine.died.lock(), &*node) {
                     (Some(why), _) => format!("has ended: {why}"),
                     (None, None) => "is starting".to_owned(),
                     (None, Some(node)) => node.not_ready().unwrap_or_else(|| "is ready".to_owned()),
                 };
-                format!("{} {state}", name(at))
+                format!("{} {state}{groups}", name(at))
             })
+            .chain(self.operator.iter().flat_map(Operator::pending))
             .collect()
     }
 
     fn through(&mut self, options: &Options, figures: &mut Figures) -> Result<(), String> {
         self.until("the cluster is formed", FORMED_WITHIN, Cluster::is_ready)?;
+        let Setup { nodes, replicas, settles, .. } = self.cluster.setup;
+        self.until_seen("clients may begin", FORMED_WITHIN, |course| {
+            !settles || course.custody.voter_sets().all(|voters| voters.len() == nodes.min(replicas.into()))
+        })?;
         let wire = Wire(self.cluster.client_net());
         let gateways = self.cluster.gateways();
         let made: Slot<()> = Slot::default();
+        // With an operator the CPU time goes to more nodes and longer runs instead.
+        let operated = options.scenario.has_operator();
         let plan = Plan {
-            clients: 5,
+            clients: if operated { 2 } else { 5 },
             directories: if options.scenario == Scenario::Directory { 1 } else { 8 },
             generation: 600,
-            think: Duration::from_millis(30),
+            think: Duration::from_millis(if operated { 120 } else { 30 }),
             early: options.scenario == Scenario::Early,
-            large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4),
+            large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4) && !operated,
             seed: options.seed,
             net: wire.clone(),
             ..Plan::new(gateways.clone(), keys(), "simulated")
@@ -205,6 +252,18 @@ impl Course {
         });
         self.until("the buckets are made", FORMED_WITHIN, |_| made.lock().is_some())?;
 
+        let connected = Slot::default();
+        let (slot, connect) = (connected.clone(), self.cluster.connect());
+        self.cluster.clients.spawn(async move {
+            let handles = connect.await;
+            *slot.lock() = Some(handles);
+        });
+        self.until("the clients' host is connected", 1000, |_| connected.lock().is_some())?;
+        let (router, admin) = connected.lock().take().ok_or("the clients' host has no router")?;
+        self.cluster.clients.spawn(self.archive.clone().write(router.clone(), self.cluster.setup));
+        self.until_seen("the archive has its first objects", FORMED_WITHIN, |course| course.archive.is_filled())?;
+        self.cluster.slow_down();
+
         let workload: Arc<Mutex<Option<Workload>>> = Arc::default();
         let slot = workload.clone();
         self.cluster.clients.spawn(async move { *slot.lock() = Some(Workload::start(plan)) });
@@ -212,31 +271,35 @@ impl Course {
 
         let regret: Arc<Mutex<Regret>> = Arc::default();
         if options.scenario == Scenario::Undelete {
-            let (router, told, rng) =
-                (self.cluster.router(), regret.clone(), Rng::new(options.seed ^ 0x7265_6772_6574));
-            self.cluster.clients.spawn(async move { undelete::regret(router.await, rng, told).await });
+            let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
+            self.cluster.clients.spawn(undelete::regret(router, rng, regret.clone()));
         }
-        let end = self.cluster.now_ms() + options.safety.as_millis() as u64;
-        while self.cluster.now_ms() < end || self.adversary.owes_a_disk(&self.cluster) {
-            let wiped = self.adversary.wiped.len();
+        // A move takes seconds, and is to meet faults.
+        let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * if operated { 2 } else { 1 };
+        self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, end));
+        while self.cluster.now_ms() < end
+            || self.adversary.owes_a_disk(&self.cluster)
+            || self.adversary.awaits_a_return()
+        {
             if let Some(event) = self.adversary.act(&mut self.cluster) {
                 self.note(event);
             }
             if self.adversary.wiped.is_empty() {
                 self.durable.damaged = self.adversary.rotten;
             }
-            for at in self.adversary.wiped[wiped..].iter().copied() {
-                self.watch.forget(at);
-                self.durable.forget(at);
-            }
             self.tick()?;
         }
         self.adversary.relent(&mut self.cluster);
         self.note("all faults end".to_owned());
+        if operated {
+            self.until_seen("commands and moves have ended under steady uploads", MOVED_WITHIN, |course| {
+                course.operator.as_ref().is_some_and(Operator::is_done)
+            })?;
+        }
         let settled = |cluster: &Cluster| cluster.is_ready() && cluster.split_step().is_none();
         self.until("every replica is ready, and no split is under way", WHOLE_WITHIN, settled)?;
         let operations = |workload: &Mutex<Option<Workload>>| workload.lock().as_ref().map_or(0, Workload::operations);
-        let wanted = operations(&workload) + SERVED;
+        let wanted = operations(&workload) + if operated { SERVED / 6 } else { SERVED };
         self.until("operations go on", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
         if options.scenario == Scenario::Undelete {
             let wanted = regret.lock().back + 3;
@@ -267,7 +330,11 @@ impl Course {
                 *slot.lock() = Some((finished, unread));
             }
         });
-        self.until("everything is read again", SCAN_WITHIN, |_| scanned.lock().is_some())?;
+        self.archive.finish();
+        self.until_seen("everything is read again", SCAN_WITHIN, |course| {
+            scanned.lock().is_some() && course.archive.verdict().is_some()
+        })?;
+        figures.acknowledged += self.archive.verdict().ok_or("the archive has no result")??;
         let (finished, unread) = scanned.lock().take().ok_or("the scan has no result")?;
         self.watch.complete(&self.cluster)?;
         figures.operations = finished.history.operations() as u64;
@@ -298,7 +365,7 @@ impl Course {
     /// C7: when everybody is off, each data directory passes `holdfast verify`; where blobs rot, but for those that rotted
     /// and that nobody, no scrub either, has read since.
     fn sound(&mut self) -> Result<(), String> {
-        for at in 0..self.cluster.machines.len() {
+        for at in self.cluster.on_duty().collect::<Vec<_>>() {
             self.cluster.kill(at);
             let machine = &self.cluster.machines[at];
             let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
@@ -334,8 +401,8 @@ impl Course {
                 })
         };
         self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, whole)?;
-        let held = self.cluster.machines.iter().enumerate().map(|(at, machine)| {
-            let node = machine.node.lock();
+        let held = self.cluster.on_duty().map(|at| {
+            let node = self.cluster.machines[at].node.lock();
             let digests = node.iter().flat_map(|node| node.digests());
             let states = digests.map(|(group, applied, hash)| State { group, applied, hash }).collect();
             Replica { node: name(at), problems: Vec::new(), states }

@@ -54,6 +54,14 @@ pub enum Scenario {
     Directory,
     /// Nodes of three zones join and are drained while shards are split.
     Spread,
+    /// An operator adds, drains and removes nodes, splits shards and makes backups, several at once, among other faults.
+    Operator,
+    /// An operator adds new nodes and decommissions all old ones at once, while shards are split.
+    Turnover,
+    /// An operator replaces disks and starts nodes without their volumes, also the only node in `peers`.
+    Volumes,
+    /// A node is away for longer than an upload may take, or its clock jumps by more, while shards are split.
+    Absence,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -71,7 +79,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All of them.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 28] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -96,6 +104,10 @@ impl Scenario {
         Self::Cascade,
         Self::Directory,
         Self::Spread,
+        Self::Operator,
+        Self::Turnover,
+        Self::Volumes,
+        Self::Absence,
     ];
 
     /// By its name.
@@ -121,6 +133,11 @@ impl Scenario {
             Self::Split => vec![Self::Partition, Self::Transfer, Self::Weather],
             Self::Cascade | Self::Directory => vec![Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             Self::Spread => vec![Self::Members, Self::Members, Self::Grow, Self::Kill, Self::Power],
+            Self::Operator | Self::Volumes => {
+                vec![Self::Kill, Self::Power, Self::Partition, Self::Transfer, Self::Disk, Self::Clocks]
+            }
+            Self::Turnover => vec![Self::Calm, Self::Calm, Self::Transfer, Self::Kill, Self::Partition],
+            Self::Absence => vec![Self::Absence, Self::Clocks, Self::Clocks],
             one => vec![one],
         }
     }
@@ -135,16 +152,20 @@ impl Scenario {
         match self {
             Self::Collect | Self::Undelete => Duration::from_millis(25),
             Self::Wipe | Self::Calm => Duration::from_secs(15),
+            Self::Absence => Duration::from_millis(50),
+            _ if self.has_operator() => Duration::from_millis(250),
             _ => Duration::from_millis(700),
         }
     }
 
     /// How old bytes without an entry may become: longer than any request here lasts, where clocks do not jump.
     pub fn upload_max(self) -> Duration {
-        match self {
-            Self::Collect => Duration::from_secs(15),
-            _ => Duration::from_secs(24 * 3600),
-        }
+        Duration::from_secs(if self == Self::Collect || self.has_operator() { 15 } else { 24 * 3600 })
+    }
+
+    /// Whether an operator runs commands; the cluster's size and settings are then drawn from the seed.
+    pub fn has_operator(self) -> bool {
+        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence)
     }
 
     /// Whether copies of blobs go bad.
@@ -175,16 +196,6 @@ impl Scenario {
     /// Whether one fault may begin while another lasts.
     pub fn overlaps(self) -> bool {
         self == Self::Mixed
-    }
-
-    /// Whether members keep their logs.
-    pub fn keeps_logs(self) -> bool {
-        !matches!(self, Self::LogRot | Self::Wipe)
-    }
-
-    /// Whether every copy that a majority had stays readable: nothing rots, nobody loses a disk, and nothing moves.
-    pub fn keeps_copies(self) -> bool {
-        !self.rots() && !matches!(self, Self::Members | Self::LogRot | Self::Wipe | Self::Grow | Self::Spread)
     }
 }
 

@@ -5,18 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryStreamExt;
 use holdfast_cluster::router::{Modes, RouteError, Router};
-use holdfast_wire::bucket::{Bucket, ReadMode};
-use holdfast_wire::condition::{ReadCondition, WriteCondition};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::deleted::Undelete;
-use holdfast_wire::id::{BucketName, ObjectKey, Seq};
+use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::object::{Attributes, NewBody};
-use holdfast_wire::placement::Placement;
-use holdfast_wire::request::{DeleteKey, GetObject, PutObject, RangeSpec, Refusal, RootRefusal, Write, WriteOutcome};
+use holdfast_wire::request::{DeleteKey, PutObject, Refusal, Write, WriteOutcome};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::archive::{create_bucket, get};
 use super::cluster::UNDELETE;
 use crate::rng::Rng;
 
@@ -51,15 +50,7 @@ struct Shelf {
 
 /// Does so in a bucket of its own, until it is told that it is enough.
 pub async fn regret(router: Router, mut rng: Rng, told: Arc<Mutex<Regret>>) {
-    let name: BucketName = "regret".parse().expect("a bucket's name");
-    let bucket = loop {
-        let made = (false, Vec::new());
-        match router.create_bucket(name.clone(), "regret".to_owned(), Placement::WholeKey, Vec::new(), made).await {
-            Ok(bucket) => break bucket,
-            Err(RouteError::Root(RootRefusal::BucketExists(bucket))) => break Arc::new(*bucket),
-            Err(_) => sleep(Duration::from_millis(50)).await,
-        }
-    };
+    let bucket = create_bucket(&router, "regret").await;
     for number in 0.. {
         let key: ObjectKey = format!("{number}").try_into().expect("a key");
         let mut shelf = Shelf { key, holds: None, gone: Vec::new() };
@@ -135,7 +126,7 @@ async fn one(
             }
             let before = shelf.holds.replace(Thing { seq, text: thing.text });
             shelf.gone.extend(before.map(|thing| (thing, began)));
-            let found = read(router, bucket, &key).await?;
+            let found = get(router, bucket, &key).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             let wanted = shelf.holds.as_ref().map(|thing| thing.text.as_str());
             if found.as_deref() != wanted {
                 violation(format!("{wanted:?} came back and {found:?} is there"));
@@ -165,27 +156,4 @@ async fn one(
         Err(error) => return Err(error),
     }
     Ok(())
-}
-
-/// The bytes under a key.
-async fn read(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Option<String>, RouteError> {
-    let get = GetObject {
-        bucket: bucket.id,
-        key: key.clone(),
-        head: false,
-        range: RangeSpec::All,
-        condition: ReadCondition::default(),
-        version: None,
-        seq: None,
-    };
-    let modes = Modes { read: Some(ReadMode::Strong), ..Modes::default() };
-    match router.get(bucket, modes, get).await {
-        Ok(got) => {
-            let body: Vec<Bytes> =
-                got.body.try_collect().await.map_err(|error| RouteError::SlowDown(error.to_string()))?;
-            Ok(Some(String::from_utf8_lossy(&body.concat()).into_owned()))
-        }
-        Err(RouteError::Absent(_)) => Ok(None),
-        Err(error) => Err(error),
-    }
 }

@@ -40,9 +40,12 @@ fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.
     let half = u64::max(budget / 2, 1).to_string();
-    let run = |first| sim(&["all", "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half]);
+    let run = |(scenarios, first)| {
+        sim(&[scenarios, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half])
+    };
     std::thread::scope(|scope| {
-        for side in ["100", "200100"].map(|first| scope.spawn(move || run(first))) {
+        let sides = [("all", "100"), ("turnover,volumes,operator,absence", "200100")];
+        for side in sides.map(|side| scope.spawn(move || run(side))) {
             let (sound, text) = side.join().expect("the run does not panic");
             println!("{text}");
             assert!(sound, "{text}");

@@ -144,6 +144,14 @@ impl SimulatedFiles {
         Some(disk.inodes[&id].current.len() as u64)
     }
 
+    /// How long a file would be after a clean power cut, if it would be there.
+    pub fn durable_len_of(&self, path: &Path) -> Option<u64> {
+        let (dir, name) = split(path).ok()?;
+        let disk = self.disk.lock();
+        let id = *disk.dirs.get(&dir)?.durable.get(&name)?;
+        Some(disk.inodes[&id].durable.len() as u64)
+    }
+
     /// Changes a file's durable bytes behind everybody's back.
     pub fn corrupt(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let (dir, name) = split(path)?;

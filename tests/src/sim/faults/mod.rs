@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use holdfast_wire::heartbeat::Role;
 use holdfast_wire::id::GroupId;
 
-use super::cluster::{Cluster, name};
+use super::cluster::{Cluster, Duty, name};
 use super::scenario::Scenario;
 use crate::rng::Rng;
 
@@ -43,6 +43,8 @@ pub struct Adversary {
     /// When the next split may be ordered.
     split_ms: u64,
     ambush: Option<split::Ambush>,
+    /// No new fault begins while this is set.
+    pub holds_off: bool,
     /// Faults of each kind that were really there.
     pub installed: u64,
 }
@@ -65,6 +67,7 @@ impl Adversary {
             cut_ms: None,
             split_ms: 0,
             ambush: None,
+            holds_off: false,
             installed: 0,
         }
     }
@@ -78,13 +81,16 @@ impl Adversary {
         if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
             let (machine, _) = self.down.remove(at);
             cluster.machines[machine].disk.heal();
+            // The operator may have stopped, destroyed or started it meanwhile.
+            if cluster.machines[machine].duty != Duty::On || cluster.machines[machine].host.runs() {
+                return None;
+            }
             cluster.start(machine);
             return Some(format!("{} starts", name(machine)));
         }
         // A process that ended by itself is started again, as a supervisor does.
         for at in 0..cluster.machines.len() {
-            let ended = !cluster.machines[at].host.runs() && !self.down.iter().any(|(down, _)| *down == at);
-            if ended {
+            if !cluster.machines[at].host.runs() && !self.is_down(cluster, at) {
                 let why = cluster.machines[at].died.lock().clone().unwrap_or_default();
                 if self.rotten == Some(at) && why.starts_with("not started") && self.wiped.is_empty() {
                     // It says that it cannot be trusted; whoever runs it gives it an empty disk.
@@ -118,14 +124,14 @@ impl Adversary {
         {
             return Some(event);
         }
-        let struck = self.heal_ms.is_some() || !self.down.is_empty();
-        if now < self.next_ms || (struck && !self.scenario.overlaps()) {
+        if now < self.next_ms || self.holds_off || (!self.is_idle() && !self.scenario.overlaps()) {
             return None;
         }
         self.next_ms = now + 400 + self.rng.below(1500);
         let scenario = match self.scenario {
             // What the others are to happen among comes first.
             Scenario::Grow if cluster.machines.len() < GROWN => Scenario::Grow,
+            Scenario::Absence if self.installed == 0 => Scenario::Absence,
             Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
             of => *self.rng.pick(&of.strikes()),
         };
@@ -134,9 +140,19 @@ impl Adversary {
         Some(event)
     }
 
+    /// Whether no fault lasts.
+    pub fn is_idle(&self) -> bool {
+        self.heal_ms.is_none() && self.down.is_empty()
+    }
+
     /// Whether a node whose log has rotted is off or starting: it will say that it cannot be trusted, and has to get an empty disk.
     pub fn owes_a_disk(&self, cluster: &Cluster) -> bool {
         self.wiped.is_empty() && self.rotten.is_some_and(|at| cluster.machines[at].node.lock().is_none())
+    }
+
+    /// Whether a node is still away for longer than an upload may take: the run waits for its return.
+    pub fn awaits_a_return(&self) -> bool {
+        self.scenario == Scenario::Absence && !self.down.is_empty()
     }
 
     /// Undoes everything.
@@ -147,11 +163,12 @@ impl Adversary {
             machine.disk.heal();
             machine.disk.set_capacity(1 << 40);
             machine.host.resume();
-            if !machine.host.runs() {
+            if !machine.host.runs() && machine.duty == Duty::On {
                 cluster.start(at);
             }
         }
         self.down.clear();
+        self.heal_ms = None;
         if let Some(node) = self.drained.take() {
             strike::drain(cluster, node, false);
         }

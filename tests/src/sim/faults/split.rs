@@ -54,7 +54,7 @@ impl Adversary {
             1 => vec![leader_of(cluster, shard)?],
             _ => (0..cluster.machines.len()).collect(),
         };
-        victims.retain(|at| !self.is_down(*at));
+        victims.retain(|at| !self.is_down(cluster, *at));
         let power = self.rng.percent(70);
         for at in &victims {
             match power {

@@ -9,7 +9,7 @@ use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::Body;
 
 use super::{Adversary, Event, GROWN, leader};
-use crate::sim::cluster::{Cluster, name};
+use crate::sim::cluster::{Cluster, Duty, name};
 use crate::sim::scenario::Scenario;
 
 impl Adversary {
@@ -20,7 +20,7 @@ impl Adversary {
         // Who leads is hit half of the time.
         let one = if self.rng.percent(50) { leader(cluster, &mut self.rng).unwrap_or(any) } else { any };
         let outage = 50 + self.rng.below(2500);
-        if self.is_down(one) {
+        if self.is_down(cluster, one) {
             return None;
         }
         match scenario {
@@ -39,7 +39,7 @@ impl Adversary {
                 let how_many = 1 + self.rng.below(count as u64) as usize;
                 let torn = self.rng.percent(60);
                 let mut names = Vec::new();
-                let on = (one..count).chain(0..one).filter(|at| !self.is_down(*at));
+                let on = (one..count).chain(0..one).filter(|at| !self.is_down(cluster, *at));
                 for at in on.take(how_many).collect::<Vec<_>>() {
                     cluster.cut_power(at, torn, &mut self.rng);
                     self.down.push((at, now + outage + self.rng.below(300)));
@@ -77,7 +77,7 @@ impl Adversary {
                 Some(format!("{many} disks from {} on have {room} bytes left", name(one)))
             }
             Scenario::Disk => {
-                let many = 1 + self.rng.below(count as u64 - 1) as usize;
+                let many = 1 + self.rng.below((count as u64 - 1).max(1)) as usize;
                 for at in (one..count).chain(0..one).take(many) {
                     cluster.machines[at].disk.fail_after(Fault::Sync, self.rng.below(20));
                 }
@@ -144,6 +144,17 @@ impl Adversary {
                 Some(format!("{} hands group {group} over to node {to}", name(one)))
             }
             Scenario::Split | Scenario::Cascade | Scenario::Directory | Scenario::Spread => None,
+            Scenario::Operator | Scenario::Turnover | Scenario::Volumes => None,
+            Scenario::Absence => {
+                // Its files are older than any upload when it returns: by the time that has passed, or by its clock.
+                let long = self.installed == 0 && self.rng.percent(25);
+                let outage = if long { self.scenario.upload_max().as_millis() as u64 + outage } else { 2500 + outage };
+                let skew_ms = if long { 0 } else { 25 * 3_600_000 };
+                cluster.kill(one);
+                cluster.machines[one].clock.jump(skew_ms);
+                self.down.push((one, now + outage));
+                Some(format!("{} is away for {outage} ms, and its clock is then {skew_ms} ms off", name(one)))
+            }
             Scenario::Members => {
                 let node = match self.drained {
                     Some(node) => node,
@@ -189,7 +200,7 @@ impl Adversary {
     fn partition(&mut self, cluster: &mut Cluster, one: usize, now: u64) -> Event {
         self.heal_ms = Some(now + 500 + self.rng.below(4000));
         let count = cluster.machines.len();
-        let other = (one + 1 + self.rng.below(count as u64 - 1) as usize) % count;
+        let other = (one + 1 + self.rng.below((count as u64 - 1).max(1)) as usize) % count;
         let (one, other) = (name(one), name(other));
         let replicas: Vec<String> = (0..count).map(name).filter(|host| *host != one).collect();
         let hosts: Vec<String> = replicas.iter().cloned().chain(["g1".to_owned(), "g2".to_owned()]).collect();
@@ -235,8 +246,8 @@ impl Adversary {
         }
     }
 
-    pub(super) fn is_down(&self, at: usize) -> bool {
-        self.down.iter().any(|(down, _)| *down == at)
+    pub(super) fn is_down(&self, cluster: &Cluster, at: usize) -> bool {
+        cluster.machines[at].duty != Duty::On || self.down.iter().any(|(down, _)| *down == at)
     }
 
     /// The blobs on a machine of which a copy may be spoilt, with copies on so many machines at most: where all are, there
@@ -259,11 +270,13 @@ impl Adversary {
         let file = root.join(files.last()?);
         let place = self.rng.next_u64();
         cluster.kill(at);
+        let intact = cluster.machines[at].disk.fork();
         let flipped = cluster.machines[at].disk.corrupt(&file, |bytes| {
             let place = (place % (bytes.len() as u64 / 2).max(1)) as usize;
             bytes[place] ^= 1 << (place % 8);
         });
         flipped.ok()?;
+        cluster.lost.extend(cluster.machines[at].id.map(|id| (id, intact)));
         self.rotten = Some(at);
         Some(format!("a bit of the log of {} flips while it is off", name(at)))
     }

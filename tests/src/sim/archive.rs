@@ -1,0 +1,171 @@
+//! Clients that upload blobs steadily and never overwrite them, some with `ack=all`, and read them all at the end. The blobs are
+//! tiny and bypass the S3 layer, so that many cost little CPU time; the simulated disks make them slow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use holdfast_cluster::router::{Modes, RouteError, Router};
+use holdfast_wire::bucket::{AckMode, Bucket};
+use holdfast_wire::condition::{ReadCondition, WriteCondition};
+use holdfast_wire::id::{BlobId, BucketName, ObjectKey};
+use holdfast_wire::object::{Attributes, NewBody};
+use holdfast_wire::placement::Placement;
+use holdfast_wire::request::{GetObject, PutObject, RangeSpec, RootRefusal, Write};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::setup::Setup;
+use crate::body;
+
+/// Bytes of each blob.
+const LEN: usize = 200;
+/// Uploads and reads side by side, before the faults and after them.
+const PARALLEL: usize = 8;
+/// `ack=all` is asked for so many times less often.
+const ALL_RARER: u32 = 3;
+/// An object that cannot be read for so long after healing is lost.
+const READ_WITHIN: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// What was written. Clones are the same.
+#[derive(Clone, Default)]
+pub struct Archive(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    next: u64,
+    acknowledged: Vec<u64>,
+    acked_by_all: Vec<BlobId>,
+    filled: bool,
+    finishing: bool,
+    verdict: Option<Result<u64, String>>,
+}
+
+impl Archive {
+    /// Whether the backlog is written.
+    pub fn is_filled(&self) -> bool {
+        self.0.lock().filled
+    }
+
+    /// The blobs for which `ack=all` was answered since the last call.
+    pub fn take_acked_by_all(&self) -> Vec<BlobId> {
+        std::mem::take(&mut self.0.lock().acked_by_all)
+    }
+
+    /// Ends the uploads, and has everything read.
+    pub fn finish(&self) {
+        self.0.lock().finishing = true;
+    }
+
+    /// How many objects were acknowledged and read again, or the first that was not; `None` until all are read.
+    pub fn verdict(&self) -> Option<Result<u64, String>> {
+        self.0.lock().verdict.clone()
+    }
+
+    /// Writes the backlog, uploads until [`finish`](Self::finish), and reads everything.
+    pub async fn write(self, router: Router, setup: Setup) {
+        let bucket = create_bucket(&router, "archive").await;
+        let backlog = (0..setup.backlog).map(|_| self.put(&router, &bucket, AckMode::Majority));
+        stream::iter(backlog.collect::<Vec<_>>()).buffer_unordered(PARALLEL).collect::<Vec<_>>().await;
+        self.0.lock().filled = true;
+        let writers = [(AckMode::Majority, setup.upload_every), (AckMode::All, setup.upload_every * ALL_RARER)];
+        let writers = writers.into_iter().filter(|(ack, _)| setup.ack_all || *ack != AckMode::All);
+        join_all(writers.map(|(ack, pause)| self.put_steadily(&router, &bucket, ack, pause))).await;
+        let numbers = self.0.lock().acknowledged.clone();
+        let reads: Vec<_> = numbers.iter().map(|number| read(&router, &bucket, *number)).collect();
+        let read = stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await;
+        self.0.lock().verdict = Some(read.map(|()| numbers.len() as u64));
+    }
+
+    async fn put_steadily(&self, router: &Router, bucket: &Bucket, ack: AckMode, pause: Duration) {
+        while !self.0.lock().finishing {
+            self.put(router, bucket, ack).await;
+            sleep(pause).await;
+        }
+    }
+
+    /// A write that fails promises nothing, and its key is not used again.
+    async fn put(&self, router: &Router, bucket: &Bucket, ack: AckMode) {
+        let number = {
+            let mut state = self.0.lock();
+            state.next += 1;
+            state.next
+        };
+        let (key, body) = (key(number), stream::iter([Ok(body::make(number, LEN))]).boxed());
+        let Ok(uploaded) = router.upload(bucket, &key, body).await else { return };
+        let put = PutObject {
+            bucket: bucket.id,
+            key: key.clone(),
+            condition: WriteCondition::default(),
+            owner: bucket.owner.clone(),
+            attributes: Attributes::default(),
+            etag: format!("{number:032x}"),
+            checksum: None,
+            body: NewBody::Blob { id: uploaded.id, len: LEN as u64 },
+        };
+        let modes = Modes { ack: Some(ack), ..Modes::default() };
+        if let Ok(written) = router.write_by(uploaded.name_by, bucket, &key, modes, Write::Put(put)).await {
+            let mut state = self.0.lock();
+            state.acknowledged.push(number);
+            state.acked_by_all.extend((written.ack == AckMode::All).then_some(uploaded.id));
+        }
+    }
+}
+
+/// Creates a bucket whose keys spread over all shards, however long that takes.
+pub async fn create_bucket(router: &Router, name: &str) -> Arc<Bucket> {
+    let (owner, name): (String, BucketName) = (name.to_owned(), name.parse().expect("a bucket's name"));
+    loop {
+        match router
+            .create_bucket(name.clone(), owner.clone(), Placement::WholeKey, Vec::new(), (false, Vec::new()))
+            .await
+        {
+            Ok(bucket) => return bucket,
+            Err(RouteError::Root(RootRefusal::BucketExists(bucket))) => return Arc::new(*bucket),
+            Err(_) => sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+/// The bytes of an object, by a strong read; `None` if there is none.
+pub async fn get(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Option<Vec<u8>>, RouteError> {
+    let get = GetObject {
+        bucket: bucket.id,
+        key: key.clone(),
+        head: false,
+        range: RangeSpec::All,
+        condition: ReadCondition::default(),
+        version: None,
+        seq: None,
+    };
+    match router.get(bucket, Modes::default(), get).await {
+        Ok(got) => {
+            let body: Vec<Bytes> =
+                got.body.try_collect().await.map_err(|error| RouteError::SlowDown(error.to_string()))?;
+            Ok(Some(body.concat()))
+        }
+        Err(RouteError::Absent(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn key(number: u64) -> ObjectKey {
+    number.to_string().try_into().expect("a key")
+}
+
+async fn read(router: &Router, bucket: &Bucket, number: u64) -> Result<(), String> {
+    let deadline = Instant::now() + READ_WITHIN;
+    let why = loop {
+        match get(router, bucket, &key(number)).await {
+            Ok(Some(bytes)) if bytes == body::make(number, LEN) => return Ok(()),
+            Ok(Some(_)) => break "has other bytes".to_owned(),
+            Ok(None) => break "does not exist".to_owned(),
+            Err(error) if Instant::now() > deadline => break format!("cannot be read: {error}"),
+            Err(_) => sleep(RETRY_DELAY).await,
+        }
+    };
+    Err(format!("C1 durable: object {number} of the archive was acknowledged and {why}"))
+}

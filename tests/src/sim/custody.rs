@@ -1,0 +1,180 @@
+//! The invariant *durable copies*: every blob that a committed entry names is on the disks of a majority of its shard's voters,
+//! of both sets during a joint change, and on all of them after `ack=all`.
+//!
+//! It is checked in the tick in which a blob is first named, the voters change, a file of the blob is deleted or `ack=all` is
+//! answered. A file counts if it would survive a power cut and its node would serve it for that shard. A disk that the simulator
+//! took away counts with the files that it had; one that a command declared unneeded does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use holdfast_replica::file::SimulatedFiles;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+
+use super::cluster::{Cluster, name};
+
+/// How many copies of each blob there must be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// The invariant.
+    Majority,
+    /// One, on any node: what holds during a rolling upgrade, while older leaders promote learners that lack blobs.
+    LastCopy,
+}
+
+/// A group as of the highest entry that any member has ever applied.
+#[derive(Default)]
+pub struct Shard {
+    /// The index of that entry.
+    pub applied: u64,
+    /// One set, or two during a joint change.
+    pub voters: Vec<BTreeSet<NodeId>>,
+    /// The shard that it was split off, and by which entry.
+    pub born: Option<(GroupId, u64)>,
+    /// The blobs that it names, and their lengths.
+    blobs: BTreeMap<BlobId, u64>,
+}
+
+/// What is committed, and who must hold it.
+pub struct Custody {
+    /// Every group that has applied an entry.
+    pub groups: BTreeMap<GroupId, Shard>,
+    acked_by_all: BTreeSet<BlobId>,
+    demand: Demand,
+}
+
+impl Custody {
+    /// Before anything is committed.
+    pub fn new(demand: Demand) -> Self {
+        Self { groups: BTreeMap::new(), acked_by_all: BTreeSet::new(), demand }
+    }
+
+    /// The voter sets of all groups.
+    pub fn voter_sets(&self) -> impl Iterator<Item = &BTreeSet<NodeId>> {
+        self.groups.values().flat_map(|shard| &shard.voters)
+    }
+
+    /// Checks what has changed in the last tick, and returns the changes of voters for the trace. `furthest` has the highest
+    /// applied index of each group and a machine that is there; `acked_by_all` the blobs for which `ack=all` was just answered.
+    pub fn check(
+        &mut self,
+        cluster: &Cluster,
+        furthest: &BTreeMap<GroupId, (u64, usize)>,
+        acked_by_all: Vec<BlobId>,
+    ) -> Result<Vec<String>, String> {
+        let mut events = Vec::new();
+        for (&group, &(applied, at)) in furthest {
+            if self.groups.get(&group).map_or(0, |shard| shard.applied) == applied {
+                continue;
+            }
+            let shard = read(cluster, at, group, applied)?;
+            let before = self.groups.insert(group, shard).unwrap_or_default();
+            let shard = &self.groups[&group];
+            let moved = shard.voters != before.voters;
+            if moved {
+                events.push(format!("group {group} has the voters {} at entry {applied}", text(&shard.voters)));
+            }
+            let when = match before.applied {
+                0 => "when the shard began",
+                _ if moved => "when the voters changed",
+                _ => "when it was committed",
+            };
+            for blob in shard.blobs.keys().filter(|blob| moved || !before.blobs.contains_key(blob)) {
+                self.check_blob(cluster, group, *blob, when)?;
+            }
+        }
+        self.acked_by_all.extend(&acked_by_all);
+        self.check_blobs(cluster, &acked_by_all, "when ack=all was answered")?;
+        for (at, machine) in cluster.machines.iter().enumerate() {
+            let deleted = machine.device.take_deleted();
+            if !deleted.is_empty() {
+                self.check_blobs(cluster, &deleted, &format!("when {} deleted a file", name(at)))?;
+            }
+        }
+        Ok(events)
+    }
+
+    /// Checks every blob.
+    pub fn check_all(&self, cluster: &Cluster, when: &str) -> Result<(), String> {
+        for (group, shard) in &self.groups {
+            shard.blobs.keys().try_for_each(|blob| self.check_blob(cluster, *group, *blob, when))?;
+        }
+        Ok(())
+    }
+
+    fn check_blobs(&self, cluster: &Cluster, blobs: &[BlobId], when: &str) -> Result<(), String> {
+        for (group, shard) in &self.groups {
+            let mut named = blobs.iter().filter(|blob| shard.blobs.contains_key(blob));
+            named.try_for_each(|blob| self.check_blob(cluster, *group, *blob, when))?;
+        }
+        Ok(())
+    }
+
+    fn check_blob(&self, cluster: &Cluster, group: GroupId, blob: BlobId, when: &str) -> Result<(), String> {
+        let shard = &self.groups[&group];
+        let copy = BlobCopy { group, blob, len: shard.blobs[&blob] };
+        let nodes = || cluster.machines.iter().filter_map(|machine| machine.id).chain(cluster.lost.keys().copied());
+        let by_all = self.acked_by_all.contains(&blob);
+        let is_enough = |voters: &BTreeSet<NodeId>| {
+            let needed = if by_all { voters.len() } else { voters.len() / 2 + 1 };
+            voters.iter().filter(|voter| copy.is_on(cluster, **voter)).take(needed).count() == needed
+        };
+        let (holds, invariant) = match self.demand {
+            Demand::Majority => (shard.voters.iter().all(is_enough), "durable copies"),
+            Demand::LastCopy => (nodes().any(|node| copy.is_on(cluster, node)), "last copy"),
+        };
+        if holds {
+            return Ok(());
+        }
+        let holders: BTreeSet<NodeId> = nodes().filter(|node| copy.is_on(cluster, *node)).collect();
+        Err(format!(
+            "{invariant}: {when}, blob {blob}{} of group {group} at entry {} was on the nodes {}, and the voters were {}",
+            if by_all { " (ack=all)" } else { "" },
+            shard.applied,
+            text(&[holders]),
+            text(&shard.voters)
+        ))
+    }
+}
+
+/// A file that is looked for.
+struct BlobCopy {
+    group: GroupId,
+    blob: BlobId,
+    len: u64,
+}
+
+impl BlobCopy {
+    fn is_on(&self, cluster: &Cluster, node: NodeId) -> bool {
+        // A shard that was split off another one may have its file in that one's directory still.
+        let mut dirs = (1..=self.group.0).rev().map(GroupId);
+        let Some(machine) = cluster.machines.iter().find(|machine| machine.id == Some(node)) else {
+            return cluster.lost.get(&node).is_some_and(|disk| dirs.any(|under| self.is_under(disk, under)));
+        };
+        // A node that does not run the shard now is asked when it does.
+        let finds = |under| machine.node.lock().as_ref().and_then(|node| node.finds_under(self.group, under));
+        dirs.any(|under| self.is_under(&machine.disk, under) && finds(under) != Some(false))
+    }
+
+    /// A deletion is not synced, and a new file may not be: both must be there.
+    fn is_under(&self, disk: &SimulatedFiles, under: GroupId) -> bool {
+        let name = self.blob.to_string();
+        let path = PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]));
+        disk.len_of(&path) >= Some(self.len) && disk.durable_len_of(&path) >= Some(self.len)
+    }
+}
+
+/// A group as the machine `at` has it, which has just applied the entry `applied`.
+fn read(cluster: &Cluster, at: usize, group: GroupId, applied: u64) -> Result<Shard, String> {
+    let unreadable = |why: &str| format!("group {group} cannot be read on {}: {why}", name(at));
+    let node = cluster.machines[at].node.lock();
+    let node = node.as_ref().ok_or_else(|| unreadable("the node does not run"))?;
+    let blobs = node.named_blobs(group).map_err(|error| unreadable(&error.to_string()))?;
+    let voters = node.applied_voters(group).ok_or_else(|| unreadable("it has no membership"))?;
+    Ok(Shard { applied, voters, born: node.born_of(group), blobs: blobs.into_iter().collect() })
+}
+
+fn text(sets: &[BTreeSet<NodeId>]) -> String {
+    let sets = sets.iter().map(|set| format!("{:?}", set.iter().map(|node| node.0).collect::<Vec<_>>()));
+    sets.collect::<Vec<_>>().join(" and ")
+}

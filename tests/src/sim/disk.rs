@@ -1,0 +1,101 @@
+//! What lies between a node and its simulated disk: blobs take time to be synced, and every deletion of a blob file is noted.
+
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+
+use holdfast_replica::file::{DirEntry, File, Files, Job, Lane, Open, SimulatedFiles, Space};
+use holdfast_wire::id::BlobId;
+use parking_lot::Mutex;
+
+/// A machine's storage device. It syncs one blob at a time.
+pub struct Device {
+    /// What a blob takes, milliseconds.
+    pub blob_ms: u64,
+    /// The blobs of the running process that wait for their sync.
+    queue: mpsc::Receiver<Job>,
+    /// The sync that is under way, and the milliseconds that it still takes.
+    syncing: Option<(Job, u64)>,
+    deleted: Arc<Mutex<Vec<BlobId>>>,
+}
+
+impl Device {
+    /// A device that takes `blob_ms` milliseconds for a blob.
+    pub fn new(blob_ms: u64) -> Self {
+        Self { blob_ms, queue: mpsc::channel().1, syncing: None, deleted: Arc::default() }
+    }
+
+    /// The files of a process that starts. Syncs that an earlier process left never happen.
+    pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
+        let (syncs, queue) = mpsc::channel();
+        (self.queue, self.syncing) = (queue, None);
+        Arc::new(Attached { disk, syncs, deleted: self.deleted.clone() })
+    }
+
+    /// Works for one millisecond.
+    pub fn step(&mut self) {
+        while let Some((job, left)) = self.syncing.take().or_else(|| Some((self.queue.try_recv().ok()?, self.blob_ms)))
+        {
+            if left > 0 {
+                self.syncing = Some((job, left - 1));
+                return;
+            }
+            job();
+        }
+    }
+
+    /// The blobs of which a file was deleted since the last call.
+    pub fn take_deleted(&self) -> Vec<BlobId> {
+        std::mem::take(&mut self.deleted.lock())
+    }
+}
+
+struct Attached {
+    disk: SimulatedFiles,
+    syncs: mpsc::Sender<Job>,
+    deleted: Arc<Mutex<Vec<BlobId>>>,
+}
+
+impl Files for Attached {
+    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+        self.disk.open(path, how)
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.disk.create_dir_all(path)
+    }
+
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        self.disk.read_dir(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.rename(from, to)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.disk.link(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove_file(path)?;
+        self.deleted.lock().extend(path.file_name().and_then(|name| name.to_str()?.parse::<BlobId>().ok()));
+        Ok(())
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.disk.remove_dir(path)
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.disk.sync_dir(path)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<Space> {
+        self.disk.space(path)
+    }
+
+    fn lane(&self, name: &str) -> Lane {
+        if name.starts_with("blob-sync") { Lane::queued(self.syncs.clone()) } else { Lane::inline() }
+    }
+}

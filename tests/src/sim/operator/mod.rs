@@ -1,0 +1,250 @@
+//! An operator drawn from the seed. It runs the product's own logic of `holdfast cluster` and `holdfast backup`, several commands
+//! at once, and destroys a disk in the tick after a command has allowed that.
+//!
+//! Each job is a task on the clients' host. What it does to machines it hands to the simulation, which does it between two ticks.
+
+mod nodes;
+mod shards;
+mod volumes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
+use holdfast::cluster::Cluster as Admin;
+use holdfast_wire::id::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::cluster::{Cluster, Duty};
+use super::custody::{Custody, Demand};
+use super::faults::Event;
+use super::run::Options;
+use super::scenario::Scenario;
+use crate::rng::Rng;
+
+/// Between two polls of a command that waits.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What the operator may set out to do.
+#[derive(Clone, Copy, Debug)]
+enum Job {
+    /// Add up to three nodes.
+    Grow,
+    /// Drain or remove up to three nodes at once.
+    Shrink,
+    /// Add as many nodes as there are, and decommission the old ones.
+    Turnover,
+    /// Drain a node, and cancel the drain.
+    Reconsider,
+    Split,
+    Backup,
+    /// Start a node with an empty volume.
+    SwapVolume,
+}
+
+/// The first job of a scenario, and those that later ones are drawn from.
+fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
+    use Job::{Backup, Grow, Reconsider, Shrink, Split, SwapVolume, Turnover};
+    match scenario {
+        Scenario::Turnover => (Turnover, &[Split]),
+        Scenario::Volumes => (SwapVolume, &[SwapVolume, SwapVolume, Grow, Split, Shrink]),
+        Scenario::Absence => (Split, &[Split]),
+        _ => (Grow, &[Grow, Shrink, Shrink, Shrink, Reconsider, Reconsider, Split, Split, Backup, SwapVolume]),
+    }
+}
+
+/// What a job may look at and change between two ticks.
+struct Site<'a> {
+    cluster: &'a mut Cluster,
+    custody: &'a Custody,
+    roster: &'a mut Roster,
+    /// Whether no fault lasts.
+    calm: bool,
+}
+
+/// What the jobs know of one another.
+#[derive(Default)]
+struct Roster {
+    /// Machines that a job is about; no other job touches them.
+    claimed: BTreeSet<usize>,
+    /// Whether a node runs without its volume, and has not been replaced.
+    swapping: bool,
+    /// Whether an empty node could not tell that a cluster exists if the members fell silent.
+    needs_calm: bool,
+}
+
+impl Site<'_> {
+    /// The nodes that have joined and that no job is about.
+    fn staying(&self) -> Vec<(usize, NodeId)> {
+        let free = self.cluster.on_duty().filter(|at| !self.roster.claimed.contains(at));
+        free.filter_map(|at| Some((at, self.cluster.machines[at].id?))).collect()
+    }
+
+    /// Machines that are not retired.
+    fn size(&self) -> usize {
+        self.cluster.machines.iter().filter(|machine| machine.duty != Duty::Retired).count()
+    }
+
+    /// Whether a disk is missing that groups may still count on.
+    fn lacks_a_disk(&self) -> bool {
+        self.roster.swapping || self.custody.voter_sets().flatten().any(|voter| self.cluster.lost.contains_key(voter))
+    }
+}
+
+type Action = Box<dyn FnOnce(&mut Site<'_>) + Send>;
+
+/// What passes between the jobs and the simulation.
+#[derive(Default)]
+struct Shared {
+    actions: Vec<Action>,
+    events: Vec<Event>,
+    /// What is waited for, by subject, for the report of a run that stands still.
+    waits: BTreeMap<String, String>,
+    violation: Option<String>,
+    done: bool,
+}
+
+/// What every job works with.
+#[derive(Clone)]
+struct Desk {
+    admin: Admin,
+    shared: Arc<Mutex<Shared>>,
+}
+
+impl Desk {
+    /// Has `action` run before the next tick.
+    async fn at_site<T: Send + 'static>(&self, action: impl FnOnce(&mut Site<'_>) -> T + Send + 'static) -> T {
+        let (done, result) = oneshot::channel();
+        self.shared.lock().actions.push(Box::new(move |site| drop(done.send(action(site)))));
+        result.await.expect("the simulation runs every action")
+    }
+
+    fn note(&self, event: Event) {
+        self.shared.lock().events.push(format!("operator: {event}"));
+    }
+
+    /// Records what `subject` waits for, and sleeps until the next poll.
+    async fn wait(&self, subject: &str, reason: impl ToString) {
+        self.shared.lock().waits.insert(subject.to_owned(), reason.to_string());
+        sleep(POLL_INTERVAL).await;
+    }
+
+    /// Records that `subject` waits no longer.
+    fn conclude(&self, subject: &str, outcome: &str) {
+        self.shared.lock().waits.remove(subject);
+        self.note(format!("{subject}: {outcome}"));
+    }
+
+    fn begin(&self, job: Job, mut rng: Rng) -> BoxFuture<'_, ()> {
+        let outcome = async move {
+            match job {
+                Job::Grow => self.grow(1 + rng.below(3) as usize).await,
+                Job::Shrink => self.shrink(1 + rng.below(3) as usize, rng).await,
+                Job::Turnover => self.turn_over(rng).await,
+                Job::Reconsider => self.reconsider(rng).await,
+                Job::Split => self.split(rng).await,
+                Job::Backup => return self.back_up().await,
+                Job::SwapVolume => return self.swap_volume(rng).await,
+            }
+            Ok(())
+        };
+        outcome.map(|outcome| self.shared.lock().report(outcome)).boxed()
+    }
+
+    /// Begins jobs for `span`, waits for their end, and then for the end of every move.
+    async fn work(self, options: Options, span: Duration) {
+        let mut rng = Rng::new(options.seed ^ 0x6f70_6572_6174_6f72);
+        let (mut job, later) = jobs(options.scenario);
+        let (mut after, mut running) = (Duration::from_millis(rng.below(500)), Vec::new());
+        // Each split costs CPU time for the rest of the run.
+        let mut splits_left = 3;
+        while after < span {
+            let skipped = match job {
+                Job::Split => splits_left == 0,
+                // With older leaders a lost disk may have had the last copy.
+                Job::SwapVolume => options.demand == Demand::LastCopy,
+                _ => false,
+            };
+            if !skipped {
+                splits_left -= u32::from(matches!(job, Job::Split));
+                let begun = self.begin(job, Rng::new(rng.next_u64()));
+                running.push(sleep(after).then(|()| begun));
+            }
+            (job, after) = (*rng.pick(later), after + Duration::from_millis(100 + rng.below(2500)));
+        }
+        running.into_iter().collect::<futures::stream::FuturesUnordered<_>>().collect::<()>().await;
+        self.await_moves().await;
+        self.shared.lock().done = true;
+    }
+
+    /// Waits until every group has the voters that the map gives it.
+    async fn await_moves(&self) {
+        loop {
+            let places = self.admin.view().map(|view| view.layout.map.groups.clone()).unwrap_or_default();
+            let moving = self.at_site(move |site| {
+                let wanted = places.iter().map(|place| (place.group, place.voters.iter().copied().collect()));
+                let mut wanted = wanted.collect::<BTreeMap<_, BTreeSet<_>>>();
+                let moving = site.custody.groups.iter().filter_map(|(group, shard)| {
+                    let wanted = wanted.remove(group).unwrap_or_default();
+                    let text = format!("group {group} from {:?} to {wanted:?}", shard.voters);
+                    (shard.voters != [wanted]).then_some(text)
+                });
+                moving.collect::<Vec<_>>()
+            });
+            match &moving.await[..] {
+                [] => return self.conclude("moves", "ended"),
+                moving => self.wait("moves", moving.join(", ")).await,
+            }
+        }
+    }
+}
+
+impl Shared {
+    fn report(&mut self, outcome: Result<(), String>) {
+        self.violation = self.violation.take().or(outcome.err());
+    }
+}
+
+/// The operator, as the simulation sees it.
+pub struct Operator {
+    shared: Arc<Mutex<Shared>>,
+    roster: Roster,
+}
+
+impl Operator {
+    /// Starts an operator who begins jobs until `end_ms`.
+    pub fn start(options: &Options, cluster: &Cluster, admin: Admin, end_ms: u64) -> Self {
+        let desk = Desk { admin, shared: Arc::default() };
+        let shared = desk.shared.clone();
+        cluster.clients.spawn(desk.work(options.clone(), Duration::from_millis(end_ms - cluster.now_ms())));
+        Self { shared, roster: Roster::default() }
+    }
+
+    /// Does what the jobs have asked for, and returns what happened, or what a job has found wrong. `calm`: no fault lasts.
+    pub fn act(&mut self, cluster: &mut Cluster, custody: &Custody, calm: bool) -> Result<Vec<Event>, String> {
+        let actions = std::mem::take(&mut self.shared.lock().actions);
+        let mut site = Site { cluster, custody, roster: &mut self.roster, calm };
+        actions.into_iter().for_each(|action| action(&mut site));
+        let mut shared = self.shared.lock();
+        shared.violation.take().map_or_else(|| Ok(std::mem::take(&mut shared.events)), Err)
+    }
+
+    /// Whether no fault may begin now.
+    pub fn needs_calm(&self) -> bool {
+        self.roster.needs_calm
+    }
+
+    /// Whether all jobs and all moves have ended.
+    pub fn is_done(&self) -> bool {
+        self.shared.lock().done
+    }
+
+    /// What the jobs wait for.
+    pub fn pending(&self) -> Vec<String> {
+        self.shared.lock().waits.iter().map(|(subject, reason)| format!("{subject}: {reason}")).collect()
+    }
+}

@@ -1,0 +1,215 @@
+//! Jobs that add, drain and remove nodes.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast::cluster::OperationError;
+use holdfast::status::drain::{Progress, progress};
+use holdfast_wire::id::NodeId;
+use holdfast_wire::request::RootRefusal;
+use tokio::time::{Instant, sleep};
+
+use super::Desk;
+use crate::rng::Rng;
+use crate::sim::cluster::name;
+use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
+
+/// A command that is refused for so long is given up.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
+
+/// How a node is decommissioned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    /// `drain`; its disk is destroyed as soon as `drained` says that it is empty; `remove`.
+    Drain,
+    /// The same, but the operator first waits until its disk has no blob.
+    DrainAndInspect,
+    /// `remove`; its disk is destroyed as soon as that returns.
+    Remove,
+    /// The same with a node that is stopped first, and started again if `remove` has not returned after so long.
+    StopAndRemove(Duration),
+}
+
+impl Way {
+    fn draw(rng: &mut Rng) -> Self {
+        let stopped = Self::StopAndRemove(Duration::from_millis(2000 + rng.below(6000)));
+        *rng.pick(&[Self::Drain, Self::Drain, Self::DrainAndInspect, Self::Remove, Self::Remove, stopped])
+    }
+}
+
+impl Desk {
+    /// Adds up to `count` nodes, and waits until they have joined.
+    pub(super) async fn grow(&self, count: usize) {
+        let added = self.at_site(move |site| {
+            let room = (NODES_MAX - site.size()).min(MACHINES_MAX - site.cluster.machines.len());
+            (0..count.min(room)).map(|_| site.cluster.add()).collect::<Vec<_>>()
+        });
+        for at in added.await {
+            let subject = format!("add {}", name(at));
+            while self
+                .at_site(move |site| site.cluster.machines[at].id.is_none() && !site.roster.claimed.contains(&at))
+                .await
+            {
+                self.wait(&subject, "it has not joined").await;
+            }
+            self.conclude(&subject, "joined");
+        }
+    }
+
+    /// Decommissions up to `count` nodes at once.
+    pub(super) async fn shrink(&self, count: usize, mut rng: Rng) {
+        let leaving = self.claim(count, Rng::new(rng.next_u64())).await;
+        join_all(leaving.into_iter().map(|(at, id)| self.decommission(at, id, Way::draw(&mut rng)))).await;
+    }
+
+    /// Replaces all nodes by new ones.
+    pub(super) async fn turn_over(&self, mut rng: Rng) {
+        let old = self.at_site(|site| site.staying()).await;
+        self.grow(old.len().max(3)).await;
+        let claimed: Vec<usize> = old.iter().map(|(at, _)| *at).collect();
+        self.at_site(move |site| site.roster.claimed.extend(claimed)).await;
+        let way = Way::draw(&mut rng);
+        if rng.percent(70) {
+            join_all(old.into_iter().map(|(at, id)| self.decommission(at, id, way))).await;
+            return;
+        }
+        for (at, id) in old {
+            self.decommission(at, id, way).await;
+        }
+    }
+
+    /// Drains a node for a while, and cancels the drain.
+    pub(super) async fn reconsider(&self, mut rng: Rng) {
+        let Some((at, id)) = self.claim(1, Rng::new(rng.next_u64())).await.pop() else { return };
+        let subject = format!("drain {} for a while", name(at));
+        if self.drain(&subject, id, true).await {
+            sleep(Duration::from_millis(rng.below(5000))).await;
+        }
+        self.release(&subject, at, id).await;
+    }
+
+    /// Claims up to `count` nodes that may leave: one always stays, and three while a disk is missing.
+    async fn claim(&self, count: usize, mut rng: Rng) -> Vec<(usize, NodeId)> {
+        self.at_site(move |site| {
+            let mut staying = site.staying();
+            let keep = if site.roster.needs_calm {
+                usize::MAX
+            } else if site.lacks_a_disk() {
+                3
+            } else {
+                1
+            };
+            let count = count.min(staying.len().saturating_sub(keep));
+            let claimed: Vec<_> =
+                (0..count).map(|_| staying.remove(rng.below(staying.len() as u64) as usize)).collect();
+            site.roster.claimed.extend(claimed.iter().map(|(at, _)| *at));
+            claimed
+        })
+        .await
+    }
+
+    /// The node stays after all.
+    async fn release(&self, subject: &str, at: usize, id: NodeId) {
+        self.at_site(move |site| site.cluster.resume(at)).await;
+        self.drain(subject, id, false).await;
+        self.at_site(move |site| site.roster.claimed.remove(&at)).await;
+        self.conclude(subject, "the node stays");
+    }
+
+    async fn decommission(&self, at: usize, id: NodeId, way: Way) {
+        let subject = &format!("{way:?} {} (node {id})", name(at));
+        self.note(format!("{subject}: begins"));
+        let allowed = match way {
+            Way::Drain | Way::DrainAndInspect => self.drain(subject, id, true).await && self.drained(subject, id).await,
+            Way::Remove => self.remove(subject, id, Some(GIVE_UP_AFTER)).await,
+            Way::StopAndRemove(pause) => {
+                self.at_site(move |site| site.cluster.stop(at)).await;
+                let restart = async {
+                    sleep(pause).await;
+                    self.at_site(move |site| site.cluster.resume(at)).await;
+                    self.note(format!("{subject}: the node is started again"));
+                    std::future::pending().await
+                };
+                tokio::select! {
+                    biased;
+                    removed = self.remove(subject, id, Some(GIVE_UP_AFTER)) => removed,
+                    never = restart => never,
+                }
+            }
+        };
+        if !allowed {
+            return self.release(subject, at, id).await;
+        }
+        while way == Way::DrainAndInspect
+            && let left @ 1.. = self.at_site(move |site| site.cluster.blob_files(at).len()).await
+        {
+            self.wait(subject, format!("it is drained, and its disk has {left} blobs")).await;
+        }
+        self.at_site(move |site| {
+            let others = || site.cluster.on_duty().filter(|other| *other != at);
+            let heir = site.staying().first().map(|(heir, _)| *heir).or(others().next()).unwrap_or(at);
+            site.cluster.retire(at, heir);
+        })
+        .await;
+        self.note(format!("{subject}: its disk is destroyed"));
+        if matches!(way, Way::Drain | Way::DrainAndInspect) {
+            self.remove(subject, id, None).await;
+        }
+        self.conclude(subject, "removed");
+    }
+
+    /// `holdfast cluster drain`, or its `--cancel`; whether it was accepted.
+    async fn drain(&self, subject: &str, id: NodeId, drain: bool) -> bool {
+        let began = Instant::now();
+        loop {
+            match self.admin.drain_node(&id.to_string(), drain).await {
+                Ok(()) => return true,
+                Err(OperationError::Refused(refusal)) if began.elapsed() > GIVE_UP_AFTER => {
+                    self.note(format!("{subject}: refused: {refusal}"));
+                    return false;
+                }
+                Err(error) => self.wait(subject, error).await,
+            }
+        }
+    }
+
+    /// `holdfast cluster drained --wait`.
+    async fn drained(&self, subject: &str, id: NodeId) -> bool {
+        loop {
+            match self.admin.status().and_then(|status| progress(&status, &id.to_string())) {
+                Some(Progress::Empty { .. }) => return true,
+                other => self.wait(subject, format!("{other:?}")).await,
+            }
+        }
+    }
+
+    /// `holdfast cluster remove --yes`; whether it has succeeded. Refusals are taken for final after `give_up_after`.
+    async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
+        let began = Instant::now();
+        let mut alive;
+        loop {
+            alive =
+                self.admin.status().is_some_and(|status| status.nodes.iter().any(|node| node.id == id.0 && node.alive));
+            match self.admin.remove_node(&id.to_string(), true).await {
+                // An attempt without an answer has gone through.
+                Ok(()) | Err(OperationError::NoSuchNode(_) | OperationError::Refused(RootRefusal::NoSuchNode)) => break,
+                Err(error @ (OperationError::Refused(_) | OperationError::Costs(_)))
+                    if give_up_after.is_some_and(|limit| began.elapsed() > limit) =>
+                {
+                    self.note(format!("{subject}: refused: {error}"));
+                    return false;
+                }
+                Err(error) => self.wait(subject, error).await,
+            }
+        }
+        while alive
+            && self.admin.status().is_none_or(|status| {
+                status.nodes.iter().any(|node| node.id == id.0)
+                    || status.groups.iter().any(|group| group.voters.contains(&id.0))
+            })
+        {
+            self.wait(subject, "it still votes").await;
+        }
+        true
+    }
+}

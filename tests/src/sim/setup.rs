@@ -1,0 +1,91 @@
+//! The size and the settings of a simulated cluster, drawn from the seed.
+
+use std::time::Duration;
+
+use super::run::Options;
+use super::scenario::Scenario;
+use crate::rng::Rng;
+
+/// Nodes that a cluster has at most at one time.
+pub const NODES_MAX: usize = 7;
+/// Machines that a run uses at most, retired ones included.
+pub const MACHINES_MAX: usize = 9;
+
+/// How a cluster is set up.
+#[derive(Clone, Copy, Debug)]
+pub struct Setup {
+    /// Nodes at the start.
+    pub nodes: usize,
+    /// The first of them are in `peers` and bootstrap the cluster; the others join.
+    pub peers: usize,
+    /// The replication factor.
+    pub replicas: u8,
+    /// Shards at the start.
+    pub shards: u32,
+    /// Whether a newcomer replays the whole log. Otherwise logs are purged early, and it nearly always gets a snapshot.
+    pub keeps_whole_log: bool,
+    /// Whether the nodes that join at the start become voters before clients begin.
+    pub settles: bool,
+    /// Blobs that are written before the first fault.
+    pub backlog: u64,
+    /// The pause between two uploads of blobs that are never overwritten.
+    pub upload_every: Duration,
+    /// Whether further uploads ask for `ack=all`.
+    pub ack_all: bool,
+    /// What the slowest disk takes for a blob, milliseconds. Uploads alone keep it busy for less than half of the time.
+    slowest_ms: u64,
+    seed: u64,
+}
+
+impl Setup {
+    /// The setup of a run.
+    pub fn draw(options: &Options) -> Self {
+        let Options { scenario, seed, .. } = *options;
+        let mut rng = Rng::new(seed ^ 0x7365_7475_7000_0000);
+        let nodes = scenario.nodes(options.nodes);
+        let fixed = Self {
+            nodes,
+            peers: nodes,
+            replicas: scenario.copies(),
+            shards: options.shards,
+            keeps_whole_log: false,
+            settles: false,
+            backlog: 4,
+            upload_every: Duration::from_millis(200),
+            ack_all: rng.percent(50),
+            slowest_ms: *rng.pick(&[1, 10, 40]),
+            seed,
+        };
+        if !scenario.has_operator() {
+            return fixed;
+        }
+        let (peers, replicas) = (*rng.pick(&[1, 3]), *rng.pick(&[1, 2, 3, 3, 3, 5]));
+        let (nodes, replicas) = match scenario {
+            // As many new nodes must fit beside the old ones.
+            Scenario::Turnover => (if rng.percent(70) { 3 } else { peers }, replicas.min(3)),
+            // Shards are split without the node that is away.
+            Scenario::Absence => (3 + rng.below(2) as usize, 3),
+            Scenario::Volumes => (peers.max(2) + rng.below(3) as usize, replicas),
+            _ => (peers + rng.below(4) as usize, replicas),
+        };
+        let (every_ms, slowest_ms) = *rng.pick(&[(40, 12), (100, 30), (200, 60)]);
+        Self {
+            nodes,
+            peers,
+            replicas,
+            shards: 1 + rng.below(2) as u32,
+            keeps_whole_log: scenario != Scenario::Absence && rng.percent(60),
+            settles: rng.percent(70),
+            backlog: 20 + rng.below(40),
+            upload_every: Duration::from_millis(every_ms),
+            slowest_ms,
+            ..fixed
+        }
+    }
+
+    /// What the disk of machine `at` takes for a blob, milliseconds.
+    pub fn blob_ms(&self, at: usize) -> u64 {
+        let mut rng = Rng::new(Rng::new(self.seed).next_u64() ^ at as u64);
+        self.slowest_ms / rng.pick(&[1, 1, 2, 10])
+    }
+}
