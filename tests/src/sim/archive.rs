@@ -1,5 +1,6 @@
-//! Clients that upload blobs steadily and never overwrite them, some with `ack=all`, and read them all at the end. The blobs are
-//! tiny and bypass the S3 layer, so that many cost little CPU time; the simulated disks make them slow.
+//! Clients that upload blobs steadily and never overwrite them, and read them all at the end. Some ask for `ack=all`, and some
+//! stall between the upload and the write that names it. The blobs are tiny and bypass the S3 layer, so that many cost little
+//! CPU time; the simulated disks make them slow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::setup::Setup;
 use crate::body;
+use crate::rng::Rng;
 
 /// Bytes of each blob.
 const LEN: usize = 200;
@@ -26,6 +28,9 @@ const LEN: usize = 200;
 const PARALLEL: usize = 8;
 /// `ack=all` is asked for so many times less often.
 const ALL_RARER: u32 = 3;
+/// Clients that stall, and for how long at most, milliseconds.
+const STALLING: u64 = 3;
+const STALL_MAX_MS: u64 = 3000;
 /// An object that cannot be read for so long after healing is lost.
 const READ_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -68,27 +73,30 @@ impl Archive {
     /// Writes the backlog, uploads until [`finish`](Self::finish), and reads everything.
     pub async fn write(self, router: Router, setup: Setup) {
         let bucket = create_bucket(&router, "archive").await;
-        let backlog = (0..setup.backlog).map(|_| self.put(&router, &bucket, AckMode::Majority));
+        let backlog = (0..setup.backlog).map(|_| self.put(&router, &bucket, AckMode::Majority, Duration::ZERO));
         stream::iter(backlog.collect::<Vec<_>>()).buffer_unordered(PARALLEL).collect::<Vec<_>>().await;
         self.0.lock().filled = true;
-        let writers = [(AckMode::Majority, setup.upload_every), (AckMode::All, setup.upload_every * ALL_RARER)];
-        let writers = writers.into_iter().filter(|(ack, _)| setup.ack_all || *ack != AckMode::All);
-        join_all(writers.map(|(ack, pause)| self.put_steadily(&router, &bucket, ack, pause))).await;
+        let mut writers = vec![(AckMode::Majority, setup.upload_every, 0)];
+        writers.extend(setup.ack_all.then_some((AckMode::All, setup.upload_every * ALL_RARER, 0)));
+        writers.extend((0..STALLING).map(|_| (AckMode::Majority, setup.upload_every, STALL_MAX_MS)));
+        let writers = writers.into_iter().zip(0..).map(|((ack, pause, stall_max_ms), number)| {
+            let (archive, router, bucket, mut rng) = (&self, &router, &bucket, Rng::new(setup.seed ^ number << 32));
+            async move {
+                while !archive.0.lock().finishing {
+                    archive.put(router, bucket, ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
+                    sleep(pause).await;
+                }
+            }
+        });
+        join_all(writers).await;
         let numbers = self.0.lock().acknowledged.clone();
         let reads: Vec<_> = numbers.iter().map(|number| read(&router, &bucket, *number)).collect();
         let read = stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await;
         self.0.lock().verdict = Some(read.map(|()| numbers.len() as u64));
     }
 
-    async fn put_steadily(&self, router: &Router, bucket: &Bucket, ack: AckMode, pause: Duration) {
-        while !self.0.lock().finishing {
-            self.put(router, bucket, ack).await;
-            sleep(pause).await;
-        }
-    }
-
     /// A write that fails promises nothing, and its key is not used again.
-    async fn put(&self, router: &Router, bucket: &Bucket, ack: AckMode) {
+    async fn put(&self, router: &Router, bucket: &Bucket, ack: AckMode, stall: Duration) {
         let number = {
             let mut state = self.0.lock();
             state.next += 1;
@@ -96,6 +104,10 @@ impl Archive {
         };
         let (key, body) = (key(number), stream::iter([Ok(body::make(number, LEN))]).boxed());
         let Ok(uploaded) = router.upload(bucket, &key, body).await else { return };
+        let stalled_until = Instant::now() + stall;
+        while Instant::now() < stalled_until && !self.0.lock().finishing {
+            sleep(RETRY_DELAY).await;
+        }
         let put = PutObject {
             bucket: bucket.id,
             key: key.clone(),
@@ -107,7 +119,7 @@ impl Archive {
             body: NewBody::Blob { id: uploaded.id, len: LEN as u64 },
         };
         let modes = Modes { ack: Some(ack), ..Modes::default() };
-        if let Ok(written) = router.write_by(uploaded.name_by, bucket, &key, modes, Write::Put(put)).await {
+        if let Ok(written) = router.write_by(uploaded.name_by + stall, bucket, &key, modes, Write::Put(put)).await {
             let mut state = self.0.lock();
             state.acknowledged.push(number);
             state.acked_by_all.extend((written.ack == AckMode::All).then_some(uploaded.id));

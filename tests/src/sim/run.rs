@@ -408,7 +408,10 @@ impl Course {
             Replica { node: name(at), problems: Vec::new(), states }
         });
         let held: Vec<Replica> = held.collect();
-        if let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::agreement(&held) {
+        // With one replica of each group there is nothing to compare.
+        if self.custody.voter_sets().any(|voters| voters.len() > 1)
+            && let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::agreement(&held)
+        {
             return Err(format!("C6 agreement: {}", found.join("; ")));
         }
         Ok(())

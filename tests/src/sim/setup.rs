@@ -34,7 +34,8 @@ pub struct Setup {
     pub ack_all: bool,
     /// What the slowest disk takes for a blob, milliseconds. Uploads alone keep it busy for less than half of the time.
     slowest_ms: u64,
-    seed: u64,
+    /// The seed of the run.
+    pub seed: u64,
 }
 
 impl Setup {
