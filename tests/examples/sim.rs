@@ -60,7 +60,7 @@ struct Arguments {
     /// A bug to plant, in a build with the feature `planted-faults`
     #[arg(long, default_value = "")]
     planted: String,
-    /// Leaders promote learners that lack blobs, as before the barrier existed: only the last copy of each blob is then promised
+    /// Plant `vote-early`, which leaders of older releases have, and demand only that the last copy of each blob stays
     #[arg(long)]
     old_leaders: bool,
     /// Where to write the trace
@@ -70,11 +70,13 @@ struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if !arguments.planted.is_empty() {
-        // SAFETY: no other thread runs yet.
-        unsafe { std::env::set_var("HOLDFAST_PLANTED", &arguments.planted) };
-        if !Fault::ALL.iter().any(|(name, fault)| *name == arguments.planted && fault.is_planted()) {
-            eprintln!("sim: this build has no bug {:?}", arguments.planted);
+    let mut planted = vec![arguments.planted.as_str(), if arguments.old_leaders { "vote-early" } else { "" }];
+    planted.retain(|name| !name.is_empty());
+    // SAFETY: no other thread runs yet.
+    unsafe { std::env::set_var("HOLDFAST_PLANTED", planted.join(",")) };
+    for wanted in planted {
+        if !Fault::ALL.iter().any(|(name, fault)| *name == wanted && fault.is_planted()) {
+            eprintln!("sim: this build has no bug {wanted:?}");
             return ExitCode::from(2);
         }
     }

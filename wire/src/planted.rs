@@ -131,10 +131,11 @@ impl Fault {
         ("deaf", Self::Deaf),
     ];
 
-    /// Whether this process has the bug: `HOLDFAST_PLANTED` names it.
+    /// Whether this process has the bug: `HOLDFAST_PLANTED` names it, alone or in a list with commas.
     #[inline]
     pub fn is_planted(self) -> bool {
         cfg!(feature = "planted-faults")
-            && std::env::var("HOLDFAST_PLANTED").is_ok_and(|name| Self::ALL.contains(&(name.as_str(), self)))
+            && std::env::var("HOLDFAST_PLANTED")
+                .is_ok_and(|names| names.split(',').any(|name| Self::ALL.contains(&(name, self))))
     }
 }

@@ -118,7 +118,10 @@ impl<'a> Window<'a> {
         }
         if offset < self.start || offset + len as u64 > self.start + self.bytes.len() as u64 {
             let count = (len.max(WINDOW) as u64).min(self.len - offset) as usize;
-            self.bytes.resize(count, 0);
+            // Not `resize`, which writes byte by byte in unoptimised builds.
+            if self.bytes.len() != count {
+                self.bytes = vec![0; count];
+            }
             self.start = offset;
             self.file.read_exact_at(&mut self.bytes, offset)?;
         }

@@ -72,7 +72,7 @@ impl Node {
     pub fn finds_under(&self, shard: GroupId, under: GroupId) -> Option<bool> {
         let host = self.inner.host().ok()?;
         host.group(shard).ok()?;
-        Some(shard == under || host.blobs().is_descendant(shard, under))
+        Some(host.blobs().searches(shard, under))
     }
 
     /// The last entry that a group has applied: its place, and a hash over all changes up to there. `None` before the

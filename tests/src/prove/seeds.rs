@@ -54,11 +54,11 @@ pub fn simulate(
     scenario: Scenario,
     seed: u64,
     safety: u64,
-    planted: &str,
+    flags: &[&str],
 ) -> Result<(bool, String), HarnessError> {
     let mut command = Command::new(sim);
     command.args([&scenario.to_string(), "--seed", &seed.to_string(), "--safety", &safety.to_string()]);
-    command.args(["--planted", planted]);
+    command.args(flags);
     let done = output(&mut command)?;
     let stood_still = done.status.signal() == Some(SIGXCPU);
     let verdict = if stood_still { "VIOLATED: it stands still: its CPU time ran out\n" } else { "" };
@@ -67,8 +67,8 @@ pub fn simulate(
 
 /// That a seed means something: two processes do exactly the same.
 pub fn prove_determinism(sim: &Path) -> Result<(), HarnessError> {
-    let first = simulate(sim, Scenario::Mixed, 7, 4, "")?;
-    if first == simulate(sim, Scenario::Mixed, 7, 4, "")? { Ok(()) } else { Err(HarnessError::NotDeterministic) }
+    let first = simulate(sim, Scenario::Mixed, 7, 4, &[])?;
+    if first == simulate(sim, Scenario::Mixed, 7, 4, &[])? { Ok(()) } else { Err(HarnessError::NotDeterministic) }
 }
 
 /// What one run came to.
@@ -145,7 +145,7 @@ pub fn missing(sums: &BTreeMap<String, Sum>, wanted: u64) -> u64 {
 
 fn one(sim: &Path, scenario: Scenario, seed: u64, safety: u64) -> Result<Run, HarnessError> {
     let before = cpu_seconds();
-    let (sound, said) = simulate(sim, scenario, seed, safety, "")?;
+    let (sound, said) = simulate(sim, scenario, seed, safety, &[])?;
     let line = said.lines().find(|line| line.contains(" simulated, ")).unwrap_or_default().to_owned();
     let broken = said.lines().find(|line| line.starts_with("VIOLATED") || line.contains("panicked at"));
     let violation = match (sound, broken) {

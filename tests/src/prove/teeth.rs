@@ -15,6 +15,8 @@ use crate::sim::scenario::Scenario;
 pub enum Finder {
     /// Seeds of this scenario, from 1 on.
     Seeds(Scenario),
+    /// The same under leaders that promote learners too early, where the handover test alone keeps the last copy of a blob.
+    OldLeaders(Scenario),
     /// The library test with this path.
     Test(&'static str),
 }
@@ -122,7 +124,8 @@ pub fn bite(
             Some(known) => known,
             None => {
                 let found = match finder {
-                    Finder::Seeds(scenario) => by_seeds(sim, scenario, name)?,
+                    Finder::Seeds(scenario) => by_seeds(sim, scenario, name, &[])?,
+                    Finder::OldLeaders(scenario) => by_seeds(sim, scenario, name, &["--old-leaders"])?,
                     Finder::Test(test) => by_test(test, name)?,
                 };
                 let result = (found, cpu_seconds() - began);
@@ -138,10 +141,11 @@ pub fn bite(
     Ok(bites)
 }
 
-fn by_seeds(sim: &Path, scenario: Scenario, name: &str) -> Result<Option<(u64, String)>, HarnessError> {
+/// The seed must pass without the bug and fail with it.
+fn by_seeds(sim: &Path, scenario: Scenario, name: &str, flags: &[&str]) -> Result<Option<(u64, String)>, HarnessError> {
     for seed in 1..=SEEDS {
-        let (sound, said) = simulate(sim, scenario, seed, SAFETY, name)?;
-        if sound {
+        let (sound, said) = simulate(sim, scenario, seed, SAFETY, &[flags, &["--planted", name]].concat())?;
+        if sound || !simulate(sim, scenario, seed, SAFETY, flags)?.0 {
             continue;
         }
         let why = said.lines().find(|line| line.starts_with("VIOLATED") || line.contains("panicked at"));

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast::cluster::OperationError;
-use holdfast::status::drain::{Progress, progress};
+use holdfast::cluster::{OperationError, Removal};
+use holdfast::status::drain::Progress;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::RootRefusal;
 use tokio::time::{Instant, sleep};
@@ -16,6 +16,9 @@ use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
 
 /// A command that is refused for so long is given up.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
+
+/// The process that is asked may hear of a drain so much later than it was ordered.
+const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 /// How a node is decommissioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,12 +111,15 @@ impl Desk {
         .await
     }
 
-    /// The node stays after all.
-    async fn release(&self, subject: &str, at: usize, id: NodeId) {
+    /// Lets the node stay after all; whether it is still in the cluster.
+    async fn release(&self, subject: &str, at: usize, id: NodeId) -> bool {
         self.at_site(move |site| site.cluster.resume(at)).await;
-        self.drain(subject, id, false).await;
+        if !self.drain(subject, id, false).await {
+            return false;
+        }
         self.at_site(move |site| site.roster.claimed.remove(&at)).await;
         self.conclude(subject, "the node stays");
+        true
     }
 
     async fn decommission(&self, at: usize, id: NodeId, way: Way) {
@@ -138,7 +144,11 @@ impl Desk {
             }
         };
         if !allowed {
-            return self.release(subject, at, id).await;
+            if self.release(subject, at, id).await {
+                return;
+            }
+            // An attempt without an answer has removed it all the same.
+            self.remove(subject, id, None).await;
         }
         while way == Way::DrainAndInspect
             && let left @ 1.. = self.at_site(move |site| site.cluster.blob_files(at).len()).await
@@ -164,7 +174,9 @@ impl Desk {
         loop {
             match self.admin.drain_node(&id.to_string(), drain).await {
                 Ok(()) => return true,
-                Err(OperationError::Refused(refusal)) if began.elapsed() > GIVE_UP_AFTER => {
+                Err(refusal @ (OperationError::Refused(_) | OperationError::NoSuchNode(_)))
+                    if began.elapsed() > GIVE_UP_AFTER =>
+                {
                     self.note(format!("{subject}: refused: {refusal}"));
                     return false;
                 }
@@ -173,43 +185,45 @@ impl Desk {
         }
     }
 
-    /// `holdfast cluster drained --wait`.
+    /// `holdfast cluster drained --wait`; whether the node is empty. It is not if an earlier cancellation has arrived late.
     async fn drained(&self, subject: &str, id: NodeId) -> bool {
+        let began = Instant::now();
         loop {
-            match self.admin.status().and_then(|status| progress(&status, &id.to_string())) {
-                Some(Progress::Empty { .. }) => return true,
-                other => self.wait(subject, format!("{other:?}")).await,
+            match self.admin.drained(&id.to_string()).await {
+                Ok(Progress::Empty { .. }) => return true,
+                Ok(Progress::Stays { .. }) if began.elapsed() > HEARD_WITHIN => return false,
+                Ok(progress) => self.wait(subject, progress).await,
+                Err(error) => self.wait(subject, error).await,
             }
         }
     }
 
     /// `holdfast cluster remove --yes`; whether it has succeeded. Refusals are taken for final after `give_up_after`.
     async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
-        let began = Instant::now();
-        let mut alive;
+        let (began, mut listed) = (Instant::now(), true);
         loop {
-            alive =
-                self.admin.status().is_some_and(|status| status.nodes.iter().any(|node| node.id == id.0 && node.alive));
-            match self.admin.remove_node(&id.to_string(), true).await {
-                // An attempt without an answer has gone through.
-                Ok(()) | Err(OperationError::NoSuchNode(_) | OperationError::Refused(RootRefusal::NoSuchNode)) => break,
+            let progress = match listed {
+                true => self.admin.remove_node(&id.to_string(), Removal { last_spare: true, lose_data: false }).await,
+                false => self.admin.removed(id.0).await,
+            };
+            match progress {
+                Ok(Progress::Removed { .. }) => return true,
+                // In the second case an attempt without an answer has gone through.
+                Ok(Progress::Leaving { .. })
+                | Err(OperationError::NoSuchNode(_) | OperationError::Refused(RootRefusal::NoSuchNode))
+                    if listed =>
+                {
+                    listed = false;
+                }
                 Err(error @ (OperationError::Refused(_) | OperationError::Costs(_)))
                     if give_up_after.is_some_and(|limit| began.elapsed() > limit) =>
                 {
                     self.note(format!("{subject}: refused: {error}"));
                     return false;
                 }
+                Ok(progress) => self.wait(subject, progress).await,
                 Err(error) => self.wait(subject, error).await,
             }
         }
-        while alive
-            && self.admin.status().is_none_or(|status| {
-                status.nodes.iter().any(|node| node.id == id.0)
-                    || status.groups.iter().any(|group| group.voters.contains(&id.0))
-            })
-        {
-            self.wait(subject, "it still votes").await;
-        }
-        true
     }
 }
