@@ -50,7 +50,7 @@ impl Desk {
     }
 
     async fn cut_all(&self) -> Result<Vec<(GroupId, BlobId, u64)>, String> {
-        self.admin.hold_blobs(HOLD.as_millis() as u32).await.map_err(|error| error.to_string())?;
+        self.admin.hold_blobs(None, HOLD.as_millis() as u32).await.map_err(|error| error.to_string())?;
         let mut named = Vec::new();
         for shard in self.shards() {
             let (_, body) = self.admin.cut(shard).await.map_err(|error| error.to_string())?;
