@@ -159,6 +159,11 @@ impl BlobStore {
         done.map_err(|source| BlobError::write("linking blobs", source))
     }
 
+    /// The groups that have a directory here.
+    pub fn directories(&self) -> Vec<GroupId> {
+        self.0.directories.lock().iter().copied().collect()
+    }
+
     /// Whether a blob of `group` is looked for in the directory of `under`.
     pub fn searches(&self, group: GroupId, under: GroupId) -> bool {
         group == under || self.0.older_than(group).contains(&under)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_wire::heartbeat::{Layout, Role};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::planted::Fault;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -22,6 +23,9 @@ use crate::task::sweep;
 /// Between two checks of a group.
 const INTERVAL: Duration = Duration::from_millis(500);
 
+/// Between two searches for directories of shards that do not run here.
+const DIRECTORY_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Groups on their way out.
 #[derive(Default)]
 pub(in crate::node) struct Leaving {
@@ -32,7 +36,40 @@ pub(in crate::node) struct Leaving {
 impl Host {
     /// Runs for as long as the node does.
     pub(super) async fn leave_groups(self: Arc<Self>, tasks: TaskTracker, stop: CancellationToken) {
-        each_group(&self, INTERVAL, async |group| self.try_to_leave(group, &tasks, &stop).await).await;
+        let leave = each_group(&self, INTERVAL, async |group| self.try_to_leave(group, &tasks, &stop).await);
+        futures::future::join(leave, self.remove_unused_directories()).await;
+    }
+
+    /// Removes the directories of shards that do not run here. A node has one if it made links for a split and left the
+    /// parent before it applied the split.
+    async fn remove_unused_directories(&self) {
+        loop {
+            sleep(DIRECTORY_INTERVAL).await;
+            for shard in self.blobs.directories().into_iter().filter(|shard| self.is_elsewhere(*shard)) {
+                let Ok(proof) = Proof::handed_over(self, shard).await else { continue };
+                let mut leaving = self.changing.lock().await;
+                if !(self.is_elsewhere(shard) && leaving.swept.insert(shard)) {
+                    continue;
+                }
+                drop(leaving);
+                if let Err(error) = self.blobs.delete(proof).await {
+                    tracing::warn!(%shard, %error, "failed to delete the files of a shard on other nodes; will retry");
+                }
+                self.changing.lock().await.swept.remove(&shard);
+            }
+        }
+    }
+
+    /// Whether the map gives a shard to other nodes, and this node neither has it nor is about to split it off.
+    fn is_elsewhere(&self, shard: GroupId) -> bool {
+        let place = self.layout.borrow().map.group(shard).cloned();
+        place.is_some_and(|place| {
+            self.group(shard).is_err()
+                && !place.voters.contains(&self.id())
+                && !self.is_to_be_born(&place)
+                && !self.log.groups().contains(&shard)
+                && !self.unstarted().contains(&shard)
+        })
     }
 
     async fn try_to_leave(self: &Arc<Self>, group: Arc<Group>, tasks: &TaskTracker, stop: &CancellationToken) {

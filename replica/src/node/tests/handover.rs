@@ -109,3 +109,18 @@ async fn a_blob_is_either_counted_as_a_copy_or_deleted() {
     assert_eq!(proof.blobs(), Some(&[stand.blob][..]));
     assert!(!host.blobs().pin(SHARD, stand.blob));
 }
+
+/// A node has such a directory if it made links for a split and left the parent before the split was applied.
+#[tokio::test(start_paused = true)]
+async fn the_directory_of_a_shard_that_does_not_run_here_goes_after_the_handover_test() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let blocked = stand.deprive(&[1, 2, 3], &[SHARD]).await;
+    let mut writer = stand.cluster.host(0).blobs().create_copy(SHARD, stand.blob, 0).unwrap();
+    writer.write(body()).await.unwrap();
+    writer.finish().await.unwrap();
+    sleep(A_WHILE).await;
+    assert!(stand.has(0, SHARD), "it is the only copy");
+    drop(blocked);
+    stand.cluster.until("the directory is gone", || !stand.has(0, SHARD)).await;
+    assert!((1..=3).filter(|at| stand.has(*at, SHARD)).count() >= 2);
+}
