@@ -1,5 +1,5 @@
 //! The invariant *durable copies*: every blob that a committed entry names is on the disks of a majority of its shard's voters,
-//! of both sets during a joint change, and on all of them after `ack=all`.
+//! of both sets during a joint change, and after `ack=all` on all voters that stay.
 //!
 //! It is checked in the tick in which a blob is first named, the voters change, a file of the blob is deleted or `ack=all` is
 //! answered. A file counts if it would survive a power cut and its node would serve it for that shard. A disk that the simulator
@@ -116,7 +116,9 @@ impl Custody {
         let nodes = || cluster.machines.iter().filter_map(|machine| machine.id).chain(cluster.lost.keys().copied());
         let by_all = self.acked_by_all.contains(&blob);
         let is_enough = |voters: &BTreeSet<NodeId>| {
-            let needed = if by_all { voters.len() } else { voters.len() / 2 + 1 };
+            // A committed joint change can only end in its new set, and the leader may have appended that already.
+            let needed =
+                if by_all && Some(voters) == shard.voters.last() { voters.len() } else { voters.len() / 2 + 1 };
             voters.iter().filter(|voter| copy.is_on(cluster, **voter)).take(needed).count() == needed
         };
         let (holds, invariant) = match self.demand {

@@ -37,6 +37,11 @@ impl Durable {
         self.damaged = self.damaged.filter(|damaged| *damaged != at);
     }
 
+    /// A group has left a machine. It may be back, with an empty log, before the next look.
+    pub fn forget_member(&mut self, member: (GroupId, usize)) {
+        self.held.remove(&member);
+    }
+
     /// Looks at `cluster`, in which the places in `committed` are known to be committed; `custody` knows the voters.
     pub fn look(
         &mut self,

@@ -32,6 +32,8 @@ pub struct Watch {
     pub committed: BTreeMap<GroupId, u64>,
     /// The highest index of each group that was applied, and the machine that applied it first.
     pub furthest: BTreeMap<GroupId, (u64, usize)>,
+    /// Groups that have left a running machine since this was last emptied.
+    pub left: Vec<(GroupId, usize)>,
     /// Places and terms compared.
     pub checks: u64,
 }
@@ -55,7 +57,10 @@ impl Watch {
             let statuses = node.statuses();
             // A group that has left a running node may come back, and begins anew.
             self.members.retain(|(group, member), seen| {
-                *member != at || seen.life != machine.lives || statuses.iter().any(|status| status.group == *group)
+                let left =
+                    *member == at && seen.life == machine.lives && statuses.iter().all(|status| status.group != *group);
+                self.left.extend(left.then_some((*group, at)));
+                !left
             });
             for status in statuses {
                 self.checks += 1;

@@ -51,7 +51,7 @@ const FORMED_WITHIN: u64 = 20_000;
 /// After the last fault everything must be whole after this long, and have served.
 const WHOLE_WITHIN: u64 = 40_000;
 /// After the last fault the operator's commands, and the moves that they began, must end within this long.
-const MOVED_WITHIN: u64 = 120_000;
+const MOVED_WITHIN: u64 = 60_000;
 /// Operations that must go through after healing.
 const SERVED: u64 = 60;
 /// The final scan may take this long.
@@ -170,6 +170,7 @@ impl Course {
         }
         self.cluster.tick();
         self.watch.check(&self.cluster)?;
+        self.watch.left.drain(..).for_each(|member| self.durable.forget_member(member));
         for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
             self.note(event);
         }

@@ -85,6 +85,7 @@ impl Desk {
     pub(super) async fn reconsider(&self, mut rng: Rng) {
         let Some((at, id)) = self.claim(1, Rng::new(rng.next_u64())).await.pop() else { return };
         let subject = format!("drain {} for a while", name(at));
+        self.note(format!("{subject}: begins"));
         if self.drain(&subject, id, true).await {
             sleep(Duration::from_millis(rng.below(5000))).await;
         }
