@@ -56,7 +56,6 @@ pub fn teeth(bites: &[Bite]) -> String {
         let by = match (bite.finder, &bite.found) {
             (_, None) => "**not caught**".to_owned(),
             (Finder::Seeds(scenario), Some((seed, _))) => format!("`{scenario}`, seed {seed}"),
-            (Finder::OldLeaders(scenario), Some((seed, _))) => format!("`{scenario}` with older leaders, seed {seed}"),
             (Finder::Test(_), Some(_)) => "a unit test".to_owned(),
         };
         format!("`{}` ({by})", bite.fault)

@@ -15,8 +15,6 @@ use crate::sim::scenario::Scenario;
 pub enum Finder {
     /// Seeds of this scenario, from 1 on.
     Seeds(Scenario),
-    /// The same under leaders that promote learners too early, where the handover test alone keeps the last copy of a blob.
-    OldLeaders(Scenario),
     /// The library test with this path.
     Test(&'static str),
 }
@@ -66,17 +64,13 @@ pub fn finder(fault: Fault) -> Finder {
         }
         Fault::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
         Fault::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
-        Fault::VoteEarly | Fault::OldHeartbeat => {
-            Finder::Test("node::tests::barrier::a_learner_that_lacks_one_blob_does_not_vote_and_the_object_is_named")
-        }
+        Fault::VoteEarly | Fault::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
         Fault::NewcomersOnly => {
             Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
         }
         Fault::BarrierStays => Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier"),
         Fault::HoldersStale => Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change"),
-        Fault::AllIsMajority => Finder::Test(
-            "node::tests::barrier::ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_blobs",
-        ),
+        Fault::AllIsMajority => Finder::Seeds(Scenario::Absence),
         Fault::ParentOnly | Fault::MapTrusted => {
             Finder::Test("node::tests::handover::a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows")
         }
@@ -101,7 +95,7 @@ pub fn finder(fault: Fault) -> Finder {
         Fault::DropForgotten | Fault::BroughtNewest => {
             Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
         }
-        Fault::Deaf => Finder::Test("node::tests::bootstrap::wiped_founders_join_the_cluster_that_has_outgrown_them"),
+        Fault::Deaf => Finder::Seeds(Scenario::Volumes),
         Fault::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
 }
@@ -124,8 +118,7 @@ pub fn bite(
             Some(known) => known,
             None => {
                 let found = match finder {
-                    Finder::Seeds(scenario) => by_seeds(sim, scenario, name, &[])?,
-                    Finder::OldLeaders(scenario) => by_seeds(sim, scenario, name, &["--old-leaders"])?,
+                    Finder::Seeds(scenario) => by_seeds(sim, scenario, name)?,
                     Finder::Test(test) => by_test(test, name)?,
                 };
                 let result = (found, cpu_seconds() - began);
@@ -142,10 +135,10 @@ pub fn bite(
 }
 
 /// The seed must pass without the bug and fail with it.
-fn by_seeds(sim: &Path, scenario: Scenario, name: &str, flags: &[&str]) -> Result<Option<(u64, String)>, HarnessError> {
+fn by_seeds(sim: &Path, scenario: Scenario, name: &str) -> Result<Option<(u64, String)>, HarnessError> {
     for seed in 1..=SEEDS {
-        let (sound, said) = simulate(sim, scenario, seed, SAFETY, &[flags, &["--planted", name]].concat())?;
-        if sound || !simulate(sim, scenario, seed, SAFETY, flags)?.0 {
+        let (sound, said) = simulate(sim, scenario, seed, SAFETY, &["--planted", name])?;
+        if sound || !simulate(sim, scenario, seed, SAFETY, &[])?.0 {
             continue;
         }
         let why = said.lines().find(|line| line.starts_with("VIOLATED") || line.contains("panicked at"));
