@@ -209,13 +209,14 @@ fn lagging_full_and_mixed_nodes_are_named() {
     for told in [
         "n2 (id 2) is 3000 entries behind in the root group",
         "3 blobs of shard 1",
+        "2 of 3 copies",
         "1024 MiB",
         "0.1.0, 0.2.0",
         "replaying the log",
     ] {
         assert!(said.contains(told), "{told}: {said}");
     }
-    assert_eq!(status.problems.len(), 5, "{said}");
+    assert_eq!(status.problems.len(), 6, "{said}");
 }
 
 #[test]
