@@ -45,6 +45,12 @@ impl Peers {
         nodes
     }
 
+    /// Forgets a node that has left the cluster, as a restart does.
+    #[cfg(test)]
+    pub fn forget(&self, node: NodeId) {
+        self.book.write().remove(&node);
+    }
+
     /// Takes over the nodes of a newer layout. Nodes that left stay known: they may still be asked for blobs.
     pub fn learn(&self, layout: &Layout) {
         let mut book = self.book.write();

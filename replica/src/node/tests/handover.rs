@@ -32,6 +32,19 @@ async fn a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows() {
     assert_eq!(stand.cluster.host(1).router().pending_handovers(stand.id(3), false).await, []);
 }
 
+/// Earlier releases removed nodes that had the only copies, and the upgrade restarts the others.
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_among_the_peers_is_asked_for_blobs_when_its_address_is_forgotten() {
+    let stand = replaced_unawares().await;
+    let remove = RootRequest::RemoveNode { request: RequestId(2), node: stand.id(3) };
+    assert_eq!(stand.cluster.ask(Request::Root(remove)).await, Response::Done);
+    drop(stand.deprive(&[0, 1, 2], &[SHARD]).await);
+    sleep(A_WHILE).await;
+    (0..3).for_each(|at| stand.cluster.host(at).peers().forget(stand.id(3)));
+    stand.isolate(3, false);
+    stand.cluster.until("the voters have the blob again", || (0..3).all(|at| stand.has(at, SHARD))).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_handover_covers_only_the_range_that_the_reports_cover() {
     let stand = replaced_unawares().await;

@@ -102,13 +102,21 @@ async fn fetch_from_any(host: &Host, BlobAsk { group, blob }: BlobAsk, sources: 
 
 /// Where a blob may be, the likeliest first: the group's living members, all other living nodes (one may have only the
 /// shard's parent), and nodes that were removed from the cluster and are therefore not heard any more.
+/// A restart forgets the removed ones, so configured `peers` that are no members are asked too.
 fn sources(host: &Host, group: GroupId) -> Vec<Target> {
     let (members, layout) = (host.peers_in(group), host.layout().borrow().clone());
     let removed = |node: NodeId| layout.nodes.iter().all(|listed| listed.id != node);
     let mut nodes = host.peers().known();
     nodes.retain(|node| *node != host.id() && (removed(*node) || host.peer(*node).is_some()));
     nodes.sort_by_key(|node| (!members.contains(node), removed(*node)));
-    nodes.into_iter().filter_map(|node| host.peers().target(node)).collect()
+    let mut sources: Vec<Target> = nodes.into_iter().filter_map(|node| host.peers().target(node)).collect();
+    for (name, address) in &host.config().peers {
+        let member = *name == host.config().name || layout.nodes.iter().any(|node| node.name == *name);
+        if !member && sources.iter().all(|source| source.address != *address) {
+            sources.push(Target { address: address.clone(), cluster: Some(host.identity().cluster), node: None });
+        }
+    }
+    sources
 }
 
 /// Whether every node of the cluster answers that it has no sound copy, and no removed voter says that it has one.
