@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::living_nodes_upgraded;
 use crate::group::quorum::{self, is_quorum};
 use crate::group::{Group, Holders, Permit};
 use crate::node::Host;
@@ -27,6 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
 /// Once a majority has confirmed, how long the other nodes that matter are waited for.
 const GRACE: Duration = Duration::from_millis(300);
+/// How long a write waits for learners to fetch its blob. A write is not refused for them.
+const LEARNER_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often holders are counted for one write while the membership keeps changing.
 const ATTEMPTS: usize = 4;
 /// An upload that no write has named by then is forgotten.
@@ -102,6 +105,8 @@ pub async fn admit<'a>(
             return Ok((permit, holders.nodes));
         }
     }
+    // Older releases do not send uploads to learners, so each of theirs would reset the barrier.
+    let mut supply_learners = living_nodes_upgraded(host).is_err();
     for _ in 0..ATTEMPTS {
         let (membership, sets) = (group.membership().id, group.voter_sets());
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
@@ -122,6 +127,12 @@ pub async fn admit<'a>(
             }
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
             return Err(CallError::Unavailable { reason });
+        }
+        wanted.retain(|node| !voters.contains(node) && !nodes.contains(node));
+        if std::mem::take(&mut supply_learners)
+            && pull(host, blob, &wanted, deadline.min(Instant::now() + LEARNER_PULL_TIMEOUT)).await
+        {
+            continue;
         }
         let holders = Holders { nodes, membership, counted: Instant::now() };
         if let Some(permit) = group.admit(&holders).await? {
