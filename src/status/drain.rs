@@ -106,7 +106,10 @@ pub fn describe(status: &Status, pending: Vec<(GroupId, Result<Handover, CallErr
         };
         let lacking =
             pending.lacking.iter().map(|(node, blobs)| format!("{} lacks {blobs} blobs", status.short(node.0)));
-        let silent = pending.silent.iter().map(|node| format!("{} does not report", status.short(node.0)));
+        let silent = pending.silent.iter().map(|node| match status.is_alive(node.0) {
+            true => format!("{} does not report yet", status.short(node.0)),
+            false => format!("{} is down (start it, or remove it if it is gone for good)", status.short(node.0)),
+        });
         let mut reasons: Vec<String> = lacking.chain(silent).collect();
         let mut rank = 2;
         if reasons.is_empty() {
