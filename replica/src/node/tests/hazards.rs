@@ -43,6 +43,8 @@ async fn stale_after_leader_restart(guards: Guards) -> bool {
     cluster.cut_power(at);
     let others: Vec<usize> = (0..3).filter(|other| *other != at).collect();
     others.iter().for_each(|other| cluster.net.cut(&name(at), &name(*other)));
+    // The start waits half a second for peers that do not answer. They must not elect another leader meanwhile.
+    cluster.net.cut(&name(others[0]), &name(others[1]));
     cluster.start_node(at).await;
     cluster.until("the group runs", || cluster.group(at).is_some()).await;
     let group = cluster.group(at).expect("just seen");
