@@ -168,6 +168,9 @@ impl Course {
             self.durable.forget(at);
             self.custody.check_all(&self.cluster, &format!("when the disk of {} was taken", name(at)))?;
         }
+        if let Some(event) = self.adversary.restart_late(&mut self.cluster) {
+            self.note(event);
+        }
         self.cluster.tick();
         self.watch.check(&self.cluster)?;
         self.watch.left.drain(..).for_each(|member| self.durable.forget_member(member));

@@ -18,6 +18,9 @@ use crate::rng::Rng;
 /// So many nodes a cluster that grows comes to.
 pub const GROWN: usize = 5;
 
+/// A node checks its blob store every two seconds, and ends if a sync has failed.
+const FAILED_SYNC_NOTICED_MS: u64 = 2500;
+
 /// What happened, for the trace.
 pub type Event = String;
 
@@ -29,6 +32,8 @@ pub struct Adversary {
     /// Replicas that are down, and when they come back.
     down: Vec<(usize, u64)>,
     heal_ms: Option<u64>,
+    /// When all faults ended.
+    relented_ms: Option<u64>,
     /// Replicas that lost everything.
     pub wiped: Vec<usize>,
     /// The replica whose log rots, once it does.
@@ -59,6 +64,7 @@ impl Adversary {
             next_ms: 0,
             down: Vec::new(),
             heal_ms: None,
+            relented_ms: None,
             wiped: Vec::new(),
             rotten: None,
             spoilt: BTreeMap::new(),
@@ -155,8 +161,23 @@ impl Adversary {
         self.scenario == Scenario::Absence && !self.down.is_empty()
     }
 
+    /// Restarts a node that has noticed only after the end of all faults that a sync failed before it.
+    pub fn restart_late(&mut self, cluster: &mut Cluster) -> Option<Event> {
+        self.relented_ms.filter(|ended| cluster.now_ms() < ended + FAILED_SYNC_NOTICED_MS)?;
+        let failed_sync = |why: &String| why.contains("a sync of the blob store has failed");
+        let ended = |at: &usize| {
+            let machine = &cluster.machines[*at];
+            !machine.host.runs() && machine.duty == Duty::On && machine.died.lock().as_ref().is_some_and(failed_sync)
+        };
+        let at = (0..cluster.machines.len()).find(ended)?;
+        cluster.cut_power(at, true, &mut self.rng);
+        cluster.start(at);
+        Some(format!("{} has ended after a failed sync, and starts", name(at)))
+    }
+
     /// Undoes everything.
     pub fn relent(&mut self, cluster: &mut Cluster) {
+        self.relented_ms = Some(cluster.now_ms());
         cluster.net.heal();
         for at in 0..cluster.machines.len() {
             let machine = &mut cluster.machines[at];
