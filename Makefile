@@ -17,7 +17,7 @@
 #              ARGS='teeth' or 'seeds --runs 500' runs a part; SIM_CPU_SECONDS bounds one call, and the next one
 #              goes on where it was as long as the simulator is the same
 # make fuzz    what comes from outside or from disks, guided by coverage, SECONDS (20) for each of 13 targets
-# make fuzz-corpus   the same for longer, and keep the inputs that reach most in fuzz/corpus
+# make fuzz-corpus   the same, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make mutants changes the pure cores line by line and looks whether a test notices; MUTANTS='-f FILE' for a part
 # make bench   the load generator against a cluster on this machine; ARGS=peers, scale or cache: see docs/performance.md
 # make console-pictures   takes the pictures of docs/console.md

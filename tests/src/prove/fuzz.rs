@@ -1,4 +1,4 @@
-//! Fuzz targets, two at a time, each from the kept corpus on; what they find besides is thrown away, but for what breaks.
+//! Runs the fuzz targets, each starting from its saved corpus. New inputs are discarded unless they cause a failure.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use super::{HarnessError, output, text};
 
-/// Inputs are kept here, a directory for each target.
+/// The directory with one archive of inputs per target, named `TARGET.tar.gz`.
 const CORPUS: &str = "fuzz/corpus";
 /// So many run at once.
 const AT_ONCE: usize = 2;
@@ -36,7 +36,8 @@ pub fn run(program: &Path, seconds: u64) -> Result<Vec<Fuzzed>, HarnessError> {
     let file = |source| HarnessError::File { path: CORPUS.to_owned(), source };
     let mut names = Vec::new();
     for entry in std::fs::read_dir(CORPUS).map_err(file)? {
-        names.push(entry.map_err(file)?.file_name().to_string_lossy().into_owned());
+        let name = entry.map_err(file)?.file_name().to_string_lossy().into_owned();
+        names.push(name.trim_end_matches(".tar.gz").to_owned());
     }
     names.sort();
     let (queue, done) = (Mutex::new(VecDeque::from(names)), Mutex::new(Vec::new()));
@@ -58,11 +59,16 @@ pub fn run(program: &Path, seconds: u64) -> Result<Vec<Fuzzed>, HarnessError> {
 fn one(program: &Path, target: &str, seconds: u64) -> Result<Fuzzed, HarnessError> {
     let made =
         tempfile::tempdir().map_err(|source| HarnessError::File { path: "a new directory".to_owned(), source })?;
+    let archive = format!("{CORPUS}/{target}.tar.gz");
+    let unpacked = output(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(made.path()))?;
+    if !unpacked.status.success() {
+        return Err(HarnessError::File { path: archive, source: std::io::Error::other(text(&unpacked)) });
+    }
     let found = program.with_file_name("found");
     std::fs::create_dir_all(&found)
         .map_err(|source| HarnessError::File { path: found.display().to_string(), source })?;
     let mut command = Command::new(program);
-    command.env("HOLDFAST_FUZZ_TARGET", target).arg(made.path()).arg(Path::new(CORPUS).join(target));
+    command.env("HOLDFAST_FUZZ_TARGET", target).arg(made.path());
     command.args([format!("-max_total_time={seconds}"), format!("-max_len={INPUT_MAX}"), format!("-timeout={HANG}")]);
     command.arg(format!("-rss_limit_mb={MEMORY_MIB}")).arg("-print_final_stats=1");
     command.arg(format!("-artifact_prefix={}/{target}-", found.display()));
