@@ -1,10 +1,11 @@
-//! A shard's part in a move. What clients do here wins, and nothing deleted returns, by three rules:
+//! A shard's part in a migration. Three rules ensure that client writes win and that nothing deleted reappears:
 //!
-//! 1. A key's versions come in their order, newest first, and each once.
-//! 2. Each goes behind all that is here. It is the current object only if nothing is.
-//! 3. The version `null` does not come after a client has replaced or deleted it.
+//! 1. The versions of a key are ingested in order, newest first, and each only once.
+//! 2. Each is stored behind all local versions. It becomes the current object only if the key has no local version.
+//! 3. The `null` version is not ingested after a client has replaced or deleted it.
 //!
-//! Before a write that depends on a version, the gateway brings that version; before one is deleted, all of its key.
+//! Before a write that depends on a version, the gateway ingests that version. Before a version is deleted, it ingests
+//! all versions of the key.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -24,17 +25,17 @@ use crate::index::record::{self, UploadPlace};
 use crate::index::rows::read;
 use crate::index::{IndexError, key};
 
-/// Keys and versions that one command clears away.
+/// The maximum number of keys, and of versions, that one command cleans up.
 const AT_ONCE: usize = 500;
 
 /// What a client's write does to a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Touch {
-    /// Begins an upload.
+    /// Creates a multipart upload.
     Upload,
     /// Changes or removes one version.
     Version,
-    /// Changes what protects one.
+    /// Changes the retention or legal hold of one version.
     Lock,
     /// Replaces or deletes the current object.
     Current,
@@ -93,11 +94,11 @@ fn with_bytes(
     Ok(object)
 }
 
-/// The keys that a write touches, if the bucket moves; those of a delete in its order.
+/// The keys that a write affects, if the bucket is being migrated. The keys of a delete are in request order.
 pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
     let current = |key: &ObjectKey| (key.clone(), Touch::Current);
     match write {
-        // Also after the move: so one that comes late is cleared away.
+        // Also recorded after the migration has ended, so that a late staging upload is cleaned up.
         Write::CreateUpload { upload, .. } if upload.owner == STAGING => vec![(upload.key.clone(), Touch::Upload)],
         _ if Standing::of(bucket) == Standing::Here => Vec::new(),
         Write::CreateUpload { upload, .. } => vec![(upload.key.clone(), Touch::Upload)],
@@ -118,7 +119,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
     }
 }
 
-/// Notes what a write has done to the keys that it [`touched`].
+/// Records what a write has done to the keys that it [`touched`].
 pub fn note(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -128,7 +129,7 @@ pub fn note(
     for (at, (key, touch)) in touched.into_iter().enumerate() {
         let done = match outcome {
             WriteOutcome::Deleted { keys, .. } => keys[at].is_ok(),
-            // A repeated Complete gets its first answer, and replaces nothing.
+            // A retried CompleteMultipartUpload gets its original response and replaces nothing.
             WriteOutcome::Stored { seq, .. } => touch != Touch::Current || *seq == draft.place.seq(),
             WriteOutcome::Refused(_) => false,
         };
@@ -146,8 +147,8 @@ pub fn note(
     Ok(())
 }
 
-/// Removes the states and staged parts of a move that is over, and after an abort all else that its keys have here. Locks do not hold the
-/// copies: the originals stay.
+/// Removes the key states and staged parts of a migration that has ended. After an abort, it also removes all other
+/// local data of those keys. Object Lock does not protect these copies, because the originals remain in the source.
 pub fn clear(draft: &mut Draft<'_>, bucket: BucketId) -> Result<Outcome, IndexError> {
     let aborted = match draft.bucket(bucket).as_deref().map(Standing::of) {
         Some(Standing::Moving(_)) => return Ok(Outcome::Done),
@@ -175,7 +176,7 @@ pub fn clear(draft: &mut Draft<'_>, bucket: BucketId) -> Result<Outcome, IndexEr
     Ok(Outcome::Done)
 }
 
-/// Says whether there was a version.
+/// Removes the newest version of a key. Returns whether there was one.
 fn remove_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<bool, IndexError> {
     let found = match (draft.object(bucket, key)?, draft.newest_version(bucket, key)?) {
         (Some(object), _) => Found { object, current: true },

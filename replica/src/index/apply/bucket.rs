@@ -1,4 +1,4 @@
-//! A shard's copies of buckets, and its range.
+//! A shard's copies of the bucket records, and its hash range.
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BucketId, Epoch};
@@ -17,7 +17,7 @@ use crate::index::rows::read;
 pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<Outcome, IndexError> {
     let id = bucket.id;
     let newer = draft.bucket(id).is_none_or(|known| known.revision < bucket.revision);
-    // A copy that was sent before the bucket went, and comes after, must not bring it back.
+    // A copy that was sent before the bucket was deleted, but arrives afterwards, must not recreate it.
     if newer && !draft.has(&key::bucket(Table::Gone, id))? {
         let rules = |bucket: &Bucket| lifecycle::in_force(bucket).cloned();
         let changed = draft.bucket(id).and_then(|known| rules(&known)) != rules(&bucket);
@@ -33,7 +33,7 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<Outcome, IndexEr
 }
 
 pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError> {
-    // One that is in use again, or was never frozen, stays: its deletion was given up meanwhile.
+    // A bucket that is in use again, or was never frozen, is kept: its deletion has been cancelled in the meantime.
     let in_use = draft.bucket(id).is_some_and(|bucket| bucket.state != BucketState::Deleting);
     if in_use || !draft.usage(id).is_empty() {
         return Ok(Outcome::BucketInstalled { empty: false });
@@ -53,7 +53,7 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError
     quota::forget(draft, id)?;
     let gone = key::bucket(Table::Gone, id);
     match draft.bucket(id) {
-        // What is kept of its objects still has a place, should the shard be split.
+        // A shard split needs the placement to assign the deleted objects that are still retained.
         Some(bucket) if draft.form() > 1 => draft.put(gone, &bucket.placement),
         None if draft.form() > 1 && draft.has(&gone)? => {}
         _ => draft.mark(gone),
@@ -64,7 +64,7 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError
     Ok(Outcome::BucketInstalled { empty: true })
 }
 
-/// A range only shrinks: what a shard has given up, another one has.
+/// A range can only shrink, because whatever a shard has given up belongs to another shard.
 pub fn set_range(draft: &mut Draft<'_>, range: HashRange, epoch: Epoch) -> Outcome {
     let within = |shard: Shard| shard.range.contains(range.first) && shard.range.contains(range.last);
     if draft.shard().is_none_or(|shard| shard.epoch < epoch && (within(shard) || Fault::RangeWidened.is_planted())) {

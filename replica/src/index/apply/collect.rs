@@ -1,4 +1,4 @@
-//! Housekeeping.
+//! Garbage collection of old rows: blobs in the trash and records of completed uploads.
 
 use holdfast_wire::id::{BlobId, UploadId};
 
@@ -8,7 +8,7 @@ use crate::index::command::Outcome;
 use crate::index::engine::Space;
 use crate::index::key::{self, Table};
 
-/// Rows of each kind that one command forgets.
+/// The maximum number of rows of each kind that one command deletes.
 pub const AT_ONCE: usize = 1000;
 
 pub fn collect(draft: &mut Draft<'_>, before_ms: u64) -> Result<Outcome, IndexError> {

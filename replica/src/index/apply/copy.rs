@@ -1,4 +1,4 @@
-//! Copies and renames within the shard: no bytes move, blobs get another name.
+//! Copies and renames within a shard. No blob data is copied; each blob gains a reference.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, Unmet};
@@ -60,7 +60,7 @@ pub fn part(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyPart) -> Result<Wr
         etag: source.summary.etag,
         checksum: whole,
         pieces: share(draft, &source.detail.pieces)?,
-        // Gateways copy what is encrypted by reading it.
+        // Gateways copy encrypted objects by reading them, so the source is never encrypted.
         salt: None,
     };
     let suffix = key::part(copy.upload, copy.number);
@@ -90,7 +90,7 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
         Versioning::Off => {
             version::remove(draft, bucket.id, &rename.from_key, &Found { object: source, current: true })?;
         }
-        // The version stays under its old key, with what protects it; a marker covers it.
+        // The version stays under its old key, with its Object Lock settings, behind a delete marker.
         Versioning::Enabled | Versioning::Suspended => {
             version::cover(draft, bucket, &rename.from_key, Some(source), Why::Deleted)?;
         }
@@ -98,7 +98,7 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
     Ok(stored(bucket, object))
 }
 
-/// The conditions of RenameObject are those of reads, and what is not met is always a failed precondition.
+/// Checks a RenameObject condition. It is evaluated as for a read, but an unmet one is always a failed precondition.
 fn judge(condition: &ReadCondition, object: Option<&Summary>) -> Result<(), Refusal> {
     let met = match object {
         Some(object) => condition.judge(object).is_ok(),
@@ -127,7 +127,7 @@ fn source(
     Ok(source)
 }
 
-/// The version with this number, current or not.
+/// Finds the version with this sequence number, whether or not it is current.
 fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<Object, Stop> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
     held(draft, &bucket, key)?;
@@ -140,7 +140,7 @@ fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq)
     Ok(behind.filter(|object| !object.summary.marker).ok_or(Refusal::SourceChanged)?)
 }
 
-/// The same bytes under one more name.
+/// Adds a reference to each blob and duplicates each inline body.
 fn share(draft: &mut Draft<'_>, pieces: &[Piece]) -> Result<Vec<Piece>, IndexError> {
     let mut shared = Vec::with_capacity(pieces.len());
     for piece in pieces {

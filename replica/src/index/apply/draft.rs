@@ -1,4 +1,4 @@
-//! What one entry changes, while it is being decided: rows as they are with the changes so far on top.
+//! The uncommitted changes of one log entry, overlaid on the stored rows while the entry is being applied.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,14 +22,13 @@ use crate::index::resident::{Resident, ResidentChanges};
 use crate::index::rows::{Row, Rows, read};
 use crate::position::Position;
 
-/// An entry's place: all that `apply` knows besides the state and the command.
+/// The context of a log entry: the only input of `apply` besides the state and the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// The group.
     pub group: GroupId,
-    /// The entry's place in its log.
+    /// The entry's position in the group's log.
     pub position: Position,
-    /// The leader's clock, Unix milliseconds.
+    /// The leader's clock, in Unix milliseconds.
     pub now_ms: u64,
 }
 
@@ -43,63 +42,59 @@ impl Place {
 /// What an applied entry changed outside the index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
-    /// Blobs that something names now and nothing named before.
+    /// Blobs that are referenced now and were not before.
     pub referenced: Vec<BlobId>,
-    /// Blobs that nothing names any more, or that a refused or repeated write named in vain.
+    /// Blobs that lost their last reference, or that a rejected or duplicate write uploaded but did not use.
     pub released: Vec<BlobId>,
-    /// Nodes or map have changed.
+    /// The node list or the shard map has changed.
     pub layout: bool,
-    /// The shard has become two, and this node has the new one.
+    /// The child shard, if the shard was split and this node holds the child.
     pub born: Option<GroupId>,
     /// Anything may have changed: a snapshot was installed.
     pub everything: bool,
 }
 
 impl Effects {
-    /// Those of a snapshot.
+    /// The effects of installing a snapshot.
     pub fn everything() -> Self {
         Self { layout: true, everything: true, ..Self::default() }
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// What one entry changes.
+/// The changes that one log entry makes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Records set or removed.
+    /// Changed records; `None` removes one.
     pub records: BTreeMap<Suffix, Option<Bytes>>,
-    /// Inline bodies set or removed.
+    /// Changed inline bodies; `None` removes one.
     pub bodies: BTreeMap<u64, Option<Bytes>>,
-    /// The same, of the small tables, as values.
+    /// The changes to the small in-memory tables, as decoded values.
     pub resident: ResidentChanges,
-    /// What it changes elsewhere.
     pub effects: Effects,
-    /// The shard becomes two, and rounds of quotas before this one are over.
+    /// The split to perform, and the quota round before which all rounds are obsolete.
     pub split: Option<(Split, u64)>,
 }
 
-/// Changes in the making.
+/// The changes of an entry that is being applied. Reads see these changes on top of the stored rows.
 pub struct Draft<'a> {
-    /// The entry's place.
     pub place: Place,
     rows: Rows<'a>,
     resident: &'a Resident,
     changes: Changes,
-    /// Per blob: its row before the entry, and how many names it has now.
+    /// For each blob: its row before the entry, and its row with the current reference count.
     blobs: BTreeMap<BlobId, (Option<BlobRow>, BlobRow)>,
     named: BTreeSet<BlobId>,
     new_bodies: u64,
-    /// By the prefix of a key's versions: a suffix below which none is left. Without it, each deletion of a batch would walk
-    /// over all those before it.
+    /// For the version prefix of a key: a suffix below which no version is left. Without it, each deletion in a batch
+    /// would scan past all earlier ones.
     newest: RefCell<BTreeMap<Suffix, Suffix>>,
 }
 
 impl<'a> Draft<'a> {
-    /// No changes yet.
     pub fn new(place: Place, rows: Rows<'a>, resident: &'a Resident) -> Self {
         Self {
             place,
@@ -113,7 +108,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Forgets all changes.
+    /// Discards all changes.
     pub fn start_over(&mut self) {
         *self = Self::new(self.place, self.rows, self.resident);
     }
@@ -130,32 +125,28 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// A record.
+    /// Reads and decodes a record.
     pub fn record<T: DeserializeOwned>(&self, suffix: &[u8]) -> Result<Option<T>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode(&value))).transpose()
     }
 
-    /// Whether there is such a row.
     pub fn has(&self, suffix: &[u8]) -> Result<bool, IndexError> {
         Ok(self.get(suffix)?.is_some())
     }
 
-    /// Sets a record.
     pub fn put<T: Serialize>(&mut self, suffix: Suffix, record: &T) {
         self.changes.records.insert(suffix, Some(record::encode(record)));
     }
 
-    /// Sets a row whose key says everything.
+    /// Writes a marker row, whose key carries all of its information.
     pub fn mark(&mut self, suffix: Suffix) {
         self.changes.records.insert(suffix, Some(MARK));
     }
 
-    /// Removes a row.
     pub fn remove(&mut self, suffix: Suffix) {
         self.changes.records.insert(suffix, None);
     }
 
-    /// A bucket.
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         match self.changes.resident.buckets.get(&id) {
             Some(changed) => changed.clone(),
@@ -168,12 +159,11 @@ impl<'a> Draft<'a> {
         self.resident.buckets.values()
     }
 
-    /// A bucket by its name, as it was before the entry.
+    /// Looks up a bucket by name, as it was before the entry.
     pub fn bucket_named(&self, name: &holdfast_wire::id::BucketName) -> Option<Arc<Bucket>> {
         self.resident.names.get(name).and_then(|id| self.resident.buckets.get(id)).cloned()
     }
 
-    /// Sets a bucket.
     pub fn put_bucket(&mut self, bucket: Bucket) {
         self.put(key::bucket(Table::Buckets, bucket.id), &bucket);
         self.changes.resident.buckets.insert(bucket.id, Some(Arc::new(bucket)));
@@ -189,7 +179,6 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// What a bucket holds.
     pub fn usage(&self, bucket: BucketId) -> Usage {
         match self.changes.resident.usage.get(&bucket) {
             Some(changed) => changed.unwrap_or_default(),
@@ -197,14 +186,14 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Counts what a bucket holds anew.
+    /// Updates the usage counters of a bucket.
     pub fn recount(&mut self, bucket: BucketId, change: impl FnOnce(&mut Usage)) {
         let mut usage = self.usage(bucket);
         change(&mut usage);
         self.changes.resident.usage.insert(bucket, Some(usage));
     }
 
-    /// Counts what is kept of objects that are gone anew.
+    /// Updates the counters of deleted objects that are retained for undelete.
     pub fn recount_kept(&mut self, change: impl FnOnce(&mut Kept)) {
         let kept = self.changes.resident.kept.get_or_insert(self.resident.kept);
         change(kept);
@@ -212,23 +201,22 @@ impl<'a> Draft<'a> {
         self.changes.records.insert(key::table(Table::Kept), Some(row));
     }
 
-    /// What the shard holds.
+    /// The shard's hash range and epoch.
     pub fn shard(&self) -> Option<Shard> {
         self.changes.resident.shard.or(self.resident.shard)
     }
 
-    /// Sets what the shard holds.
     pub fn put_shard(&mut self, shard: Shard) {
         self.put(key::table(Table::Shard), &shard);
         self.changes.resident.shard = Some(shard);
     }
 
-    /// The shard's split that was planned before the entry.
+    /// The split that was planned for the shard before the entry.
     pub fn planned(&self) -> Option<Split> {
         self.resident.split
     }
 
-    /// Plans a split, or none.
+    /// Sets or clears the planned split.
     pub fn plan(&mut self, split: Option<Split>) {
         match &split {
             Some(split) => self.put(key::table(Table::Split), split),
@@ -237,12 +225,12 @@ impl<'a> Draft<'a> {
         self.changes.resident.split = Some(split);
     }
 
-    /// Where the shard came from before the entry.
+    /// The shard's lineage before the entry.
     pub fn lineage(&self) -> Lineage {
         self.resident.lineage
     }
 
-    /// Has the shard become two when the entry is applied; the changes are those of the one that stays.
+    /// Splits the shard when the entry is applied. The draft's changes apply to the parent.
     pub fn split(&mut self, split: Split, round: u64, lineage: Lineage) {
         self.plan(None);
         self.put(key::table(Table::Lineage), &lineage);
@@ -250,23 +238,22 @@ impl<'a> Draft<'a> {
         self.changes.split = Some((split, round));
     }
 
-    /// Root: how shards are split.
+    /// The root group's record of shard splits.
     pub fn splits(&self) -> Splits {
         self.resident.splits
     }
 
-    /// Sets that.
     pub fn put_splits(&mut self, splits: Splits) {
         self.put(key::table(Table::Splits), &splits);
         self.changes.resident.splits = Some(splits);
     }
 
-    /// The form of stored data that the rows needed before the entry.
+    /// The format version that the rows required before the entry.
     pub fn form(&self) -> u8 {
         self.resident.form.max(1)
     }
 
-    /// Root's state.
+    /// The state of the root group.
     pub fn root(&self) -> Root {
         self.changes
             .resident
@@ -276,25 +263,23 @@ impl<'a> Draft<'a> {
             .map_or_else(Root::default, |r| (**r).clone())
     }
 
-    /// Sets root's state.
     pub fn put_root(&mut self, root: Root) {
         self.put(key::table(Table::Root), &root);
         self.changes.effects.layout |= self.root().layout != root.layout;
         self.changes.resident.root = Some(Arc::new(root));
     }
 
-    /// Whom the cluster knew before the entry.
+    /// The identities as they were before the entry.
     pub fn identities(&self) -> &'a Identities {
         &self.resident.identities
     }
 
-    /// Sets whom the cluster knows.
     pub fn put_identities(&mut self, identities: Identities) {
         self.put(key::table(Table::Identities), &identities);
         self.changes.resident.identities = Some(Arc::new(identities));
     }
 
-    /// The rows need this form of stored data from now on.
+    /// Raises the format version that the rows require to at least `form`.
     pub fn need(&mut self, form: u8) {
         if form > self.resident.form.max(1) {
             self.put(key::table(Table::Form), &form);
@@ -302,12 +287,11 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Other stores as the cluster knew them before the entry.
+    /// The remotes as they were before the entry.
     pub fn remotes(&self) -> &'a Remotes {
         &self.resident.remotes
     }
 
-    /// Sets which other stores the cluster knows.
     pub fn put_remotes(&mut self, remotes: Remotes) {
         self.put(key::table(Table::Remotes), &remotes);
         self.changes.resident.remotes = Some(Arc::new(remotes));
@@ -318,7 +302,7 @@ impl<'a> Draft<'a> {
         self.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
     }
 
-    /// Sets such a row.
+    /// Writes a row of [`Table::Objects`] or [`Table::Versions`].
     pub fn put_object_at(&mut self, suffix: Suffix, object: &Object) {
         if let Some((prefix, from)) = self.newest.get_mut().range_mut::<Suffix, _>(..=&suffix).next_back()
             && suffix.starts_with(prefix)
@@ -329,17 +313,17 @@ impl<'a> Draft<'a> {
         self.changes.records.insert(suffix, Some(record::encode_object(object)));
     }
 
-    /// The object in a row of [`Table::Deleted`], and how it went.
+    /// The object in a row of [`Table::Deleted`], with the time and cause of its deletion.
     pub fn deleted_at(&self, suffix: &[u8]) -> Result<Option<(Leaving, Object)>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode_deleted(&value))).transpose()
     }
 
-    /// Sets such a row.
+    /// Writes a row of [`Table::Deleted`].
     pub fn put_deleted_at(&mut self, suffix: Suffix, leaving: Leaving, object: &Object) {
         self.changes.records.insert(suffix, Some(record::encode_deleted(leaving, object)));
     }
 
-    /// An object.
+    /// The current object of a key.
     pub fn object(&self, bucket: BucketId, key: &ObjectKey) -> Result<Option<Object>, IndexError> {
         self.object_at(&key::object(bucket, key.as_str().as_bytes()))
     }
@@ -363,8 +347,8 @@ impl<'a> Draft<'a> {
         read(&suffix, record::decode_object(&value)).map(Some)
     }
 
-    /// Keeps an inline body under a fresh number: the log index, for further ones of the same entry with their count in
-    /// the highest 16 bits.
+    /// Stores an inline body under a new number, which is the log index. Further bodies of the same entry have their
+    /// ordinal in the top 16 bits.
     pub fn add_body(&mut self, body: Bytes) -> Piece {
         let number = self.place.position.index | self.new_bodies << 48;
         self.new_bodies += 1;
@@ -373,7 +357,7 @@ impl<'a> Draft<'a> {
         Piece { source: Source::Inline(number), len }
     }
 
-    /// An inline body.
+    /// Reads an inline body. A missing body means that the index is corrupt.
     pub fn body(&self, number: u64) -> Result<Bytes, IndexError> {
         let body = match self.changes.bodies.get(&number) {
             Some(changed) => changed.clone(),
@@ -382,19 +366,19 @@ impl<'a> Draft<'a> {
         body.ok_or(IndexError::Corrupt { table: Table::Bodies as u8 })
     }
 
-    /// A write names a blob: unless it is retained, it goes to the trash.
+    /// Registers a blob that a write has uploaded. Unless the blob gains a reference, it goes to the trash.
     pub fn name_blob(&mut self, blob: BlobId, len: u64) -> Result<(), IndexError> {
         self.named.insert(blob);
         self.blob(blob, len).map(drop)
     }
 
-    /// One more name for a blob.
+    /// Adds a reference to a blob.
     pub fn retain_blob(&mut self, blob: BlobId, len: u64) -> Result<Piece, IndexError> {
         self.blob(blob, len)?.references += 1;
         Ok(Piece { source: Source::Blob(blob), len })
     }
 
-    /// The bytes of an object or part are no longer its.
+    /// Releases the data of an object or part: removes its inline bodies and drops its blob references.
     pub fn release(&mut self, pieces: &[Piece]) -> Result<(), IndexError> {
         for piece in pieces {
             match piece.source {
@@ -416,10 +400,10 @@ impl<'a> Draft<'a> {
             let before = self.record::<BlobRow>(&key::blob(blob))?;
             self.blobs.insert(blob, (before, before.unwrap_or(BlobRow { references: 0, len, trashed_ms: None })));
         }
-        Ok(self.blobs.get_mut(&blob).map(|(_, row)| row).expect("put there above"))
+        Ok(self.blobs.get_mut(&blob).map(|(_, row)| row).expect("inserted above"))
     }
 
-    /// The finished changes.
+    /// Writes the blob and usage rows, and returns all changes.
     pub fn finish(mut self) -> Changes {
         for (blob, (before, mut row)) in std::mem::take(&mut self.blobs) {
             let referenced = before.is_some_and(|before| before.references > 0);
@@ -452,7 +436,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Rows with changes on top.
+/// An iterator that merges uncommitted changes into stored rows.
 struct Overlay<'d, R: Iterator<Item = Row>> {
     rows: std::iter::Peekable<R>,
     changed: std::iter::Peekable<std::collections::btree_map::Range<'d, Suffix, Option<Bytes>>>,
@@ -494,7 +478,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// What lies on top is what a map has after the changes, in its order.
+        /// The overlay yields what a map contains after the same changes, in the same order.
         #[test]
         fn changes_lie_on_top_of_rows(
             rows in prop::collection::btree_map("[abc]{1,2}", "[xy]", 0..8),

@@ -1,7 +1,7 @@
-//! What lifecycle rules make go, and when: the expiry table follows every write, so that nothing is ever searched for.
+//! Lifecycle expiration. Every write updates the expiry table, so due objects are found without scanning the bucket.
 //!
-//! A row of the table is a promise to look again at its time, no verdict: what is found then is judged by the rules and
-//! the state of then. So a row too many does no harm. Rules that change have the bucket's rows made anew, in pages.
+//! A row of the table only schedules a check. When it is due, the object is evaluated against the rules and the state
+//! at that time, so a superfluous row is harmless. When the rules change, the bucket's rows are rebuilt page by page.
 
 use std::collections::BTreeSet;
 
@@ -24,22 +24,23 @@ use crate::index::key::{self, Expiry, Suffix, Table, What};
 use crate::index::record::{self, Reindex, UploadPlace};
 use crate::index::rows::read;
 
-/// What a bucket that is being deleted, or a version under a hold, has to wait until it is looked at again.
+/// The delay before a row is checked again while its bucket is being deleted.
 const LATER_MS: u64 = 60_000;
 
-/// The tables that hold what may go, in the order in which they are gone through.
+/// The tables that hold entries which can expire, in the order in which they are reindexed.
 const TABLES: [Table; 3] = [Table::Objects, Table::Versions, Table::Uploads];
 
 fn rules(draft: &Draft<'_>, bucket: BucketId) -> Option<std::sync::Arc<Bucket>> {
     draft.bucket(bucket).filter(|bucket| in_force(bucket).is_some())
 }
 
-/// Rules rest while a bucket moves: a delete marker that is alone here may have versions that are still to come.
+/// The rules that apply to a bucket. They are suspended during a migration, because a delete marker that has no local
+/// versions may have versions that are not yet ingested.
 pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
     bucket.configuration.lifecycle.as_ref().filter(|_| Standing::of(bucket) == Standing::Here)
 }
 
-/// When a version is to be looked at.
+/// When a version is due for a lifecycle check, in Unix milliseconds.
 pub fn due(lifecycle: &Lifecycle, key: &ObjectKey, object: &Object) -> Option<u64> {
     let (summary, tags) = (&object.summary, &object.detail.tags);
     match object.detail.noncurrent_ms {
@@ -55,14 +56,14 @@ fn row(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object) ->
     Some(key::expiry(due_ms, bucket, &What::Version(key.as_str().as_bytes().to_vec(), object.summary.seq)))
 }
 
-/// A version has come to where it stands.
+/// Adds the expiry row of a version that has just become current or noncurrent.
 pub fn schedule(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object) {
     if let Some(row) = row(draft, bucket, key, object) {
         draft.mark(row);
     }
 }
 
-/// A version leaves where it stands.
+/// Removes the expiry row of a version before it is changed or removed.
 pub fn unschedule(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object) {
     if let Some(row) = row(draft, bucket, key, object) {
         draft.remove(row);
@@ -75,21 +76,22 @@ fn upload_row(draft: &Draft<'_>, id: UploadId, place: &UploadPlace) -> Option<Su
     Some(key::expiry(due_ms, place.bucket, &What::Upload(id)))
 }
 
-/// An upload was begun.
+/// Adds the expiry row of a new upload.
 pub fn schedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPlace) {
     if let Some(row) = upload_row(draft, id, place) {
         draft.mark(row);
     }
 }
 
-/// An upload has ended.
+/// Removes the expiry row of an upload that has ended.
 pub fn unschedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPlace) {
     if let Some(row) = upload_row(draft, id, place) {
         draft.remove(row);
     }
 }
 
-/// One more version of the key is not current: those that were kept for being among the newest may be no longer.
+/// Called when another version of the key has become noncurrent. Schedules the versions that `NewerNoncurrentVersions`
+/// may no longer retain.
 pub fn overtaken(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<(), IndexError> {
     let Some(home) = rules(draft, bucket) else { return Ok(()) };
     let Some(lifecycle) = &home.configuration.lifecycle else { return Ok(()) };
@@ -108,7 +110,7 @@ pub fn overtaken(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Re
     Ok(())
 }
 
-/// Versions that are not the newest, newest first, at most `limit`.
+/// Returns at most `limit` noncurrent versions, newest first.
 fn versions_behind(
     draft: &Draft<'_>,
     bucket: BucketId,
@@ -129,7 +131,7 @@ fn versions_behind(
     Ok(behind)
 }
 
-/// Looks at what is due, at most `limit` rows.
+/// Processes at most `limit` expiry rows that are due.
 pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<Outcome, IndexError> {
     let to = key::expiry_from(draft.place.now_ms.saturating_add(1));
     let rows = draft.before().range(Space::Records, &key::table(Table::Expiry), &to).take(limit as usize);
@@ -207,7 +209,7 @@ fn expire_version(
         if due_ms > now_ms {
             next_ms = Some(next_ms.map_or(due_ms, |next_ms| next_ms.min(due_ms)));
         } else {
-            // Where too few are newer yet, the next that is overtaken brings this one back.
+            // If there are too few newer versions, this one is scheduled again when the next becomes noncurrent.
             goes |= newer >= keep;
         }
     }
@@ -240,7 +242,7 @@ fn expire_upload(draft: &mut Draft<'_>, home: &Bucket, id: UploadId, done: &mut 
     Ok(())
 }
 
-/// The rules of a bucket are others now.
+/// Restarts reindexing after a bucket's rules have changed, or stops it if no rules apply.
 pub fn rules_changed(draft: &mut Draft<'_>, bucket: &Bucket) {
     let progress = key::bucket(Table::Reindex, bucket.id);
     match in_force(bucket) {
@@ -249,7 +251,7 @@ pub fn rules_changed(draft: &mut Draft<'_>, bucket: &Bucket) {
     }
 }
 
-/// Makes the rows for what was there before the rules, one page of at most `limit`.
+/// Creates the expiry rows for entries that predate the rules, in pages of at most `limit` entries.
 pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Outcome, IndexError> {
     let progress_key = key::bucket(Table::Reindex, bucket);
     let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(Outcome::Done) };

@@ -1,11 +1,11 @@
-//! Object Lock: judged here, at the entry's place in the log and with its time, so that no path gets round it.
+//! Object Lock. It is enforced in the state machine, at the entry's log position and time, so no path can bypass it.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::lock::{ObjectLock, Retention};
 use holdfast_wire::object::Object;
 use holdfast_wire::request::Refusal;
 
-/// What protects a new version: what the write asks for, or the bucket's default.
+/// The Object Lock settings of a new version: those requested, or else the bucket's default retention.
 pub fn of_new(bucket: &Bucket, asked: ObjectLock, now_ms: u64) -> Result<ObjectLock, Refusal> {
     let Some(lock) = bucket.configuration.lock else {
         return if asked == ObjectLock::default() { Ok(asked) } else { Err(Refusal::NoLock) };
@@ -19,12 +19,12 @@ pub fn of_new(bucket: &Bucket, asked: ObjectLock, now_ms: u64) -> Result<ObjectL
     Ok(ObjectLock { retention, ..asked })
 }
 
-/// Whether a version may go for good.
+/// Checks that a version may be deleted permanently.
 pub fn may_go(object: &Object, now_ms: u64, bypass: bool) -> Result<(), Refusal> {
     if object.detail.lock.holds(now_ms, bypass) { Err(Refusal::Locked) } else { Ok(()) }
 }
 
-/// The protection with another retention.
+/// Returns `lock` with a new retention, if the change is allowed.
 pub fn with_retention(
     bucket: &Bucket,
     lock: ObjectLock,
@@ -42,7 +42,7 @@ pub fn with_retention(
     }
 }
 
-/// The protection with the legal hold set or taken back.
+/// Returns `lock` with the legal hold set or cleared.
 pub fn with_hold(bucket: &Bucket, lock: ObjectLock, legal_hold: bool) -> Result<ObjectLock, Refusal> {
     exists(bucket)?;
     Ok(ObjectLock { legal_hold: Some(legal_hold), ..lock })

@@ -1,5 +1,7 @@
-//! The pure state machine: an entry's command and the state it meets give outcome, changes and effects. No clock, no
-//! randomness, no I/O but reads of the state, no order that differs between members; every command has an outcome.
+//! The pure state machine: it maps a command and the current state to an outcome, changes and effects.
+//!
+//! It uses no clock, no randomness, no I/O except reads of the state, and no ordering that differs between members.
+//! Every command has an outcome.
 
 mod bring;
 mod bucket;
@@ -36,7 +38,7 @@ pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
 pub use undelete::{AT_ONCE, len as kept_len};
 
-/// Decides a command. On refusal the draft holds no changes but those of blobs that the command named in vain.
+/// Applies a command to the draft. If the command is rejected, the only changes move its unused blobs to the trash.
 pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<Outcome, IndexError> {
     name_blobs(draft, &command)?;
     match command {
@@ -46,7 +48,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<Outcome, IndexEr
                 Ok(outcome) => Ok(Outcome::Written(outcome)),
                 Err(Stop::Refused(refusal)) => {
                     if matches!(refusal, Refusal::ShareUsedUp { .. }) {
-                        // Known only when all was drafted.
+                        // A quota violation is detected only after all changes have been drafted.
                         draft.start_over();
                         brought.map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))?;
                     }
@@ -71,7 +73,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<Outcome, IndexEr
     }
 }
 
-/// The blobs that a command brings: unless something names them in the end, they go to the trash.
+/// Registers the blobs that a command carries. Those that end up without a reference go to the trash.
 pub fn name_blobs(draft: &mut Draft<'_>, command: &Command) -> Result<(), IndexError> {
     match command {
         Command::Write(write) => brought(write).map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len)),
@@ -79,7 +81,7 @@ pub fn name_blobs(draft: &mut Draft<'_>, command: &Command) -> Result<(), IndexE
     }
 }
 
-/// The blob that a write brings, with its bytes.
+/// The blob that a write carries, and its length in bytes.
 fn brought(write: &Write) -> Option<(BlobId, u64)> {
     let body = match write {
         Write::Put(put) => &put.body,
@@ -115,7 +117,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
     let bucket = writable(draft, write.bucket())?;
     let before = draft.usage(bucket.id).weight();
     let touched = bring::touched(&bucket, &write);
-    // Quotas stand in nobody's way who removes something, though it leave a delete marker.
+    // Quotas never block a delete, even if it creates a delete marker.
     let removes = matches!(write, Write::Delete { .. });
     let outcome = match write {
         Write::Put(put) => object::put(draft, &bucket, put),
@@ -138,7 +140,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
     Ok(outcome)
 }
 
-/// The bucket, if it takes writes.
+/// Returns the bucket if it accepts writes.
 fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
     if Standing::of(&bucket) == Standing::Away || Stage::of(&bucket) == Some(Stage::Frozen) {
@@ -146,12 +148,12 @@ fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal>
     }
     match bucket.state {
         BucketState::Deleting => Err(Refusal::BucketFrozen),
-        // A gateway sees a bucket once every shard has it and root calls it active; the copy here may be older.
+        // A gateway sees a bucket once every shard has it and root has activated it. This shard's copy may be older.
         BucketState::Creating | BucketState::Active => Ok(bucket),
     }
 }
 
-/// Whether the key lives here.
+/// Checks that the key belongs to this shard.
 fn held(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey) -> Result<(), Refusal> {
     match draft.shard() {
         _ if Fault::RangeUnchecked.is_planted() => Ok(()),

@@ -1,4 +1,4 @@
-//! Root: the record of a move, and the bucket's documents that follow from it.
+//! Root group: the record of a migration, and the bucket configuration that is derived from it.
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{Configuration, Document};
@@ -12,7 +12,7 @@ use crate::index::key::{self, Table};
 
 const CHANGED: Outcome = Outcome::RootRefused(RootRefusal::Changed);
 
-/// Gives the bucket as it is afterwards.
+/// Applies a change to the migration record and returns the updated bucket.
 pub fn change(draft: &mut Draft<'_>, change: MoveChange) -> Result<Outcome, IndexError> {
     let id = match &change {
         MoveChange::Save(next) | MoveChange::Progress(next) => next.bucket,

@@ -17,7 +17,7 @@ use crate::index::key::{self, Table};
 use crate::index::record::{self, Finished, UploadPlace};
 use crate::index::rows::read;
 
-/// The least bytes of a part that is not the last (S3 API reference, "Amazon S3 multipart upload limits").
+/// The minimum size in bytes of every part but the last (S3 API reference, "Amazon S3 multipart upload limits").
 pub const PART_MIN: u64 = 5 << 20;
 
 pub fn create(draft: &mut Draft<'_>, bucket: &Bucket, mut upload: Upload) -> Result<WriteOutcome, Stop> {
@@ -25,7 +25,7 @@ pub fn create(draft: &mut Draft<'_>, bucket: &Bucket, mut upload: Upload) -> Res
     upload.initiated_ms = draft.place.now_ms;
     lock::of_new(bucket, upload.attributes.lock, upload.initiated_ms)?;
     let place = UploadPlace { bucket: bucket.id, key: upload.key.clone(), initiated_ms: upload.initiated_ms };
-    // Ids are random and fresh: one that is known is this very upload, asked for again.
+    // Upload IDs are random and never reused, so a known ID means that this request is a retry.
     let known = draft.record::<UploadPlace>(&key::by_upload(Table::UploadIds, upload.id))?;
     let modified_ms = known.as_ref().map_or(upload.initiated_ms, |known| known.initiated_ms);
     if known.is_none() {
@@ -56,7 +56,7 @@ pub fn put_part(draft: &mut Draft<'_>, bucket: &Bucket, put: PutPart) -> Result<
     Ok(part_stored(part))
 }
 
-/// Puts a part in the place of the one that had its number.
+/// Stores a part, replacing any earlier part with the same number.
 pub fn keep_part(
     draft: &mut Draft<'_>,
     bucket: BucketId,
@@ -73,7 +73,6 @@ pub fn keep_part(
     Ok(())
 }
 
-/// The answer that a part was stored.
 pub fn part_stored(part: Part) -> WriteOutcome {
     WriteOutcome::Stored {
         seq: part.seq,
@@ -163,7 +162,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
     Ok(stored(bucket, object))
 }
 
-/// Ends an upload by making all its parts the bytes of `object`, whose size and checksums they must have.
+/// Ends an upload and makes its parts the data of `object`. The parts must match the object's size and checksums.
 pub fn hand_over(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -173,7 +172,7 @@ pub fn hand_over(
 ) -> Result<(), Stop> {
     let place = open(draft, bucket, key, upload)?;
     let parts = parts(draft, upload)?;
-    // Somebody who fetches the same may have replaced one since.
+    // A concurrent fetch of the same object may have replaced a part since it was verified.
     let verified = std::mem::take(&mut object.detail.parts);
     let same = parts.values().map(|part| &part.checksum).eq(verified.iter().map(|part| &part.checksum));
     if !same || parts.values().map(|part| part.size).sum::<u64>() != object.summary.size {
@@ -189,13 +188,13 @@ pub fn hand_over(
     Ok(())
 }
 
-/// What protects the new version. What Create asked for was judged then; a retention that is over since protects from
-/// nothing.
+/// The Object Lock settings of the new version. They were validated when the upload was created; a retention that has
+/// expired since then has no effect.
 fn lock_of(bucket: &Bucket, upload: &Upload, now_ms: u64) -> ObjectLock {
     lock::of_new(bucket, upload.attributes.lock, now_ms).unwrap_or(upload.attributes.lock)
 }
 
-/// Takes the named parts out of those uploaded.
+/// Validates the parts that the request lists and takes them out of `parts`.
 fn choose(parts: &mut BTreeMap<u16, Part>, named: &[(u16, String)]) -> Result<Vec<Part>, Refusal> {
     if named.is_empty() || !named.is_sorted_by(|a, b| a.0 < b.0) {
         return Err(Refusal::InvalidPartOrder);
@@ -231,7 +230,7 @@ pub fn abandon(draft: &mut Draft<'_>, upload: UploadId, place: &UploadPlace) -> 
     drop_upload(draft, upload, place).map(drop)
 }
 
-/// Where an open upload stands.
+/// Looks up an upload in progress, which must belong to this bucket and key.
 pub fn open(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey, upload: UploadId) -> Result<UploadPlace, Stop> {
     match draft.record::<UploadPlace>(&key::by_upload(Table::UploadIds, upload))? {
         Some(place) if place.bucket == bucket.id && place.key == *key => Ok(place),

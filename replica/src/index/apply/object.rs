@@ -1,4 +1,4 @@
-//! Put, delete, and changes of what is kept beside the bytes.
+//! Puts and deletes of objects, and changes to their tags, ACL, retention and legal hold.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -85,7 +85,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         }
         return Ok(Deleted::default());
     }
-    // Named twice in one request: one marker, for there is one number.
+    // A key that is listed twice in one request gets one delete marker, because the entry has one sequence number.
     let marker = match draft.newest_version(bucket.id, key)? {
         Some(newest) if current.is_none() && newest.summary.seq == draft.place.seq() => newest.summary,
         _ => version::cover(draft, bucket, key, current, Why::Deleted)?,
@@ -117,12 +117,12 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
     Ok(stored(bucket, object))
 }
 
-/// The bytes of a body as the client sent them.
+/// The plaintext size of a body, in bytes.
 pub fn plain_size(body: &NewBody, sealed: bool) -> u64 {
     if sealed { sealed::plain_len(body.len()) } else { body.len() }
 }
 
-/// Keeps the bytes that a write brings.
+/// Stores the inline body of a write, or adds a reference to its blob.
 pub fn take_body(draft: &mut Draft<'_>, body: NewBody) -> Result<Vec<Piece>, IndexError> {
     Ok(match body {
         NewBody::Inline(bytes) if bytes.is_empty() => Vec::new(),
@@ -131,12 +131,11 @@ pub fn take_body(draft: &mut Draft<'_>, body: NewBody) -> Result<Vec<Piece>, Ind
     })
 }
 
-/// The leader's clock, but never before the object that is replaced: Last-Modified of a key does not go back.
+/// The leader's clock, but no earlier than the replaced object, so that a key's `Last-Modified` never goes backwards.
 pub fn modified_ms(draft: &Draft<'_>, current: Option<&Object>) -> u64 {
     current.map_or(0, |object| object.summary.modified_ms).max(draft.place.now_ms)
 }
 
-/// The answer that an object was stored.
 pub fn stored(bucket: &Bucket, object: Object) -> WriteOutcome {
     let checksum = object.checksum();
     WriteOutcome::Stored {

@@ -1,4 +1,4 @@
-//! Changes that a restore or salvage makes outside the log. No command leads here, and nothing is refused.
+//! Changes that a restore or salvage makes outside the log. No command reaches this code, and no change is rejected.
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::BucketId;
@@ -14,7 +14,7 @@ use crate::index::names::{Name, Named};
 pub fn remove(draft: &mut Draft<'_>, Name { bucket, key, named }: &Name) -> Result<(), IndexError> {
     match named {
         Named::Version(summary) => {
-            // The report of a migration then names the key: the source may have the last copy.
+            // The migration report then lists the key, because the source may have the last copy.
             let row = key::state(*bucket, key.as_str());
             if let Some(state) = draft.record::<KeyState>(&row)? {
                 draft.put(row, &KeyState { lost: true, ..state });

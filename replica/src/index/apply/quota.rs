@@ -1,8 +1,9 @@
-//! Quotas: a bucket may grow in this shard up to its share, and a write that would go beyond is refused whole.
+//! Quotas: a bucket may grow in this shard up to its share, and a write that would exceed it is rejected entirely.
 //!
-//! Shares are handed out by root's leader in rounds (`service::quota`). A round first has every shard give back what it
-//! can spare, then hands that out again. The number of a round is a log index of root's: a shard that has heard of a
-//! round does not hear older ones, so that all shares together never exceed the quota, whoever believes to lead root.
+//! The root leader distributes shares in rounds (`service::quota`). In each round, every shard first returns what it
+//! can spare, and the leader then redistributes that. A round's number is an index in the root log. A shard that has
+//! seen a round ignores older ones, so the sum of all shares never exceeds the quota, even if a stale root leader is
+//! active.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
@@ -15,7 +16,7 @@ use crate::index::command::{Outcome, QuotaStep};
 use crate::index::key::{self, Table};
 use crate::index::record::Allowance;
 
-/// Whether what was drafted makes the bucket grow beyond its share, given its weight before.
+/// Checks that the drafted changes do not grow the bucket beyond its share. `before` is its weight without them.
 pub fn judge(draft: &Draft<'_>, bucket: &Bucket, before: Share) -> Result<Result<(), Refusal>, IndexError> {
     if bucket.configuration.quota.is_none() {
         return Ok(Ok(()));
@@ -31,7 +32,7 @@ pub fn judge(draft: &Draft<'_>, bucket: &Bucket, before: Share) -> Result<Result
     Ok(if beyond { Err(Refusal::ShareUsedUp { need }) } else { Ok(()) })
 }
 
-/// One step of a round.
+/// Applies one step of a quota round.
 pub fn step(draft: &mut Draft<'_>, bucket: BucketId, round: u64, step: QuotaStep) -> Result<Outcome, IndexError> {
     let suffix = key::bucket(Table::Allowances, bucket);
     let known: Option<Allowance> = draft.record(&suffix)?;
@@ -52,7 +53,7 @@ pub fn step(draft: &mut Draft<'_>, bucket: BucketId, round: u64, step: QuotaStep
     Ok(Outcome::Shared { usage, share })
 }
 
-/// A bucket without a quota has no share of one.
+/// Removes the share of a bucket that no longer has a quota.
 pub fn forget(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
     let suffix = key::bucket(Table::Allowances, bucket);
     if draft.has(&suffix)? {

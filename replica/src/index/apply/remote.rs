@@ -1,4 +1,4 @@
-//! Root: other S3 stores. One that a bucket names is there for as long as the bucket.
+//! Root group: remotes, which are other S3 stores. A remote cannot be removed while a bucket refers to it.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Elsewhere, REMOTES_MAX, Remote, RemoteRefusal};
@@ -7,7 +7,7 @@ use holdfast_wire::request::RootRefusal;
 use super::draft::Draft;
 use crate::index::command::Outcome;
 
-/// Sets or removes one.
+/// Sets a remote, or removes it if `remote` is `None`.
 pub fn change(
     draft: &mut Draft<'_>,
     expect: u64,
@@ -42,7 +42,7 @@ pub fn change(
     Ok(Outcome::Done)
 }
 
-/// A bucket can only be where the cluster knows a store.
+/// Checks that a remote bucket refers to a known remote.
 pub fn judge(draft: &Draft<'_>, bucket: &Bucket) -> Result<(), RootRefusal> {
     match Elsewhere::of(bucket) {
         Some(at) if !draft.remotes().stores.contains_key(&at.remote) => {

@@ -1,4 +1,4 @@
-//! Root: nodes, map, buckets, identities.
+//! Root group: nodes, the shard map, buckets and identities.
 
 use std::collections::BTreeMap;
 
@@ -124,7 +124,7 @@ fn create(
     Ok(Outcome::Bucket(bucket))
 }
 
-/// Moves a bucket to the state that `next` gives for its present one.
+/// Moves a bucket to the state that `next` returns for its current state.
 fn by_id(
     draft: &mut Draft<'_>,
     id: BucketId,
@@ -166,9 +166,9 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         {
             return Err(StateConflict::Elsewhere);
         }
-        // What is still to come must not run against it.
+        // A new quota could reject objects that are still to be migrated.
         BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Moving),
-        // Only a move changes where a bucket is.
+        // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Elsewhere | Document::Origin, _) => return Err(StateConflict::Elsewhere),
         BucketChange::Versioning(Versioning::Off) if configuration.versioning != Versioning::Off => {
             return Err(StateConflict::VersioningOff);
@@ -193,7 +193,7 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, RootRef
     match draft.bucket(id).map(|bucket| bucket.state) {
         None => {}
         Some(BucketState::Deleting | BucketState::Creating) => {
-            // Members of a release that knows no moves must come to the same changes.
+            // Members that run a release without migrations must compute the same changes.
             if draft.form() > 1 {
                 draft.remove(key::bucket(Table::Moves, id));
             }
@@ -208,7 +208,7 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> Outcome {
     let mut root = draft.root();
     let nodes = &mut root.layout.nodes;
     if let Some(known) = nodes.iter_mut().find(|known| known.id == node.id && known.name == node.name) {
-        // It joined before and asks again.
+        // The node has already joined and is repeating its request.
         let id = known.id;
         if *known != node {
             *known = node;
@@ -254,7 +254,7 @@ fn remove_node(draft: &mut Draft<'_>, node: NodeId) -> Result<Outcome, RootRefus
     Ok(Outcome::Done)
 }
 
-/// Every group keeps as many voters as root promises: a drain is not to cost a copy.
+/// Starts or cancels a drain. A drain is rejected if too few nodes would remain for the replication factor.
 fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Outcome, RootRefusal> {
     let mut root = draft.root();
     let Layout { nodes, draining, .. } = &mut root.layout;
@@ -279,7 +279,7 @@ fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Outcom
     Ok(Outcome::Done)
 }
 
-/// Gives a node's seats to those that have the fewest.
+/// Replaces a node as a voter in each of its groups with the node that votes in the fewest groups.
 fn unseat(layout: &mut Layout, node: NodeId) -> Result<(), RootRefusal> {
     let open = layout.nodes.iter().filter(|known| known.id != node && !layout.draining.contains(&known.id));
     let mut seats: BTreeMap<NodeId, usize> = open.map(|known| (known.id, 0)).collect();
@@ -348,7 +348,8 @@ fn change_identities(draft: &mut Draft<'_>, expect: u64, changes: Vec<IdentityCh
     Ok(Outcome::Done)
 }
 
-/// Sets a changed layout: `change` says which groups it changes, too; versions and epochs move.
+/// Stores a changed layout and advances its version and epochs. `change` may edit each group and returns whether it
+/// did.
 pub(super) fn change_layout(draft: &mut Draft<'_>, mut root: Root, mut change: impl FnMut(&mut GroupPlace) -> bool) {
     let Layout { version, nodes, map: ShardMap { epoch, groups }, .. } = &mut root.layout;
     *version = draft.place.position.index;
@@ -362,7 +363,7 @@ pub(super) fn change_layout(draft: &mut Draft<'_>, mut root: Root, mut change: i
     draft.put_root(root);
 }
 
-/// A group's voters have changed.
+/// Advances the epoch of a group whose voters have changed.
 fn moved(group: &mut GroupPlace) {
     group.voters.sort_unstable();
     group.epoch.0 += 1;

@@ -1,4 +1,4 @@
-//! Splitting a shard: what root decides, and what the shard's own log says of it.
+//! Shard splits: the commands of the root group, and those in the shard's own log.
 
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRefusal;
@@ -9,7 +9,7 @@ use super::root::change_layout;
 use crate::index::command::Outcome;
 use crate::index::record::{Lineage, Shard, SplitUnderWay, Splits};
 
-/// The shard is to be split.
+/// Shard: records a planned split.
 pub fn plan(draft: &mut Draft<'_>, plan: Split) -> Outcome {
     if draft.planned() == Some(plan) || draft.lineage().child == Some(plan.child) {
         return Outcome::Done;
@@ -23,7 +23,7 @@ pub fn plan(draft: &mut Draft<'_>, plan: Split) -> Outcome {
     Outcome::Done
 }
 
-/// It is not.
+/// Shard: cancels the planned split.
 pub fn forget(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     if draft.planned().is_some_and(|planned| planned.child == child) {
         draft.plan(None);
@@ -31,7 +31,7 @@ pub fn forget(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     Outcome::Done
 }
 
-/// It is two from here on. The rows of both are [`split`](crate::index::split)'s business.
+/// Shard: performs the planned split. The [`split`](crate::index::split) module divides the rows.
 pub fn split(draft: &mut Draft<'_>, child: GroupId, round: u64) -> Outcome {
     if draft.lineage().child == Some(child) {
         return Outcome::Done;
@@ -45,7 +45,7 @@ pub fn split(draft: &mut Draft<'_>, child: GroupId, round: u64) -> Outcome {
     Outcome::Done
 }
 
-/// Root: a shard is to be split at a point.
+/// Root: starts splitting a shard at the hash `at`.
 pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<Outcome, RootRefusal> {
     let (map, splits) = (draft.root().layout.map, draft.splits());
     let refuse = |refusal| Err(RootRefusal::Split(refusal));
@@ -64,7 +64,7 @@ pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<Outcome, 
     Ok(Outcome::Done)
 }
 
-/// Root: every member is ready.
+/// Root: commits to the split once every member is ready.
 pub fn cut(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     let (splits, round) = (draft.splits(), draft.place.position.index);
     match splits.under_way {
@@ -78,7 +78,7 @@ pub fn cut(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     }
 }
 
-/// Root: the shard stays as it is.
+/// Root: cancels a split that is not yet committed.
 pub fn give_up(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     let splits = draft.splits();
     match splits.under_way {
@@ -90,7 +90,7 @@ pub fn give_up(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     }
 }
 
-/// Root: both halves serve.
+/// Root: updates the shard map once both halves are serving.
 pub fn end(draft: &mut Draft<'_>, child: GroupId) -> Outcome {
     let splits = draft.splits();
     let Some(SplitUnderWay { split, round: 1.. }) = splits.under_way.filter(|under_way| under_way.split.child == child)

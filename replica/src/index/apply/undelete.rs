@@ -1,8 +1,8 @@
-//! Objects without versions that are gone stay for a while, out of everybody's sight: in
-//! [`Deleted`](key::Table::Deleted), with their bytes still theirs, until the leader's collector has them forgotten.
+//! Undelete. Deleted or overwritten unversioned objects are retained for a while, invisible to clients. They stay in
+//! [`Deleted`](key::Table::Deleted), with their data, until the leader's garbage collector purges them.
 //!
-//! They count for nothing in the bucket's usage and quota. Bringing one back is a write like any other: it gets a number
-//! of its own, has to fit into the quota, and is protected as a new object would be.
+//! They do not count toward the bucket's usage or quota. Restoring one is an ordinary write: it gets a new sequence
+//! number, must fit into the quota, and gets the Object Lock settings of a new object.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{Undelete, Why};
@@ -21,10 +21,10 @@ use crate::index::key::{self, Expiry, Table, What};
 use crate::index::record::{self, Leaving};
 use crate::index::rows::read;
 
-/// Rows that one command forgets.
+/// The maximum number of rows that one command purges.
 pub const AT_ONCE: usize = 1000;
 
-/// Keeps an object that has just left its place; its bytes stay its.
+/// Retains an object that has just been deleted or overwritten, together with its data.
 pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: Why) {
     let (bytes, seq, since_ms) = (key.as_str().as_bytes(), object.summary.seq, draft.place.now_ms);
     draft.put_deleted_at(key::deleted(bucket, bytes, seq), Leaving { since_ms, why }, object);
@@ -35,7 +35,7 @@ pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &O
     });
 }
 
-/// Brings one back.
+/// Restores a retained object.
 pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Result<WriteOutcome, Stop> {
     let Undelete { key, seq, replace, .. } = wish;
     held(draft, bucket, &key)?;
@@ -56,7 +56,7 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
     remove(draft, bucket.id, &key, leaving, &object);
     let seq = draft.place.seq();
     let object = Object {
-        // A rule that made it go shall not find it as old as it was.
+        // The new modification time keeps the lifecycle rule that expired the object from expiring it again at once.
         summary: Summary { seq, modified_ms: modified_ms(draft, current.as_ref()), ..object.summary },
         detail: Detail { lock, noncurrent_ms: None, ..object.detail },
     };
@@ -64,7 +64,7 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
     Ok(stored(bucket, object))
 }
 
-/// Lets go of what went before that time.
+/// Purges retained objects that were deleted before `before_ms`.
 pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<Outcome, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let to = key::timed_from(Table::DeletedAt, before_ms);
@@ -81,7 +81,7 @@ pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<Outcome, IndexErr
     Ok(Outcome::Done)
 }
 
-/// Lets go of the newest that is kept of a key; says whether there was one.
+/// Purges the newest retained object of a key. Returns whether there was one.
 pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<bool, IndexError> {
     let newest = draft.under(&key::deleted_of(bucket, key.as_str().as_bytes())).next().transpose()?;
     let Some((suffix, value)) = newest else { return Ok(false) };
@@ -101,7 +101,7 @@ pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving:
     });
 }
 
-/// Bytes that are kept of an object.
+/// The stored size of an object's data, in bytes.
 pub fn len(object: &Object) -> u64 {
     object.detail.pieces.iter().map(|piece| piece.len).sum()
 }

@@ -1,8 +1,9 @@
-//! The versions of a key: which one is current, which ones are behind it, and what covers them.
+//! The versions of a key: the current version, noncurrent versions and delete markers.
 //!
-//! The newest version stands in [`Objects`](key::Table::Objects) if it is an object; every other one, and every delete marker, in
-//! [`Versions`](key::Table::Versions). So a key whose newest version is a delete marker has no row in `Objects`, and listings and reads
-//! of objects never meet a marker. [`Nulls`](key::Table::Nulls) says which row of `Versions` is the version `null`.
+//! The newest version is in [`Objects`](key::Table::Objects) unless it is a delete marker. All other versions and all
+//! delete markers are in [`Versions`](key::Table::Versions). A key whose newest version is a delete marker therefore
+//! has no row in `Objects`, and object listings and reads never encounter a marker. [`Nulls`](key::Table::Nulls)
+//! records which row of `Versions` is the `null` version.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -15,15 +16,14 @@ use super::{lifecycle, undelete};
 use crate::index::IndexError;
 use crate::index::key;
 
-/// A version and where it stands.
+/// The result of looking up a version.
 pub struct Found {
-    /// The version.
     pub object: Object,
     /// Whether it is the current object.
     pub current: bool,
 }
 
-/// The version of that id.
+/// Looks up a version by its ID.
 pub fn find(
     draft: &Draft<'_>,
     bucket: BucketId,
@@ -42,12 +42,12 @@ pub fn find(
     };
     let Some(seq) = seq else { return Ok(None) };
     let object = draft.object_at(&key::version(bucket, bytes, seq))?;
-    // The number of a version `null` is not its id.
+    // A `null` version has a sequence number too, but cannot be addressed by it.
     Ok(object.filter(|object| object.summary.version() == version).map(|object| Found { object, current: false }))
 }
 
-/// Makes `object` the newest version of the key, as the bucket's versioning has it: what was the newest is replaced, or
-/// goes behind it.
+/// Makes `object` the newest version of the key. Depending on the bucket's versioning state, the previous version is
+/// replaced or becomes noncurrent.
 pub fn put(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -61,7 +61,7 @@ pub fn put(
     Ok(object)
 }
 
-/// Adds a version whose number is lower than those of all that the key has.
+/// Adds a version whose sequence number is lower than that of every existing version of the key.
 pub fn put_behind(
     draft: &mut Draft<'_>,
     bucket: BucketId,
@@ -74,7 +74,7 @@ pub fn put_behind(
     Ok(object)
 }
 
-/// Puts a delete marker in the place of the newest version.
+/// Adds a delete marker as the newest version.
 pub fn cover(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -96,20 +96,20 @@ pub fn cover(
     Ok(marker.summary)
 }
 
-/// Removes the current object of a bucket that has no versions. It can be brought back for a while.
+/// Deletes the current object in an unversioned bucket, and retains it for undelete.
 pub fn let_go(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: Why) {
     take(draft, bucket, key, object, true);
     undelete::keep(draft, bucket, key, object, why);
 }
 
-/// Removes a version for good. When it was the newest, the one below is the newest again.
+/// Deletes a version permanently. If it was the newest, the next version takes its place.
 pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, found: &Found) -> Result<(), IndexError> {
     take(draft, bucket, key, &found.object, found.current);
     draft.release(&found.object.detail.pieces)?;
     if draft.object(bucket, key)?.is_none()
         && let Some(mut next) = draft.newest_version(bucket, key)?
     {
-        // A marker that was the newest all along may be all that is left now: the rules look at it again.
+        // A delete marker that was already the newest may now be the only version, so lifecycle must check it again.
         take(draft, bucket, key, &next, false);
         next.detail.noncurrent_ms = None;
         insert(draft, bucket, key, &next, !next.summary.marker);
@@ -117,7 +117,7 @@ pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, found: &
     Ok(())
 }
 
-/// Replaces a version's record by one with the same number and bytes.
+/// Replaces a version's record with one that has the same sequence number and data.
 pub fn replace(
     draft: &mut Draft<'_>,
     bucket: BucketId,
@@ -131,8 +131,8 @@ pub fn replace(
     lifecycle::schedule(draft, bucket, key, object);
 }
 
-/// Takes the newest version out of the place of the newest: for good where the new one is of the same id (there is one
-/// `null`), to those behind otherwise. An object that goes for good can be brought back for a while.
+/// Makes room for a new version. The newest version becomes noncurrent, unless it has the same ID as the new one (a key
+/// has only one `null` version). In that case it is removed and retained for undelete.
 fn make_way(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -169,7 +169,7 @@ fn make_way(
         && let Some(found) = find(draft, bucket.id, key, VersionId::Null)?
     {
         take(draft, bucket.id, key, &found.object, found.current);
-        // It was overwritten when the newer ones were; a marker has nothing to keep.
+        // The newer versions had already overwritten it. A delete marker has no data to retain.
         if !found.object.summary.marker {
             undelete::keep(draft, bucket.id, key, &found.object, Why::Overwritten);
         }
@@ -182,7 +182,7 @@ fn row(bucket: BucketId, key: &ObjectKey, seq: Seq, current: bool) -> key::Suffi
     if current { key::object(bucket, bytes) } else { key::version(bucket, bytes, seq) }
 }
 
-/// Puts a version where it belongs, and counts it.
+/// Writes the rows of a version and adds it to the bucket's usage.
 fn insert(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, current: bool) {
     let Summary { seq, size, versioned, .. } = object.summary;
     draft.put_object_at(row(bucket, key, seq, current), object);
@@ -196,7 +196,7 @@ fn insert(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Obj
     });
 }
 
-/// The inverse of [`insert`]. Its bytes stay.
+/// The inverse of [`insert`]. It does not release the version's data.
 fn take(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, current: bool) {
     let Summary { seq, size, versioned, .. } = object.summary;
     draft.remove(row(bucket, key, seq, current));

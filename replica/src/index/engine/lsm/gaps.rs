@@ -1,8 +1,8 @@
-//! Remembers key ranges that contain only tombstones, so that a scan seeks past them.
+//! Caches key ranges that contain only tombstones, so that a scan can seek past them.
 //!
-//! The library skips tombstones one by one, and they stay until a merge reaches the last level. Without this, every scan of a
-//! bucket that is used as a queue would cost as much as all keys that were deleted from it. Gaps are learned from slow scans and
-//! kept in memory only. They change how long a scan takes, never what it returns.
+//! The library skips tombstones one by one, and they remain until a compaction reaches the last level. Without this
+//! cache, every scan of a bucket that is used as a queue would take time proportional to all keys deleted from it. Gaps
+//! are learned from slow scans and kept in memory only. They affect how long a scan takes, never what it returns.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -13,27 +13,27 @@ use parking_lot::Mutex;
 
 /// A gap is worth remembering if skipping its tombstones takes this long, which is several seeks.
 const WORTH: Duration = Duration::from_micros(250);
-/// Beyond this many gaps, the cheapest is forgotten.
+/// Beyond this many gaps, the one that saves the least time is evicted.
 const MAX_GAPS: usize = 4096;
 
 /// The known gaps of one tree.
 pub struct Gaps {
     state: Mutex<State>,
-    /// Whether `state` has a gap or a probe. Spares writes and scans the lock in a tree without tombstones.
+    /// Whether `state` has a gap or a probe. Lets writes and scans skip the lock in a tree without tombstones.
     any: AtomicBool,
     worth: Duration,
 }
 
 #[derive(Default)]
 struct State {
-    /// By their first key. They do not overlap.
+    /// Indexed by their first key. Gaps do not overlap.
     gaps: BTreeMap<Vec<u8>, Gap>,
     /// The start and end of the range that is being verified. A put into it moves its end.
     probe: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 struct Gap {
-    /// Exclusive.
+    /// The exclusive upper bound.
     end: Vec<u8>,
     /// The range is empty in every view with this number or a higher one.
     since: u64,
@@ -63,7 +63,8 @@ impl Gaps {
         Self { state: Mutex::default(), any: AtomicBool::new(false), worth }
     }
 
-    /// The time from which a step of a scan should be probed. Extending a known gap costs no further seek, so it pays earlier.
+    /// The duration above which a scan step is probed. It is lower when extending a known gap, which costs no extra
+    /// seek.
     pub fn threshold(&self, extends_gap: bool) -> Duration {
         if extends_gap { self.worth / 8 } else { self.worth }
     }
@@ -80,7 +81,8 @@ impl Gaps {
         Some((start.clone(), gap.end.clone()))
     }
 
-    /// Takes a key that is being put out of its gap. The caller holds the writer's lock, and has not made the put visible.
+    /// Removes a key that is being written from its gap. The caller holds the writer lock and has not yet made the put
+    /// visible.
     pub fn fill(&self, key: &[u8]) {
         if !self.any.load(Ordering::Acquire) {
             return;
@@ -94,7 +96,7 @@ impl Gaps {
         let around = state.gaps.range::<[u8], _>((Unbounded, Included(key))).next_back();
         let Some(start) = around.filter(|(_, gap)| *key < *gap.end).map(|(start, _)| start.clone()) else { return };
         let Some(Gap { end, since, cost }) = state.gaps.remove(&start) else { return };
-        // Either half may have the tombstones. Halving the estimate ends the splitting of a range that is being filled again.
+        // Either half may hold the tombstones. Halving the estimate limits how often a refilled range is split.
         let cost = cost / 2;
         for (start, end) in [(start, key.to_vec()), (successor(key), end)] {
             if start < end && cost >= self.worth {
@@ -103,7 +105,7 @@ impl Gaps {
         }
     }
 
-    /// Begins to watch `from..to` for puts, unless another probe is under way. The caller holds the writer's lock.
+    /// Starts watching `from..to` for puts, unless another probe is in progress. The caller holds the writer lock.
     pub fn begin_probe(&self, from: &[u8], to: &[u8]) -> bool {
         let mut state = self.state.lock();
         let is_free = state.probe.is_none();
@@ -126,7 +128,7 @@ impl Gaps {
         self.any.store(!state.gaps.is_empty(), Ordering::Release);
     }
 
-    /// Forgets all gaps, after a merge has dropped their tombstones.
+    /// Forgets all gaps, after a compaction has dropped their tombstones.
     pub fn clear(&self) {
         let mut state = self.state.lock();
         state.gaps.clear();

@@ -1,8 +1,9 @@
-//! What a flush or a merge leaves behind that did not come to its end: files that no version of the tree names. On a full disk
-//! they would take the room that the next attempt needs.
+//! Removes orphaned files: those that an unfinished flush or compaction left behind and that no version of the tree
+//! references. On a full disk they would occupy the space that the next attempt needs.
 //!
-//! Files that a merge has replaced are not named by the newest version either, but open views may read them still; the tree
-//! removes them itself. So every file that was ever part of the tree is known here, and only the others are litter.
+//! The newest version does not reference files that a compaction has replaced either, but open views may still read
+//! those, and the tree removes them itself. This module therefore tracks every file that was ever part of the tree and
+//! removes only the others.
 
 use std::collections::HashSet;
 use std::io;
@@ -15,25 +16,25 @@ use parking_lot::{Mutex, RwLock};
 use super::stored;
 use crate::file::is_full;
 
-/// The files of a tree, and who makes new ones.
+/// Tracks the files of a tree and the operations that create new ones.
 pub struct Litter {
     folder: PathBuf,
     /// Files that are or were part of the tree.
     known: Mutex<HashSet<PathBuf>>,
-    /// Read while something makes files; written by who removes litter.
+    /// Read-locked while files are being created, and write-locked while orphaned files are being removed.
     at_work: RwLock<()>,
 }
 
 impl Litter {
-    /// Of a tree that was just opened, which leaves no litter.
+    /// Starts tracking a tree that was just opened, and therefore has no orphaned files.
     pub fn of(tree: &AnyTree) -> io::Result<Self> {
         let folder = tree.tree_config().path.clone();
         let known = Mutex::new(existing(&folder)?.collect());
         Ok(Self { folder, known, at_work: RwLock::default() })
     }
 
-    /// Does work that makes files and names them in the tree's next version. `None`: the disk was full or the work was
-    /// abandoned, and nothing is left of it.
+    /// Runs `work`, which creates files and adds them to the tree's next version. Returns `None`, after removing those
+    /// files, if the disk was full or the work was interrupted.
     pub fn without<T>(
         &self,
         tree: &AnyTree,
@@ -50,7 +51,7 @@ impl Litter {
         match done {
             Ok(done) => Ok(Some(done)),
             Err(lsm_tree::Error::Io(error)) if is_full(error.kind()) => {
-                tracing::warn!(%error, "no room for the index's files: trying again");
+                tracing::warn!(%error, "failed to write index files because the disk is full; will retry");
                 self.remove(tree)?;
                 Ok(None)
             }
@@ -61,7 +62,7 @@ impl Litter {
         }
     }
 
-    /// Gets to know the files of the tree as it is now.
+    /// Records the files that the tree references now.
     fn note(&self, tree: &AnyTree) -> io::Result<()> {
         let mut known = self.known.lock();
         known.extend(named(tree));
@@ -70,7 +71,7 @@ impl Litter {
         Ok(())
     }
 
-    /// Takes all files for the tree's: one that was part of it for a moment, between two looks, may be among them.
+    /// Treats all existing files as part of the tree, since one may have been part of it briefly between two checks.
     pub fn know_all(&self) -> io::Result<()> {
         self.known.lock().extend(existing(&self.folder)?);
         Ok(())
@@ -81,27 +82,27 @@ impl Litter {
         let version = tree.current_version().id();
         let found = stored::current(&self.folder)?.version;
         if found != version {
-            // The next version is in force on the disk, though not here. Its number would be given again.
+            // The next version is current on disk but not in memory, so its number would be reused.
             let reason =
-                format!("version {found} of the index is in force instead of {version}, and may not be on disk");
+                format!("the current index version is {found} instead of {version}, and it may not be on disk");
             return Err(io::Error::other(reason).into());
         }
         let mut known = self.known.lock();
         known.extend(named(tree));
         for path in existing(&self.folder)?.filter(|path| !known.contains(path)) {
-            tracing::info!(path = %path.display(), "removed what did not become part of the index");
+            tracing::info!(path = %path.display(), "removed an orphaned index file");
             std::fs::remove_file(path)?;
         }
         Ok(())
     }
 
-    /// Makes sure that the names of values' files are on disk: the tree syncs those of its tables alone.
+    /// Syncs the directory of value files. The library syncs only the directory of tables.
     pub fn sync_names(&self) -> io::Result<()> {
         std::fs::File::open(self.folder.join(BLOBS_FOLDER))?.sync_all()
     }
 }
 
-/// All files with tables and values.
+/// All table and value files on disk.
 fn existing(folder: &Path) -> io::Result<impl Iterator<Item = PathBuf>> {
     let mut paths = Vec::new();
     for part in [TABLES_FOLDER, BLOBS_FOLDER] {
@@ -112,7 +113,7 @@ fn existing(folder: &Path) -> io::Result<impl Iterator<Item = PathBuf>> {
     Ok(paths.into_iter())
 }
 
-/// Those that the newest version names.
+/// The files that the newest version references.
 fn named(tree: &AnyTree) -> Vec<PathBuf> {
     let version = tree.current_version();
     let tables = version.iter_tables().map(|table| table.path.to_path_buf());

@@ -1,12 +1,13 @@
-//! The embedded engine: one log-structured merge tree per node for records and inline bodies alike (larger values are kept
-//! apart from their keys, so that compaction does not rewrite them), and no journal of its own: the raft log is one.
+//! The embedded engine: one log-structured merge tree per node, for both records and inline bodies. Large values are
+//! stored separately from their keys, so that compaction does not rewrite them. The engine has no write-ahead log of
+//! its own, because the Raft log serves as one.
 //!
-//! What is written is in memory until a buffer is full; then the buffer as a whole becomes tables on disk, in one step.
-//! Buffers are changed between batches only and reach the disk in order, so that after a crash the tree is a prefix of
-//! the batches, and the log has the rest.
+//! Writes stay in memory until the write buffer is full, and the whole buffer is then flushed atomically. Buffers are
+//! rotated only between batches and flushed in order, so after a crash the tree holds a prefix of the batches and the
+//! log holds the rest.
 //!
-//! Views see whole batches: the number up to which a view sees (`visible`) moves only behind a finished batch. The tree's own
-//! idea of it is not used: a flush moves that one on while a batch is being written.
+//! Views see only whole batches, because their sequence number (`visible`) advances only after a batch is complete. The
+//! library's own counter is not used, since a flush can advance it in the middle of a batch.
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the engine opens its files itself")]
 
@@ -40,15 +41,15 @@ use self::scan::Scan;
 use self::upkeep::{Upkeep, Wait};
 use super::{Durability, Engine, EngineError, EngineStats, Mutation, Row, Space, Stored, Trouble, View};
 
-/// Values from this size on are kept apart from their keys, bytes.
+/// Values of at least this many bytes are stored separately from their keys.
 const SEPARATE_FROM: u32 = 1024;
 
-/// What the engine may use.
+/// The memory limits of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LsmOptions {
-    /// Block cache of all groups, bytes.
+    /// The size of the block cache that all groups share, in bytes.
     pub cache_bytes: u64,
-    /// The write buffer, bytes; up to three more wait to be flushed, and as many to be released.
+    /// The size of the write buffer, in bytes. Up to three more buffers may await flushing, and three more release.
     pub buffer_bytes: u64,
 }
 
@@ -58,7 +59,7 @@ impl Default for LsmOptions {
     }
 }
 
-/// The embedded engine.
+/// The embedded LSM-tree index engine.
 pub struct Lsm {
     shared: Arc<Shared>,
     upkeep: Upkeep,
@@ -67,35 +68,35 @@ pub struct Lsm {
     _lock: std::fs::File,
 }
 
-/// What the engine and its threads have in common.
+/// State shared between the engine and its background threads.
 struct Shared {
     tree: AnyTree,
     cache: Arc<Cache>,
-    /// Numbers of batches and of the tree's versions.
+    /// Sequence numbers for batches and for versions of the tree.
     numbers: SequenceNumberCounter,
-    /// Views see batches below this number. Moved by who holds `writer`.
+    /// Views see batches below this number. It is advanced only while `writer` is held.
     visible: AtomicU64,
     /// Bytes of batches that are in memory.
     buffered: AtomicU64,
-    /// Held while a batch goes in and while buffers are changed.
+    /// Held while a batch is inserted and while buffers are rotated.
     writer: Mutex<()>,
     pins: Arc<Pins>,
     gaps: Gaps,
-    /// Rows removed since the whole tree was last merged.
+    /// Rows removed since the last full compaction.
     removed: AtomicU64,
-    /// Somebody waits for the merge that is under way.
+    /// The engine is closing and waits for the running compaction.
     closing: AtomicBool,
-    /// The merge that is under way only frees space, and may be abandoned.
+    /// The running compaction only frees space and may be interrupted.
     reclaiming: AtomicBool,
 }
 
 impl Shared {
-    /// A view of this moment.
+    /// Opens a view of the current state.
     fn pin(&self) -> Pin {
         self.pins.pin(|| self.visible.load(Ordering::Acquire))
     }
 
-    /// Versions of rows that are older than this, and not the newest, are seen by no view, now or later.
+    /// No current or future view can see a superseded row version that is older than this number.
     fn watermark(&self) -> u64 {
         self.pins.lowest(|| self.visible.load(Ordering::Acquire)).saturating_sub(1)
     }
@@ -114,8 +115,7 @@ impl From<io::Error> for EngineError {
 }
 
 impl Lsm {
-    /// Opens the tree in `directory`, or makes one there. Another process (or engine of this one) that has it open is
-    /// an error.
+    /// Opens the tree in `directory`, or creates it. Fails if another process or engine already has it open.
     pub fn open(directory: &Path, options: LsmOptions) -> Result<Self, EngineError> {
         Self::with_gaps(directory, options, Gaps::default())
     }
@@ -124,13 +124,13 @@ impl Lsm {
         std::fs::create_dir_all(directory)?;
         let lock = std::fs::File::create(directory.join("lock"))?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "the index is open elsewhere"),
+            TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "the index is already in use"),
             TryLockError::Error(error) => error,
         })?;
         stored::check(&directory.join("tree"))?;
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let numbers = SequenceNumberCounter::default();
-        // Values that are kept apart are bodies, most of which do not compress. Tables of the first levels are soon merged.
+        // Separated values are object bodies, most of which do not compress. The first levels are soon compacted again.
         let separation =
             KvSeparationOptions::default().separation_threshold(SEPARATE_FROM).compression(CompressionType::None);
         let pace = Arc::new(Pace::default());
@@ -144,7 +144,7 @@ impl Lsm {
             .with_kv_separation(Some(separation))
             .with_compaction_filter_factory(Some(pace.clone()))
             .open()?;
-        // Above every number in the tree, and above 0, at which nothing is seen.
+        // Start above every sequence number in the tree, and above 0, at which a view sees nothing.
         numbers.fetch_max(tree.get_highest_seqno().map_or(1, |highest| highest + 1));
         let visible = AtomicU64::new(numbers.get());
         let shared = Arc::new(Shared {
@@ -170,7 +170,7 @@ impl Lsm {
         directory.join("tree").exists()
     }
 
-    /// Removes the tree in `directory`, if there is one, and all that belongs to it. Nobody may have it open.
+    /// Removes the tree in `directory`, if any, with all its files. The tree must not be open.
     pub fn remove(directory: &Path) -> io::Result<()> {
         match std::fs::remove_dir_all(directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -186,21 +186,18 @@ impl Lsm {
 impl Drop for Lsm {
     fn drop(&mut self) {
         if let Some(reason) = self.upkeep.failed() {
-            tracing::error!(
-                reason,
-                "the index engine's last writes are not on disk: they will be applied again from the log"
-            );
+            tracing::error!(reason, "failed to flush the last index writes; they will be replayed from the log");
             return;
         }
         if let Err(error) = self.finish() {
-            tracing::error!(%error, "the index engine's last writes are not on disk: they will be applied again from the log");
+            tracing::error!(%error, "failed to flush the last index writes; they will be replayed from the log");
         }
     }
 }
 
 impl View for Lsm {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        // The newest, whatever its number.
+        // Read the newest value, regardless of its sequence number.
         Ok(self.shared.tree.get(whole(space, key), u64::MAX)?.map(Bytes::from))
     }
 
@@ -278,7 +275,7 @@ impl Engine for Lsm {
     }
 }
 
-/// A frozen view.
+/// A point-in-time view.
 struct Frozen {
     shared: Arc<Shared>,
     pin: Pin,
@@ -294,7 +291,7 @@ impl View for Frozen {
     }
 }
 
-/// A key of the tree: which space it is in comes first.
+/// Builds a tree key by prefixing `key` with the byte of its key space.
 fn whole(space: Space, key: &[u8]) -> Vec<u8> {
     let mut whole = Vec::with_capacity(1 + key.len());
     whole.push(space as u8);

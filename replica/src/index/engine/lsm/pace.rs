@@ -1,5 +1,6 @@
-//! Merges go at a pace that clients do not feel. Left alone, one keeps a core for seconds and gives the device each table in one
-//! piece, behind which the log's syncs wait. The library's only hook into a merge is its filter: this one keeps every row.
+//! Throttles compactions so that they do not affect client latency. An unthrottled compaction occupies a core for
+//! seconds and writes each table in one burst, which delays the log's syncs. The library's only hook into a compaction
+//! is its filter, so the throttle is a filter that keeps every row.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::Ordering;
@@ -14,16 +15,16 @@ use lsm_tree::file::TABLES_FOLDER;
 use super::{Shared, reclaim};
 use crate::file::File;
 
-/// Rows between two looks at the clock.
+/// The number of rows between two clock checks.
 const LOOK_EVERY: u32 = 64;
-/// Rows after which the device is given what was written.
+/// The number of rows after which writeback to the device is started.
 const WRITEBACK_EVERY: u32 = 2048;
 const WORK: Duration = Duration::from_micros(700);
 const REST: Duration = Duration::from_micros(1500);
-/// With so many flushed tables waiting there is no rest: long before writers would have to wait.
+/// Throttling stops when this many flushed tables are waiting, well before writers would stall.
 const HURRY_AT: usize = 10;
 
-/// Paces the merges of a tree, once it knows it.
+/// Throttles the compactions of a tree, once it has been attached to one.
 #[derive(Default)]
 pub struct Pace(AssertUnwindSafe<OnceLock<Weak<Shared>>>);
 
@@ -67,11 +68,11 @@ impl CompactionFilter for Merge {
     }
 }
 
-/// The table that is being written is the newest, unless one was flushed meanwhile.
+/// Starts writeback of the two newest tables. The one being written is the newest, unless a flush has added another.
 fn write_back(shared: &Shared) {
     let (folder, next) = (shared.tree.tree_config().path.join(TABLES_FOLDER), shared.tree.next_table_id());
     for id in next.saturating_sub(2)..next {
-        // Nothing rests on this: the library syncs each table, and hears of every failure then.
+        // Errors can be ignored: the library syncs each table and detects any failure then.
         let _ = std::fs::File::open(folder.join(id.to_string())).and_then(|file| file.start_writeback(0, file.len()?));
     }
 }

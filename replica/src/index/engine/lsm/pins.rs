@@ -1,15 +1,15 @@
-//! Which views are open: what they see must not be dropped.
+//! Tracks open views, so that compaction keeps the rows that they can see.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// How many views are open, by the number below which they see.
+/// The number of open views at each sequence number.
 #[derive(Debug, Default)]
 pub struct Pins(Mutex<BTreeMap<u64, usize>>);
 
-/// An open view. Clones see the same.
+/// An open view. Its clones see the same rows.
 #[derive(Debug)]
 pub struct Pin {
     pins: Arc<Pins>,
@@ -17,8 +17,8 @@ pub struct Pin {
 }
 
 impl Pins {
-    /// Opens a view at the number that `now` tells. It is asked under the lock: nobody computes [`lowest`](Self::lowest)
-    /// between its answer and the pin.
+    /// Opens a view at the number that `now` returns. `now` is called under the lock, so that [`lowest`](Self::lowest)
+    /// cannot run between that call and the pin.
     pub fn pin(self: &Arc<Self>, now: impl FnOnce() -> u64) -> Pin {
         let mut open = self.0.lock();
         let number = now();
@@ -34,7 +34,7 @@ impl Pins {
 }
 
 impl Pin {
-    /// What is below it is seen.
+    /// The view sees all batches below this sequence number.
     pub fn number(&self) -> u64 {
         self.number
     }

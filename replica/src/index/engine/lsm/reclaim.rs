@@ -1,9 +1,9 @@
 //! Frees the space of rows that were removed in bulk, as after a split, a move or the emptying of a bucket.
 //!
-//! The library frees a separately stored value only when a merge meets its tombstone, and it schedules merges by the size of
-//! the keys alone. So the whole tree is merged, in passes: the first finds the stale values, and each further one drops the
-//! files that hold nothing else and rewrites a quarter of the partly stale ones, rounded down, so up to three of those
-//! remain. A pass gives way to writers and to shutdown.
+//! The library frees a separately stored value only when a compaction meets its tombstone, and it schedules compactions
+//! by key size alone. The whole tree is therefore compacted in passes. The first pass finds the stale values. Each
+//! further pass drops the files that are entirely stale and rewrites a quarter of the partly stale ones, rounded down,
+//! so up to three of those remain. A pass yields to writers and to shutdown.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -14,19 +14,20 @@ use lsm_tree::{AbstractTree, AnyTree};
 use super::Shared;
 use crate::file::{Files, RealFiles};
 
-/// Removed rows are worth merging the whole tree once they are one part in so many of it. This bounds the work per byte freed.
+/// A full compaction starts once removed rows make up `1 / WORTH` of the tree. This bounds the work per byte freed.
 const WORTH: u64 = 8;
-/// Passes end when stale values are less than one part in so many of the tree.
+/// Passes end when stale values make up less than `1 / TOLERATED` of the tree.
 const TOLERATED: u64 = 16;
-/// Unmerged runs at which a pass is abandoned, well before writers have to wait.
+/// The number of uncompacted runs at which a pass is interrupted, well before writers would stall.
 const GIVE_WAY_AT: usize = 16;
-/// After a pass that was abandoned or had no room.
+/// The delay after a pass that was interrupted or ran out of disk space.
 const RETRY_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 120 });
 
-/// Rows that were removed one by one are worth a pass once they are one part in so many of all rows, and at least [`MIN_ROWS`].
+/// Individually removed rows trigger a pass once they are `1 / WORTH_ROWS` of all rows, and at least [`MIN_ROWS`].
 const WORTH_ROWS: u64 = 4;
 const MIN_ROWS: u64 = 1000;
-/// Such a pass waits until no buffer has filled up for this long. Under heavy writes, ordinary merges drop the tombstones.
+/// Such a pass waits until no buffer has filled up for this long. Under heavy writes, ordinary compactions drop the
+/// tombstones.
 const QUIET: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 20 });
 
 /// Whether enough rows were removed for a pass, and writes have been light since `flushed`.
@@ -35,7 +36,7 @@ pub fn is_worth_a_pass(shared: &Shared, flushed: Instant) -> bool {
     removed >= MIN_ROWS && flushed.elapsed() >= QUIET && removed >= shared.tree.approximate_len() as u64 / WORTH_ROWS
 }
 
-/// What is to be freed.
+/// The schedule of the compaction passes that free space.
 #[derive(Default)]
 pub struct Reclaim {
     /// Bytes removed since passes last began.
@@ -60,7 +61,7 @@ impl Reclaim {
         *self = Self { due: Some(Instant::now()), ..Self::default() };
     }
 
-    /// Schedules what follows a pass, unless more was removed meanwhile.
+    /// Schedules the next pass, if one is needed and further removals have not already scheduled it.
     pub fn passed(&mut self, completed: bool, tree: &AnyTree) {
         if self.due.is_some() {
             return;
@@ -75,11 +76,12 @@ impl Reclaim {
     }
 }
 
-/// Merges the whole tree once, into tables of `table_bytes`. Fails with [`io::ErrorKind::Interrupted`] if it has to wait.
+/// Compacts the whole tree once, into tables of `table_bytes`. Fails with [`io::ErrorKind::Interrupted`] if the pass
+/// must be postponed.
 pub fn pass(shared: &Shared, table_bytes: u64) -> lsm_tree::Result<()> {
     let tree = &shared.tree;
     let tables: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
-    // The log needs the disk more. Only files that are at least a quarter stale are rewritten, and a quarter of those.
+    // Leave disk space for the log. A pass rewrites a quarter of the files that are at least a quarter stale.
     let needed = tables + tree.stale_blob_bytes().min(tree.disk_space() / 4);
     if RealFiles.space(&tree.tree_config().path)?.free < 2 * needed {
         return Err(io::Error::from(io::ErrorKind::Interrupted).into());
@@ -90,7 +92,7 @@ pub fn pass(shared: &Shared, table_bytes: u64) -> lsm_tree::Result<()> {
     merged.inspect(|()| shared.gaps.clear())
 }
 
-/// Called during every merge: ends one that is a pass if flushed tables pile up behind it, or if the engine is closing.
+/// Called during every compaction. Interrupts a pass if flushed tables are piling up or the engine is closing.
 pub fn give_way(shared: &Shared) -> io::Result<()> {
     let urgent = || shared.closing.load(Ordering::Relaxed) || shared.tree.l0_run_count() >= GIVE_WAY_AT;
     if shared.reclaiming.load(Ordering::Relaxed) && urgent() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }

@@ -13,7 +13,7 @@ use crate::index::engine::Row;
 
 type Rows = Box<dyn DoubleEndedIterator<Item = IterGuardImpl> + Send>;
 
-/// The rows of a range in one view. All keys in here include the byte of their space.
+/// The rows of a range in one view. All keys in this struct include the key space prefix.
 pub struct Scan<'a> {
     shared: &'a Shared,
     pin: Pin,
@@ -57,7 +57,7 @@ impl<'a> Scan<'a> {
 }
 
 impl Segment {
-    /// Probes the keys between the previous row and `reached` if the step there was slow.
+    /// Probes the keys between the previous row and `reached` if that step was slow.
     fn stepped(&self, shared: &Shared, reached: &[u8], took: Duration) {
         let threshold = shared.gaps.threshold(self.follows_gap && self.last_key.is_none());
         if took >= threshold {

@@ -1,13 +1,14 @@
-//! The tree's files, read again as a whole: each has a checksum over all of its bytes, which the tree's version keeps. The
-//! version itself is a file, too, and the one called `current` says which is in force:
+//! Verifies the tree's files. Each has a whole-file checksum, which is stored in the tree's version (its manifest). The
+//! version is a file too, and the file `current` names the current version:
 //!
 //! ```text
 //! current   version u64 LE | xxh3 of the file `vVERSION` u128 LE | kind of checksum u8
 //! ```
-//! The tree does not look at that checksum. It is looked at here, before the tree is opened and whenever files are read again.
 //!
-//! Files are read from the disk, not from the system's cache: behind a sync that has failed the cache shows what never
-//! got there.
+//! The library does not verify that checksum. This module does, before the tree is opened and during every scrub.
+//!
+//! Files are read from the disk, bypassing the page cache, which after a failed sync can hold data that never reached
+//! the disk.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -19,10 +20,10 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use super::Stored;
 
-/// Bytes read at once.
+/// The size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
 
-/// The files of the tree as it is now; they stay while what is given back stays.
+/// The current files of the tree. They are not deleted while the returned values exist.
 pub fn files(tree: &AnyTree) -> Vec<Stored> {
     let version = tree.current_version();
     let tables = version.iter_tables().map(|table| {
@@ -41,14 +42,13 @@ pub fn files(tree: &AnyTree) -> Vec<Stored> {
     tables.chain(values).chain([version]).collect()
 }
 
-/// Which version is in force.
+/// The contents of the file `current`.
 pub struct Current {
-    /// Its number.
     pub version: u64,
     checksum: u128,
 }
 
-/// What the file `current` of a tree says.
+/// Reads the file `current` of a tree.
 pub fn current(folder: &Path) -> io::Result<Current> {
     let path = folder.join(CURRENT_VERSION_FILE);
     let bytes = std::fs::read(&path)?;
@@ -61,12 +61,11 @@ pub fn current(folder: &Path) -> io::Result<Current> {
 }
 
 fn damaged(path: &Path) -> io::Error {
-    let text =
-        format!("{} does not verify; to replace this node, empty its data directory and start it", path.display());
+    let text = format!("{} is corrupt; to replace this node, empty its data directory and restart it", path.display());
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
-/// Whether the version in force is what was written. One that is replaced meanwhile is looked at again.
+/// Verifies the checksum of the current version. Retries if the version is replaced during the check.
 pub fn check_version(folder: &Path) -> io::Result<()> {
     loop {
         forget(&folder.join(CURRENT_VERSION_FILE))?;
@@ -85,7 +84,7 @@ pub fn check_version(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// Checks the version in force, and has everything that it names read from the disk. For a tree that is about to be opened.
+/// Prepares a tree for opening: verifies the current version and evicts the tree's files from the page cache.
 pub fn check(folder: &Path) -> io::Result<()> {
     if !folder.join(CURRENT_VERSION_FILE).try_exists()? {
         return Ok(());
@@ -103,7 +102,7 @@ pub fn check(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Has the system forget what it remembers of a file that is on the disk.
+/// Evicts a file from the page cache.
 fn forget(path: &Path) -> io::Result<()> {
     crate::file::File::forget_cached(&File::open(path)?)
 }
@@ -116,7 +115,7 @@ fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -
         release();
         match found {
             Ok(found) if found == checksum => Ok(()),
-            Ok(_) => Err(format!("{} does not verify", path.display())),
+            Ok(_) => Err(format!("{} is corrupt: checksum mismatch", path.display())),
             Err(error) => Err(format!("{} cannot be read: {error}", path.display())),
         }
     };

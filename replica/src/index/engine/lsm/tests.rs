@@ -1,4 +1,4 @@
-//! What only this engine promises: bounded buffers, prefixes after a crash, views of whole batches.
+//! Guarantees specific to this engine: bounded buffers, a prefix of the batches after a crash, and atomic batches.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -21,7 +21,7 @@ fn write_buffers_stay_bounded_however_fast_the_writer() {
     for key in 0..40_000u32 {
         engine.write(vec![put(Space::Records, key, vec![7; 200])], Durability::Buffered).unwrap();
         let buffered = engine.shared.buffered.load(Ordering::Acquire);
-        // One that is written to, three that wait, three that were flushed and are being released.
+        // One buffer is active, three await flushing, and three were flushed and are being released.
         assert!(buffered < 7 * (256 << 10) + (128 << 10), "{buffered} bytes wait");
     }
     assert_eq!(engine.range(Space::Records, b"", b"").count(), 40_000);
@@ -33,7 +33,7 @@ fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     let engine = small(directory.path());
     engine.write(vec![put(Space::Bodies, 1, vec![7; 4096])], Durability::Buffered).unwrap();
     thread::scope(|scope| {
-        // Holds the flush up between its tables and their names.
+        // Pause the flush between writing its tables and syncing their directory.
         let writer = engine.shared.writer.lock();
         engine.shared.tree.rotate_memtable();
         engine.upkeep.wait(Wait::Room).unwrap();
@@ -49,7 +49,7 @@ fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     });
 }
 
-/// What is left after the process dies at this moment: the files as they are.
+/// Copies the files as they would be if the process were killed now.
 fn killed(directory: &Path) -> tempfile::TempDir {
     fn copy(from: &Path, to: &Path) {
         std::fs::create_dir_all(to).unwrap();
@@ -75,7 +75,7 @@ fn after_a_crash_both_spaces_hold_the_same_prefix_of_the_batches() {
         let batch = vec![put(Space::Records, key, vec![1; 100]), put(Space::Bodies, key, vec![2; 2000])];
         engine.write(batch, Durability::Buffered).unwrap();
     }
-    // What was flushed stays; the active buffer dies. Nobody is between two files.
+    // Flushed data survives and the active buffer is lost. Stop the threads so that no file changes during the copy.
     engine.upkeep.stop();
     let left = killed(directory.path());
     let again = small(left.path());
@@ -152,7 +152,7 @@ fn an_open_view_keeps_what_it_sees_through_flushing_and_merging() {
     assert!(seen.iter().all(|value| value[..] == [1; 1500]));
 }
 
-/// A tree with several tables and value files on disk; the rows that it has.
+/// Creates a tree with several tables and value files on disk, and returns its rows.
 fn filled(directory: &Path) -> Vec<(Bytes, Bytes)> {
     let engine = small(directory);
     for key in 0..600u32 {
@@ -206,7 +206,7 @@ fn a_flipped_bit_is_an_error_or_changes_nothing_but_never_another_row() {
     let (mut refused, mut failed, mut harmless) = (0, 0, 0);
     for (number, file) in files_under(&directory.path().join("tree")).into_iter().enumerate() {
         let good = std::fs::read(&file).unwrap();
-        // Some places of every file, its ends among them.
+        // Sample offsets across every file, including both ends.
         let places: BTreeSet<usize> = (0..10)
             .map(|n| n * good.len() / 10)
             .chain([good.len().saturating_sub(1)])
@@ -233,7 +233,7 @@ fn a_flipped_bit_is_an_error_or_changes_nothing_but_never_another_row() {
     assert!(refused + failed > harmless, "{refused} refused, {failed} failed, {harmless} harmless");
 }
 
-/// Files with tables and values: all that are there, and whether each is part of the tree.
+/// Returns the number of table and value files on disk, and whether all of them are part of the tree.
 fn pieces(engine: &Lsm) -> (usize, bool) {
     let tree = engine.shared.tree.tree_config().path.clone();
     let there: BTreeSet<_> = ["tables", "blobs"].iter().flat_map(|part| files_under(&tree.join(part))).collect();
@@ -249,7 +249,8 @@ fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Lets the disk be full for the tree's next version, wherever a merge has come meanwhile; what ends that when it is removed.
+/// Simulates a full disk for the tree's next version, even if a compaction is running. Removing the returned path ends
+/// the simulation.
 fn no_room(engine: &Lsm) -> std::path::PathBuf {
     let next =
         || engine.shared.tree.tree_config().path.join(format!("v{}", engine.shared.tree.current_version().id() + 1));
@@ -268,7 +269,7 @@ fn a_full_disk_gets_nothing_that_the_next_attempt_would_have_to_do_without() {
     let engine = small(directory.path());
     engine.write(vec![put(Space::Bodies, 0, vec![1; 2000])], Durability::Synced).unwrap();
     let (before, _) = pieces(&engine);
-    // The tables find room, the version that names them none.
+    // The tables can be written, but the version that references them cannot.
     let full = no_room(&engine);
     thread::scope(|scope| {
         let waiting = scope.spawn(|| engine.write(vec![put(Space::Bodies, 1, vec![2; 2000])], Durability::Synced));
@@ -295,7 +296,7 @@ fn who_ends_does_not_wait_for_room() {
     let full = no_room(&engine);
     assert!(engine.finish().unwrap_err().to_string().contains("the disk is full"));
     std::fs::remove_file(&full).unwrap();
-    // There is room again, and so nothing to give up.
+    // Space is available again, so finishing succeeds.
     engine.write(Vec::new(), Durability::Synced).unwrap();
     engine.finish().unwrap();
 }
@@ -323,7 +324,7 @@ fn a_version_that_may_be_in_force_unsynced_ends_the_engine() {
     no_room(&engine);
     let mut bytes = std::fs::read(&current).unwrap();
     bytes[0] += 1;
-    // Replaced whole, as the tree does it: merging may read it at any moment.
+    // Replace the file atomically, as the tree does, because compaction may read it at any time.
     let next = directory.path().join("next");
     std::fs::write(&next, bytes).unwrap();
     std::fs::rename(next, &current).unwrap();
@@ -339,7 +340,7 @@ fn a_panic_of_a_thread_is_every_writers_error_and_ends_the_node() {
     assert_eq!(engine.trouble(), None);
     engine.upkeep.common.run(|_| panic!("planted"));
     let refused = engine.write(vec![put(Space::Records, 1, vec![1])], Durability::Synced).unwrap_err();
-    assert!(refused.to_string().contains("a panic: planted"), "{refused}");
+    assert!(refused.to_string().contains("panicked: planted"), "{refused}");
     let Some(Trouble::Lost(reason)) = engine.trouble() else { panic!("nobody would notice") };
     assert!(reason.contains("planted"), "{reason}");
 }
@@ -361,7 +362,7 @@ fn a_version_that_is_not_what_was_written_is_refused_and_found_by_scrubs() {
             let version = engine.stored().pop().expect("the version comes last");
             assert!((version.verify)().is_err(), "{} at byte {at}", path.display());
             let refused = Lsm::open(killed(directory.path()).path(), LsmOptions::default()).map(drop).unwrap_err();
-            assert!(refused.to_string().contains("does not verify"), "{} at byte {at}: {refused}", path.display());
+            assert!(refused.to_string().contains("is corrupt"), "{} at byte {at}: {refused}", path.display());
         }
         std::fs::write(&path, good).unwrap();
     }
@@ -380,7 +381,7 @@ fn a_sweep_gives_the_space_of_its_rows_back() {
 
     let directory = tempfile::tempdir().unwrap();
     let engine = Arc::new(small(directory.path()));
-    // Generation 1 is in force. At first the other has files to itself, then both share them, as shards of one node do.
+    // Generation 1 is active. At first the other has its own files; then both share files, as the shards of a node do.
     let row = |generation, number: u64| [&key::generation(GroupId(1), generation)[..], &key::body(number)].concat();
     let body = |number: u64| Bytes::from(vec![number as u8; 20_000]);
     for number in 0..300 {

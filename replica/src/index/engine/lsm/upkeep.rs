@@ -1,6 +1,7 @@
-//! The engine's two threads: one makes tables of full write buffers, the other merges tables. A failure, a panic too, stops
-//! them, is every later writer's, and ends the node; a full disk is none: what was begun is removed, and it is tried again
-//! until there is room, while writers wait.
+//! The engine's two background threads: one flushes full write buffers to tables, and the other compacts tables.
+//!
+//! An error or panic stops both threads, fails every later write and terminates the node. A full disk is not treated as
+//! an error: the partial output is removed and the operation is retried until there is space, while writers wait.
 
 use std::any::Any;
 use std::io;
@@ -19,13 +20,13 @@ use super::litter::Litter;
 use super::reclaim::{self, Reclaim};
 use crate::index::engine::EngineError;
 
-/// Buffers that wait to be flushed before writers wait for them.
+/// Writers stall when more than this many buffers are waiting to be flushed.
 const WAITING: usize = 2;
-/// Runs of tables that were flushed and not merged before flushing, and with it writers, waits for merging.
+/// Flushing, and therefore writing, stalls when this many flushed runs are waiting for compaction.
 const UNMERGED: usize = 24;
-/// Flushed tables that are merged at once.
+/// The number of flushed tables that triggers a compaction.
 const MERGED_AT: u8 = 6;
-/// How long a full disk is left alone.
+/// The retry delay when the disk is full.
 const FULL: Duration = Duration::from_millis(200);
 
 /// What a writer waits for.
@@ -35,11 +36,11 @@ pub enum Wait {
     Room,
     /// Everything that is not in the active buffer is on disk.
     Flushed,
-    /// Everything is flushed, if there is room for it: nobody may come to make some.
+    /// Everything is flushed. Fails if the disk is full, because space may never be freed.
     End,
 }
 
-/// The two threads.
+/// Owns the flush thread and the compaction thread.
 pub struct Upkeep {
     pub(super) common: Arc<Common>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -55,12 +56,12 @@ pub(super) struct Common {
 #[derive(Default)]
 struct State {
     stopped: bool,
-    /// Flushes since the last merging began.
+    /// A flush has finished since the last compaction began.
     unmerged: bool,
     failed: Option<String>,
-    /// A flush is under way: its buffer is gone from the tree before the names of its files are on disk.
+    /// A flush is in progress. Its buffer leaves the tree before the directory entries of its files are synced.
     flushing: bool,
-    /// The last flush found no room.
+    /// The last flush failed because the disk was full.
     full: bool,
     /// When the last flush ended, or the engine was opened.
     flushed: Option<Instant>,
@@ -69,11 +70,10 @@ struct State {
 
 /// Why the threads have stopped.
 #[derive(Debug, thiserror::Error)]
-#[error("the index is not flushed: {0}")]
+#[error("failed to flush the index: {0}")]
 struct Stopped(String);
 
 impl Upkeep {
-    /// Starts them.
     pub fn start(shared: Arc<Shared>) -> io::Result<Self> {
         let state = Mutex::new(State { unmerged: true, flushed: Some(Instant::now()), ..State::default() });
         let litter = Litter::of(&shared.tree)?;
@@ -87,14 +87,14 @@ impl Upkeep {
         Ok(Self { common, threads: Mutex::new(threads) })
     }
 
-    /// Has what is not in the active buffer flushed, and waits until there is what `wait` says.
+    /// Triggers a flush of all sealed buffers and waits for the condition `wait`.
     pub fn wait(&self, wait: Wait) -> Result<(), EngineError> {
         let most = match wait {
             Wait::Room => WAITING,
             Wait::Flushed | Wait::End => 0,
         };
         let tree = &self.common.shared.tree;
-        // Under the lock, so that the thread that flushes is not between its look at the tree and its wait.
+        // Notify under the lock, so that the flush thread cannot miss the wakeup between its check and its wait.
         let mut state = self.common.state.lock();
         self.common.changed.notify_all();
         loop {
@@ -108,17 +108,17 @@ impl Upkeep {
                 return Err(EngineError(Box::new(Stopped("the disk is full".into()))));
             }
             if state.stopped {
-                return Err(EngineError(Box::new(Stopped("the engine is being closed".into()))));
+                return Err(EngineError(Box::new(Stopped("the engine is shutting down".into()))));
             }
             self.common.changed.wait(&mut state);
         }
     }
 
-    /// Has the space of removed rows freed, if they are enough.
+    /// Reports removed bytes. Their space is reclaimed once enough have accumulated.
     pub fn reclaim(&self, bytes: u64) {
         let shared = &*self.common.shared;
         if bytes > 0 {
-            // A merge sees only the tombstones that are flushed.
+            // A compaction sees only tombstones that have been flushed.
             let _writer = shared.writer.lock();
             shared.tree.rotate_memtable();
         }
@@ -131,7 +131,7 @@ impl Upkeep {
         self.common.state.lock().failed.clone()
     }
 
-    /// Ends both when they have finished what they are at.
+    /// Stops both threads after their current operation.
     pub fn stop(&self) {
         self.common.shared.closing.store(true, Ordering::Relaxed);
         self.common.state.lock().stopped = true;
@@ -153,18 +153,18 @@ impl Common {
         let failed = match catch_unwind(AssertUnwindSafe(|| work(self))) {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(panic) => format!("a panic: {}", said(&*panic)),
+            Err(panic) => format!("a background thread panicked: {}", said(&*panic)),
         };
         tracing::error!(error = failed, "the index engine has failed");
         self.state.lock().failed = Some(failed);
         self.changed.notify_all();
     }
 
-    /// Waits until `ready`; `false` when it is time to end.
+    /// Waits until `ready` holds. Returns `false` if the thread should exit.
     fn wait_until(&self, ready: impl Fn(&State) -> bool) -> bool {
         let mut state = self.state.lock();
         while !state.stopped && state.failed.is_none() && !ready(&state) {
-            // Nobody announces that a pass has become due.
+            // Poll, because there is no notification when a pass becomes due.
             self.changed.wait_for(&mut state, Duration::from_secs(1));
         }
         !state.stopped && state.failed.is_none()
@@ -178,7 +178,7 @@ impl Common {
                 let next = tree.next_table_id();
                 let flushed = tree.flush(&tree.get_flush_lock(), self.shared.watermark())?;
                 if tree.current_version().iter_tables().all(|table| table.id() < next) {
-                    // A merge was quicker than this look, and has replaced the new table already.
+                    // A compaction has already replaced the new table.
                     self.litter.know_all()?;
                 }
                 Ok(flushed)
@@ -203,18 +203,18 @@ impl Common {
         Ok(())
     }
 
-    /// Waits for somebody to make room.
+    /// Waits before retrying on a full disk.
     fn leave_alone(&self, state: &mut MutexGuard<'_, State>) {
         let until = Instant::now() + FULL;
         while !state.stopped && !self.changed.wait_until(state, until).timed_out() {}
     }
 
-    /// Gives back what only older versions of the tree hold, memory of flushed buffers and files that were merged: views that
-    /// open from now on do not need them.
+    /// Releases the flushed buffers and compacted files that only older versions of the tree hold. Views that are
+    /// opened from now on do not need them.
     fn release(&self) -> lsm_tree::Result<()> {
         let shared = &*self.shared;
         {
-            // No batch is being written: everything below the next number is whole.
+            // No batch is being written, so every batch below the next number is complete.
             let _writer = shared.writer.lock();
             shared.visible.store(shared.numbers.next() + 1, Ordering::Release);
         }
@@ -222,15 +222,15 @@ impl Common {
         shared.tree.get_version_history_lock().maintenance(path, shared.watermark())
     }
 
-    /// One step of merging, if one is due.
+    /// Runs one compaction step, if one is due.
     fn compact(&self) -> lsm_tree::Result<()> {
         let (tree, watermark) = (&self.shared.tree, self.shared.watermark());
         let before = tree.current_version().id();
         let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(tree));
         tree.compact(Arc::new(usual), watermark)?;
         if tree.current_version().id() == before && tree.l0_run_count() >= MERGED_AT.into() {
-            // The library does nothing at all where the fullest level has no table that fits into fifty of the next, as among
-            // the larger ones of an earlier release. Writers would wait for ever.
+            // The library does nothing if the fullest level has no table that fits into fifty of the next level, which
+            // happens with the larger tables of an earlier release. Writers would stall forever.
             tree.compact(Arc::new(Leveled::default()), watermark)?;
         }
         Ok(())
@@ -247,7 +247,7 @@ impl Common {
         self.changed.notify_all();
     }
 
-    /// One pass of freeing space.
+    /// Runs one compaction pass to free space.
     fn reclaim(&self) -> lsm_tree::Result<()> {
         let tree = &self.shared.tree;
         self.state.lock().reclaim.due = None;
@@ -286,7 +286,7 @@ impl Common {
                     self.leave_alone(&mut state);
                     break;
                 }
-                // Under the lock: the thread that flushes may be between its look at the tables and its wait.
+                // Notify under the lock, so that the flush thread cannot miss the wakeup between check and wait.
                 let stopped = {
                     let state = self.state.lock();
                     self.changed.notify_all();
@@ -302,15 +302,16 @@ impl Common {
     }
 }
 
-/// The size of merged tables. Every flushed table spans all groups, so merging them rewrites the
-/// whole first level, which holds [`MERGED_AT`] of these: they are small. But no more than the library keeps open, 256.
+/// The target size of compacted tables. Every flushed table spans all groups, so compacting them rewrites the whole
+/// first level, which holds [`MERGED_AT`] tables of this size. Tables are therefore small, but large enough that their
+/// number stays within the 256 that the library keeps open.
 fn table_bytes(tree: &AnyTree) -> u64 {
     let all: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
     (all / 128).next_power_of_two().clamp(8 << 20, 64 << 20)
 }
 
-/// What a panic says.
+/// Extracts the message from a panic payload.
 fn said(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it says nothing")
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }
