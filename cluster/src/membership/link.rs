@@ -1,4 +1,4 @@
-//! A node that can be called, and how many calls to it are open.
+//! A handle for calling a node, which counts the calls in flight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,9 +9,9 @@ use holdfast_wire::request::Request;
 use holdfast_wire::service::{Answer, Body, Service};
 use holdfast_wire::transport::{Client, Remote, Target};
 
-/// Makes services out of addresses.
+/// Creates a service client for an address.
 pub trait Dial: Send + Sync + 'static {
-    /// The replica at `target`. Connects when it is called, not before.
+    /// Returns a client for the replica at `target`. It connects lazily, on the first call.
     fn dial(&self, target: Target) -> Arc<dyn Service>;
 }
 
@@ -23,11 +23,9 @@ impl Dial for Client {
 
 /// A node that can be called.
 pub struct Link {
-    /// The node.
     pub node: NodeId,
-    /// Whether it lives in this process.
+    /// Whether the node runs in this process.
     pub local: bool,
-    /// Where it is called.
     pub address: String,
     service: Arc<dyn Service>,
     open: AtomicU32,
@@ -39,7 +37,7 @@ impl Link {
         Self { node, local, address, service, open: AtomicU32::new(0) }
     }
 
-    /// Calls from this process that are not answered to the end.
+    /// The number of calls from this process whose response is not yet complete.
     pub fn open(&self) -> u32 {
         self.open.load(Ordering::Relaxed)
     }
@@ -53,20 +51,20 @@ impl Link {
         self.open.fetch_add(1, Ordering::Relaxed);
         let (service, kind, node) = (self.service.clone(), request.kind(), self.node.0);
         let call = async move {
-            // Asked for within the span: the replica's is its child.
+            // Make the call inside the span, so that the replica's span becomes its child.
             context::traced(Side::Client, kind, node, async move { service.call(request, body).await }).await
         };
         (call, OpenCall { link: self.clone() })
     }
 }
 
-/// Counts a call as open while it lives.
+/// Counts a call as in flight until it is dropped.
 pub struct OpenCall {
     link: Arc<Link>,
 }
 
 impl OpenCall {
-    /// Who was called.
+    /// The node that was called.
     pub fn node(&self) -> NodeId {
         self.link.node
     }

@@ -1,8 +1,8 @@
-//! Listens to every node and keeps the newest view of the cluster.
+//! Subscribes to the heartbeats of every node and maintains the latest view of the cluster.
 //!
-//! Seeds are listened to for ever: an address that does not resolve or answer yet is tried again, at least twice a
-//! second. Nodes that a layout names are listened to while it names them. The replica of this process, if there is
-//! one, is heard and called directly.
+//! Subscriptions to seeds are permanent: an address that does not resolve or respond is retried at least twice a
+//! second. Subscriptions to other nodes last as long as the layout lists them. The replica in this process, if there is
+//! one, is subscribed to and called directly.
 
 mod link;
 mod shards;
@@ -29,14 +29,14 @@ use tokio_util::task::TaskTracker;
 pub use link::{Dial, Link, OpenCall};
 pub use view::{Heard, Leader, Node, NotOurs, REPORT_AFTER, SUSPECT_AFTER, Source, View};
 
-/// First pause before an address is tried again; doubles up to [`PAUSE_MAX`].
+/// The initial retry delay for an address. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// Longest pause before an address is tried again.
+/// The maximum retry delay for an address.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// How long an address is left alone that turned out to be this process.
+/// The retry delay for an address that turned out to be this process.
 const OWN_ADDRESS: Duration = Duration::from_secs(30);
 
-/// Listens to the cluster. Stops listening when it is dropped.
+/// Subscribes to the cluster's heartbeats until it is dropped.
 pub struct Membership {
     shared: Arc<Shared>,
 }
@@ -48,10 +48,10 @@ struct Shared {
     view: ArcSwap<View>,
     /// Counts the changes of the view that a request could wait for.
     changed: watch::Sender<u64>,
-    /// Held while one view is made of another. Addresses that are listened to: seeds with `None`, others with what
-    /// ends the listening.
+    /// The subscribed addresses: `None` for seeds, and a token that cancels the subscription for others. The lock also
+    /// serializes updates of the view.
     listening: Mutex<BTreeMap<Arc<str>, Option<CancellationToken>>>,
-    /// Ends the pauses between tries.
+    /// Interrupts the retry delays.
     wake: Notify,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -63,7 +63,7 @@ impl Membership {
         Self::start_with(Arc::new(client), local, seeds, seams)
     }
 
-    /// As [`start`](Self::start), with another way to make services of addresses.
+    /// Like [`start`](Self::start), with a custom way to create service clients.
     pub fn start_with(
         dial: Arc<dyn Dial>,
         local: Option<Arc<dyn Service>>,
@@ -95,17 +95,16 @@ impl Membership {
         Arc::new(Self { shared })
     }
 
-    /// Also listens to `address`, until a layout arrives that does not name it.
+    /// Also subscribes to `address`, until a layout arrives that does not list it.
     pub fn listen_to(&self, address: &str) {
         self.shared.listen_to(address, &mut self.shared.listening.lock());
     }
 
-    /// The newest view.
     pub fn view(&self) -> Arc<View> {
         self.shared.view.load_full()
     }
 
-    /// Changes whenever leaders, the layout or who can be reached have changed in the view, not at every heartbeat.
+    /// Signals when leaders, the layout or the reachability of nodes change, but not on every heartbeat.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.shared.changed.subscribe()
     }
@@ -123,18 +122,19 @@ impl Membership {
         }
     }
 
-    /// Takes in a heartbeat that came by no stream, such as the first of this process's replica. Whoever has not answered
-    /// so far is tried at once: the nodes of a new cluster begin to speak together.
+    /// Processes a heartbeat that did not arrive on a stream, such as the first one of the local replica. Addresses
+    /// that have not responded yet are retried immediately, because the nodes of a new cluster start sending heartbeats
+    /// together.
     ///
     /// # Errors
-    /// The heartbeat is none of this cluster's.
+    /// Fails if the heartbeat does not belong to this cluster.
     pub fn hear(&self, heartbeat: Heartbeat, source: Source, at: Instant) -> Result<(), NotOurs> {
         self.shared.absorb(heartbeat, source, at)?;
         self.shared.wake.notify_waiters();
         Ok(())
     }
 
-    /// Takes in a split that a shard has named. The next layout replaces what was learned so.
+    /// Records a split that a shard has reported. The next layout replaces this information.
     pub(crate) fn learn(&self, split: Split) {
         let listening = self.shared.listening.lock();
         let Some(next) = self.shared.view.load().after_split(split) else { return };
@@ -143,12 +143,12 @@ impl Membership {
         self.shared.changed.send_modify(|count| *count += 1);
     }
 
-    /// Stops listening, whoever else holds this. The last view stays.
+    /// Cancels all subscriptions, even if other references exist. The last view remains available.
     pub fn close(&self) {
         self.shared.stop.cancel();
     }
 
-    /// Stops listening and waits until every task has ended. The last view stays.
+    /// Cancels all subscriptions and waits for their tasks to end. The last view remains available.
     pub async fn stop(&self) {
         self.shared.stop.cancel();
         self.shared.tasks.close();
@@ -178,7 +178,7 @@ impl Shared {
                         pause
                     }
                 };
-                // Gateways that lost the same node do not all come back at the same moment.
+                // Add jitter, so that gateways that lost the same node do not all reconnect at once.
                 again = again.mul_f64(0.5 + 0.5 * (self.seams.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64);
                 if tokio::time::timeout(again, self.wake.notified()).await.is_ok() {
                     pause = PAUSE_MIN;
@@ -186,11 +186,12 @@ impl Shared {
             }
         })
         .await;
-        // A node that left the layout is not heard any more.
+        // A node that left the layout no longer counts as alive.
         self.lose(&source);
     }
 
-    /// One stream of heartbeats to its end. Returns when to listen again, `None` when nothing was heard.
+    /// Consumes one heartbeat stream to its end. Returns the delay before reconnecting, or `None` if no heartbeat was
+    /// accepted.
     async fn hear(self: &Arc<Self>, source: &Source) -> Option<Duration> {
         let service = match (source, &self.local) {
             (Source::Local, Some(local)) => local.clone(),
@@ -206,10 +207,10 @@ impl Shared {
             let node = heartbeat.node.id;
             match self.absorb(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(PAUSE_MIN),
-                // A replica that has just started learns who it is later on this stream.
+                // A replica that has just started sends its identity later on the same stream.
                 Err(NotOurs::Nobody) => heard = Some(PAUSE_MIN),
                 Err(error @ NotOurs::OtherCluster(_)) => {
-                    tracing::warn!(?source, %error, "heartbeats refused");
+                    tracing::warn!(?source, %error, "rejected heartbeats from another cluster");
                     return None;
                 }
             }
@@ -252,7 +253,7 @@ impl Shared {
     fn link(&self, cluster: ClusterId, node: NodeId, source: &Source) -> Arc<Link> {
         let (address, service) = match (source, &self.local) {
             (Source::Local, Some(local)) => (String::new(), local.clone()),
-            (Source::Local, None) => unreachable!("nothing is heard from a replica that is not there"),
+            (Source::Local, None) => unreachable!("a local heartbeat requires a local replica"),
             (Source::Address(address), _) => {
                 let target = Target { address: address.to_string(), cluster: Some(cluster), node: Some(node) };
                 (address.to_string(), self.dial.dial(target))
@@ -261,7 +262,7 @@ impl Shared {
         Arc::new(Link::new(node, *source == Source::Local, address, service))
     }
 
-    /// Listens to the nodes that the layout names, and no longer to those that it does not.
+    /// Subscribes to the nodes that the layout lists, and unsubscribes from the others.
     fn follow(self: &Arc<Self>, view: &View, listening: &mut BTreeMap<Arc<str>, Option<CancellationToken>>) {
         let wanted = |address: &str| view.layout().nodes.iter().any(|info| info.address == address);
         listening.retain(|address, stop| match stop {

@@ -1,4 +1,4 @@
-//! A map in which the shard of a key is found by bisection.
+//! A shard map that finds the shard of a key by binary search.
 
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::{HashRange, ShardMap};
@@ -6,7 +6,7 @@ use holdfast_wire::placement::{HashRange, ShardMap};
 #[derive(Default)]
 pub(super) struct Shards {
     map: ShardMap,
-    /// Ascending by range.
+    /// Sorted by range.
     ranges: Vec<(HashRange, GroupId)>,
 }
 

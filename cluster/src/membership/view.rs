@@ -1,4 +1,4 @@
-//! The cluster as its heartbeats tell it: an immutable value, and the pure step from one heartbeat to the next view.
+//! The cluster state derived from heartbeats: an immutable view, and the pure function that applies a heartbeat to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,17 +15,15 @@ use super::link::Link;
 use super::shards::Shards;
 use crate::balance::{self, Candidate, Tier};
 
-/// A node that was not heard for so long is suspected to be gone.
+/// A node that sends no heartbeat for this long is suspected to be down.
 pub const SUSPECT_AFTER: Duration = Duration::from_secs(1);
-/// Operators are told so a little later, so that one late heartbeat raises no alert.
+/// A node is reported to operators as down slightly later, so that one late heartbeat raises no alert.
 pub const REPORT_AFTER: Duration = Duration::from_millis(1500);
 
-/// Who leads a group.
+/// The leader of a group and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The node.
     pub node: NodeId,
-    /// In which term.
     pub term: u64,
 }
 
@@ -34,42 +32,41 @@ pub struct Leader {
 pub enum Source {
     /// The replica in this process.
     Local,
-    /// The address that was listened to.
+    /// The subscribed address.
     Address(Arc<str>),
 }
 
 /// A node's newest heartbeat.
 #[derive(Clone)]
 pub struct Heard {
-    /// What it said; its groups are ascending by id.
+    /// Its groups are sorted by id.
     pub heartbeat: Arc<Heartbeat>,
-    /// When.
+    /// When the heartbeat arrived.
     pub at: Instant,
-    /// Whether the stream that brought it has ended since.
+    /// Whether the stream that delivered the heartbeat has ended since.
     pub lost: bool,
     source: Source,
 }
 
-/// A node.
+/// A node as this process sees it.
 #[derive(Clone)]
 pub struct Node {
-    /// How to call it.
     pub link: Arc<Link>,
-    /// What it said last, if anything yet.
+    /// The latest heartbeat, if there has been one.
     pub heard: Option<Heard>,
     /// Whether heartbeats over the link's own address have ended.
     link_lost: bool,
-    /// Whether the layout names it.
+    /// Whether the layout lists the node.
     listed: bool,
 }
 
 impl Node {
-    /// Whether it was heard within [`SUSPECT_AFTER`].
+    /// Whether a heartbeat arrived within [`SUSPECT_AFTER`].
     pub fn alive(&self, now: Instant) -> bool {
         self.heard.as_ref().is_some_and(|heard| !heard.lost && now.duration_since(heard.at) <= SUSPECT_AFTER)
     }
 
-    /// Its word about a group.
+    /// The status that the node last reported for `group`.
     pub fn status(&self, group: GroupId) -> Option<&GroupStatus> {
         let groups = &self.heard.as_ref()?.heartbeat.groups;
         groups.binary_search_by_key(&group, |status| status.group).ok().map(|at| &groups[at])
@@ -86,14 +83,14 @@ pub struct View {
     leaders: Arc<BTreeMap<GroupId, Leader>>,
 }
 
-/// A heartbeat that is none of this cluster's.
+/// Why a heartbeat does not belong to this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotOurs {
     /// The node has no cluster or no id yet.
-    #[error("a node without an identity")]
+    #[error("the node has no identity yet")]
     Nobody,
-    /// It belongs to another cluster.
-    #[error("a node of another cluster ({0})")]
+    /// The node belongs to another cluster.
+    #[error("the sender is a node of another cluster ({0})")]
     OtherCluster(ClusterId),
 }
 
@@ -103,12 +100,11 @@ impl View {
         self.cluster
     }
 
-    /// The newest layout.
     pub fn layout(&self) -> &Arc<Layout> {
         &self.layout
     }
 
-    /// The map by which requests go: the layout's, and splits that shards have named since.
+    /// The shard map used for routing: that of the layout, plus the splits that shards have reported since.
     pub fn map(&self) -> &ShardMap {
         self.shards.map()
     }
@@ -118,7 +114,7 @@ impl View {
         self.shards.at(point)
     }
 
-    /// What the nodes of the layout said last, however long ago, but for the one in this process.
+    /// The latest heartbeats of the layout's nodes, however old, excluding the node in this process.
     pub fn peers(&self) -> impl Iterator<Item = &Heard> {
         let nodes = self.layout.nodes.iter().filter_map(|info| self.node(info.id));
         nodes.filter(|node| !node.link.local).filter_map(|node| node.heard.as_ref())
@@ -130,47 +126,45 @@ impl View {
         node.heard.as_ref().map(|heard| &heard.heartbeat)
     }
 
-    /// The living nodes of the layout that say they are in a group, as voters or not.
+    /// The live nodes of the layout that report being members of `group`, as voters or learners.
     pub fn members(&self, group: GroupId, now: Instant) -> impl Iterator<Item = &Arc<Link>> {
         let within = move |node: &&Node| node.listed && node.alive(now) && node.status(group).is_some();
         self.nodes().filter(within).map(|node| &node.link)
     }
 
-    /// Where a node is dialled: as it says itself, or as root was told.
+    /// The address of a node: the one it advertises, or else the one registered with the root group.
     pub fn target(&self, id: NodeId) -> Option<Target> {
         let node = self.node(id)?;
         let address = node.heard.as_ref().map_or(&node.link.address, |heard| &heard.heartbeat.node.address);
         Some(Target { address: address.clone(), cluster: self.cluster, node: Some(id) })
     }
 
-    /// Whether a group has a living leader, or enough living members to elect one.
+    /// Whether a group has a live leader, or enough live members to elect one.
     pub fn can_lead(&self, group: GroupId, now: Instant) -> bool {
         let leads = |link: &Arc<Link>| self.leader(group).is_some_and(|leader| leader.node == link.node);
         let voters = self.map().group(group).map_or(0, |place| place.voters.len());
         self.members(group, now).any(leads) || self.members(group, now).count() > voters / 2
     }
 
-    /// A node.
     pub fn node(&self, node: NodeId) -> Option<&Node> {
         self.nodes.get(&node)
     }
 
-    /// Every node that is in the layout or was heard lately.
+    /// Every node that is in the layout or sent a heartbeat recently.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values()
     }
 
-    /// How to call a node.
     pub fn link(&self, node: NodeId) -> Option<&Arc<Link>> {
         Some(&self.nodes.get(&node)?.link)
     }
 
-    /// Who leads a group, by the highest term that anybody has claimed.
+    /// The leader of a group, according to the highest term that any node has reported.
     pub fn leader(&self, group: GroupId) -> Option<Leader> {
         self.leaders.get(&group).copied()
     }
 
-    /// Whether a node and a majority of a group's voters are heard, so that they can keep what the node is given.
+    /// Whether `node` and a majority of the group's voters are alive, so that data sent to the node can be replicated.
     pub fn can_keep(&self, group: GroupId, node: NodeId, now: Instant) -> bool {
         let alive = |node: &NodeId| self.node(*node).is_some_and(|node| node.alive(now));
         let voters = self.map().group(group).map_or(&[][..], |place| &place.voters);
@@ -187,7 +181,7 @@ impl View {
     pub fn candidates(&self, group: GroupId, except: &[NodeId], now: Instant, into: &mut Vec<Candidate>) {
         into.clear();
         let Some(place) = self.map().group(group) else { return };
-        // While the group moves to where the map has it, those that still vote have the data.
+        // While the group moves to its placement in the map, the current voters still have the data.
         let leader = self.leader(group).and_then(|leader| self.nodes.get(&leader.node)?.status(group));
         let actual = leader.map_or(&[][..], |status| &status.voters);
         let moving = actual.iter().filter(|voter| !place.voters.contains(voter));
@@ -213,7 +207,7 @@ impl View {
         }
     }
 
-    /// For operators: `None` before the first heartbeat.
+    /// The view as reported to operators; `None` before the first heartbeat.
     pub fn report(&self, now: Instant) -> Option<ClusterView> {
         let age = |heard: &Heard| now.duration_since(heard.at).as_millis() as u64;
         let heard = self.nodes.values().filter_map(|node| node.heard.as_ref());
@@ -224,11 +218,12 @@ impl View {
         })
     }
 
-    /// The view after a heartbeat, and whether anything that a waiting request could wait for has changed: leaders,
-    /// layout, or who can be reached. `link` makes a link to a node at an address; links are kept while they fit.
+    /// Returns the view after a heartbeat, and whether anything changed that a request could be waiting for: leaders,
+    /// the layout or the reachability of nodes. `link` creates a link to a node at an address. Existing links are
+    /// reused while their address matches.
     ///
     /// # Errors
-    /// The heartbeat is none of this cluster's; the view stays as it is.
+    /// Fails if the heartbeat does not belong to this cluster. The view is then unchanged.
     pub fn after(
         &self,
         mut heartbeat: Heartbeat,
@@ -241,7 +236,7 @@ impl View {
         }
         if self.cluster.is_some_and(|known| known != heartbeat.cluster) {
             return match source {
-                // A process belongs where its replica does, whoever was heard first.
+                // A process belongs to the cluster of its own replica, whichever heartbeat arrived first.
                 Source::Local => View::default().after(heartbeat, source, now, link),
                 Source::Address(_) => Err(NotOurs::OtherCluster(heartbeat.cluster)),
             };
@@ -262,12 +257,12 @@ impl View {
         let is_ready = heartbeat.not_ready.is_none();
         let fits = |link: &Link| match &source {
             Source::Local => link.local,
-            // The replica of this process may also be heard over its own socket.
+            // Heartbeats of the local replica may also arrive over its own socket.
             Source::Address(address) => link.local || *link.address == **address,
         };
         let own = match before {
             Some(node) if fits(&node.link) => node.link.clone(),
-            // Heard over two addresses: the first is kept while it works.
+            // The node is reachable at two addresses: keep the first while it works.
             Some(node) if was_known && !node.link_lost && source != Source::Local => node.link.clone(),
             _ => link(cluster, id, &source),
         };
@@ -302,7 +297,7 @@ impl View {
         Ok((next, material))
     }
 
-    /// The view after a shard has named its split; `None` if that is no news.
+    /// The view after a shard has reported its split; `None` if the split is already known.
     pub fn after_split(&self, split: Split) -> Option<View> {
         if self.map().group(split.child).is_some() {
             return None;
@@ -327,7 +322,7 @@ impl View {
     }
 }
 
-/// Who leads which group in which term by one node's word, and whether it speaks of itself.
+/// The leader and term of each group according to one node, and whether that node is itself the leader.
 fn claims(heartbeat: &Heartbeat) -> impl Iterator<Item = (GroupId, (u64, bool, NodeId))> {
     heartbeat.groups.iter().filter_map(|status| {
         let own = status.role == Role::Leader;
@@ -335,7 +330,7 @@ fn claims(heartbeat: &Heartbeat) -> impl Iterator<Item = (GroupId, (u64, bool, N
     })
 }
 
-/// Per group the claim of the highest term; a node that says so of itself before what others say of it.
+/// Picks the claim with the highest term for each group. A node's claim about itself wins over those of other nodes.
 fn leaders<'a>(nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<GroupId, Leader> {
     let mut best: BTreeMap<GroupId, (u64, bool, NodeId)> = BTreeMap::new();
     for (group, claim) in nodes.filter_map(|node| node.heard.as_ref()).flat_map(|heard| claims(&heard.heartbeat)) {

@@ -1,8 +1,8 @@
-//! Changes a group's members without leaving a blob behind.
+//! Changes a group's membership without losing a blob.
 //!
-//! The leader commits an empty entry, the *barrier*. Blobs named before it are covered once the new voters report that they
-//! have everything up to there. Blobs named after it are covered because every write passes [`Group::admit`], which
-//! resets the barrier unless the blob is on the new voters already.
+//! The leader commits an empty entry, the *barrier*. Blobs referenced before it are safe once the new voters report
+//! that they have every blob up to that index. Blobs referenced after it are safe because every write passes
+//! [`Group::admit`], which resets the barrier unless the blob is already on the new voters.
 //!
 //! ```text
 //! raise_barrier ──▶ raised ── the new voters report ──▶ change_voters ──▶ sealed ──▶ joint membership
@@ -29,7 +29,7 @@ use super::quorum::is_quorum;
 use crate::index::command::Command;
 use crate::raft::types::{LeaderId, LogId};
 
-/// How long a count of holders is trusted. Holders pin the blob for longer than this.
+/// How long a count of a blob's holders stays valid. Holders pin the blob for longer than this.
 const COUNT_VALIDITY: Duration = Duration::from_secs(4);
 
 /// A group's newest membership, committed or not.
@@ -46,11 +46,10 @@ pub struct Membership {
 /// Nodes that were found to have a blob on disk.
 #[derive(Clone, Debug)]
 pub struct Holders {
-    /// The nodes.
     pub nodes: Vec<NodeId>,
     /// [`Membership::id`] when the count began. A node may have left and deleted its copies since.
     pub membership: Option<LogId>,
-    /// When the count ended.
+    /// When the count finished.
     pub counted: Instant,
 }
 
@@ -61,7 +60,7 @@ pub struct Barrier {
     pub index: u64,
     leadership: LeaderId,
     membership: Option<LogId>,
-    /// The epoch of the map's entry that asked for the change.
+    /// The epoch of the shard map entry that requested the change.
     epoch: Epoch,
     target: BTreeSet<u64>,
     newcomers: Vec<NodeId>,
@@ -80,7 +79,7 @@ impl Barrier {
     }
 }
 
-/// Orders writes of blobs against barriers.
+/// Orders blob writes relative to barriers.
 #[derive(Default)]
 pub(super) struct Gate {
     /// Shared from admitting a write until it is submitted; exclusive for raising a barrier. So a write that did not see
@@ -89,14 +88,14 @@ pub(super) struct Gate {
     barrier: Mutex<Option<Barrier>>,
 }
 
-/// Allows proposing an entry that names a blob. No barrier is raised while it exists.
+/// Permission to propose an entry that references a blob. No barrier is raised while a permit exists.
 pub struct Permit<'a> {
     pub(super) leadership: LeaderId,
     _order: RwLockReadGuard<'a, ()>,
 }
 
 impl Group {
-    /// The newest membership.
+    /// The newest membership, committed or not.
     pub(crate) fn membership(&self) -> Membership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -105,9 +104,9 @@ impl Group {
         Membership { id: *stored.log_id(), sets: stored.get_joint_config().clone(), nodes }
     }
 
-    /// The sets of voters of which a new blob needs a majority each, including that of a change just submitted.
+    /// The voter sets in each of which a new blob needs a majority, including the set of a change just submitted.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
-        // In this order: the barrier stops counting when the membership shows the change.
+        // Read the barrier first: it becomes invalid as soon as the membership reflects the change.
         let sealed = self.sealed_barrier().map(|barrier| barrier.target);
         self.membership().sets.into_iter().chain(sealed).collect()
     }
@@ -115,7 +114,7 @@ impl Group {
     /// Admits a write whose blob is on `holders`. Returns `None` if they have to be counted again.
     ///
     /// # Errors
-    /// If this member does not lead.
+    /// Fails if this member is not the leader.
     pub(crate) async fn admit(&self, holders: &Holders) -> Result<Option<Permit<'_>>, CallError> {
         let order = self.gate.order.read().await;
         let leadership = self.leadership()?;
@@ -138,16 +137,16 @@ impl Group {
         (self.leadership().ok()? == barrier.leadership && self.membership().id == barrier.membership).then_some(barrier)
     }
 
-    /// The barrier of a voter change that was submitted and has neither shown nor failed yet.
+    /// The barrier of a voter change that was submitted and has neither taken effect nor failed yet.
     pub(crate) fn sealed_barrier(&self) -> Option<Barrier> {
         self.valid_barrier().filter(|barrier| barrier.sealed)
     }
 
-    /// The committed barrier for a change to `target`, which is raised if there is none. `None` if a write has reset it at
-    /// once.
+    /// Returns the committed barrier for a change to `target`, raising one if necessary. Returns `None` if a write
+    /// reset it immediately.
     ///
     /// # Errors
-    /// If this member does not lead, or the entry is not committed in time.
+    /// Fails if this member is not the leader, or if the entry is not committed in time.
     pub(crate) async fn raise_barrier(
         &self,
         target: &BTreeSet<NodeId>,
@@ -179,7 +178,7 @@ impl Group {
     pub(crate) async fn change_voters(&self, barrier: Barrier) -> Result<(), String> {
         match self.gate.barrier.lock().as_mut().filter(|current| **current == barrier) {
             Some(current) => current.sealed = true,
-            None => return Err("a write has reset the barrier".to_owned()),
+            None => return Err("a concurrent write reset the barrier".to_owned()),
         }
         let Barrier { leadership, membership, target, .. } = barrier;
         tracing::info!(group = %self.id, voters = ?target, "changing the group's voters");
@@ -201,14 +200,12 @@ impl Group {
         self.raft.change_membership_if(change, false, [condition]).await.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Adds learners.
     pub(crate) async fn add_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let nodes: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
         let added = self.raft.change_membership(ChangeMembers::AddNodes(nodes), true).await;
         added.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Removes learners.
     pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let nodes: BTreeSet<u64> = nodes.iter().map(|node| node.0).collect();
         let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(nodes), false).await;

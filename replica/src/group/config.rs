@@ -1,4 +1,4 @@
-//! Raft's timings and the settings that our promises rest on.
+//! Raft timings, and the openraft settings that the consistency guarantees depend on.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use openraft::{Config, SnapshotPolicy};
 /// Raft's timings in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// Between heartbeats.
+    /// Interval between heartbeats.
     pub heartbeat_ms: u64,
     /// Shortest election timeout.
     pub election_min_ms: u64,
-    /// Longest election timeout; also the leader's lease and the wait before a restarted member takes part.
+    /// Longest election timeout. It is also the leader lease, and the delay before a restarted member participates.
     pub election_max_ms: u64,
 }
 
@@ -23,13 +23,13 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// How long a restarted member stays silent: it may have granted a lease that it has forgotten.
+    /// How long a restarted member waits before it participates: it may have granted a lease before the restart.
     pub fn silence(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
     }
 }
 
-/// Two safeguards without which linearizable reads go stale. On, always; only the tests that prove them turn one off.
+/// Two safeguards without which linearizable reads can be stale. Only the tests that prove them turn one off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guards {
     /// A restarted leader leads only after an election.
@@ -44,10 +44,10 @@ impl Default for Guards {
     }
 }
 
-/// openraft's configuration.
+/// Builds the openraft configuration.
 ///
-/// `enable_leader_restore` stays off: a restarted leader that leads on without an election serves stale linearizable
-/// reads. Snapshots and purges are triggered by our own task, by bytes and entries.
+/// `enable_leader_restore` stays off: a restarted leader that resumes without an election serves stale linearizable
+/// reads. Our own task triggers snapshots and purges, based on log size in bytes and entries.
 pub fn raft_config(timings: &Timings, guards: &Guards) -> Arc<Config> {
     let config = Config {
         cluster_name: "holdfast".to_owned(),
@@ -55,13 +55,13 @@ pub fn raft_config(timings: &Timings, guards: &Guards) -> Arc<Config> {
         election_timeout_min: timings.election_min_ms,
         election_timeout_max: timings.election_max_ms,
         enable_pre_vote: Some(true),
-        // A leader that has lost its majority falls silent from time to time, so that whoever still hears it may vote for one
-        // that has a majority.
+        // A leader that has lost quorum pauses its heartbeats periodically, so that the followers it still reaches can
+        // vote for a candidate that has a quorum.
         quorum_loss_probe_interval: Some(2 * timings.election_max_ms),
         enable_leader_restore: Some(!guards.elect_after_restart),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::Never,
-        // Any smaller number has openraft purge on its own behind a snapshot; our task alone decides.
+        // With any smaller number, openraft purges the log automatically after a snapshot. Only our task may do that.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: 10_000_000,
         api_batch_linger_ms: 0,

@@ -1,4 +1,4 @@
-//! One Raft group as a member of this process: propose, read, transfer, status.
+//! This node's member of one Raft group: proposals, reads, leader transfer and status.
 
 mod barrier;
 mod config;
@@ -51,14 +51,14 @@ pub use config::{Guards, Timings, raft_config};
 use read_index::ReadIndex;
 pub use round::Rounds;
 
-/// Entries that `ack=leader` may run ahead of the commit; beyond, it waits like `majority`.
+/// How many entries `ack=leader` may run ahead of the commit index. Beyond that, it waits like `majority`.
 pub(crate) const LEAD_MAX: u64 = 10_000;
 
-/// A member that has heard from no leader for so long is none any more, if the leader says so too.
+/// A member that receives nothing from a leader for this long is considered removed, if the leader confirms it.
 const ABANDONED: Duration = Duration::from_secs(1);
-/// Between looks at how far a member has caught up that has come back.
+/// Polling interval for the progress of a member that has rejoined the group.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A snapshot is a sync of the index.
+/// Timeout for building a snapshot, which syncs the index to disk.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(60);
 
 /// A member of one group. Shared; stopped by [`stop`](Group::stop).
@@ -75,80 +75,74 @@ pub struct Group {
     read_index: ReadIndex,
     commits: Arc<CommitTracker>,
     past: Option<Past>,
-    /// When a leader last sent something.
+    /// When the last request from a leader arrived.
     heard: Mutex<Instant>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
     stopping: AtomicBool,
 }
 
-/// A proposal that went through.
+/// The result of a successful proposal.
 #[derive(Debug)]
 pub struct Proposed {
-    /// What became of it.
     pub outcome: Outcome,
-    /// Its log index.
+    /// The log index of the entry.
     pub index: u64,
-    /// The mode that answered.
+    /// The ack mode that was actually used.
     pub ack: AckMode,
 }
 
 /// What a leader knows of its group's members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberFacts {
-    /// Voters.
     pub voters: BTreeSet<NodeId>,
     /// Voters and learners.
     pub members: BTreeSet<NodeId>,
     /// The leader's last log index.
     pub last: u64,
-    /// Up to where each other member is known to have the log.
+    /// The highest log index known to be replicated on each other member.
     pub matched: BTreeMap<NodeId, u64>,
 }
 
-/// Everything that a group is started with.
+/// The dependencies and settings that a group starts with.
 pub struct Parts<'a> {
-    /// The group.
     pub id: GroupId,
-    /// What this node remembers of the group from before it left it, if it has come back and not caught up yet.
+    /// The node's state from before it left the group, if it has rejoined and not caught up yet.
     pub past: Option<Past>,
-    /// This node.
     pub own: NodeId,
-    /// The node's log.
+    /// The write-ahead log, shared by all groups of the node.
     pub log: &'a Log,
-    /// The group's index.
     pub index: Index,
-    /// To the other members.
+    /// The RPC client for calls to the other members.
     pub client: Client,
-    /// Where they are.
+    /// The addresses of the other members.
     pub peers: Peers,
-    /// Questions of reads to other nodes, shared by all groups.
+    /// Batches read confirmation requests to other nodes; shared by all groups.
     pub rounds: Rounds,
-    /// Time stamps.
+    /// The source of the timestamps in proposals.
     pub clock: Arc<dyn Clock>,
-    /// Raft's timings.
     pub timings: Timings,
-    /// On, but in the tests that prove them.
+    /// Enabled everywhere except in the tests that prove them.
     pub guards: Guards,
-    /// Reads of the log that need a file.
+    /// Runs log reads that have to go to disk.
     pub log_reads: Lane,
-    /// Waits for the index to be on disk.
+    /// Runs the blocking syncs of the index.
     pub index_syncs: Lane,
-    /// Of the data directory.
+    /// The format version of the data directory.
     pub format: Arc<Format>,
-    /// Told what applied entries change outside the index.
+    /// Called with the effects that applied entries have outside the index.
     pub on_effects: OnEffects,
-    /// Whether the map shows a shard.
+    /// Whether the shard map contains a given shard.
     pub shown: Arc<dyn Fn(GroupId) -> bool + Send + Sync>,
-    /// Whether the shard was split off another one a moment ago: whoever led that one leads on.
+    /// Whether the shard was just split off another one. If so, the parent's leader leads it without an election.
     pub newborn: bool,
 }
 
 impl Group {
-    /// Starts the member on what log and index hold.
+    /// Starts the member from the state in the log and the index.
     ///
     /// # Errors
-    /// Whatever openraft finds wrong with the stored state; the node must not go on.
+    /// Fails if openraft rejects the stored state. The node must not continue.
     pub async fn start(parts: Parts<'_>) -> Result<Arc<Self>, String> {
         let Parts {
             id,
@@ -170,8 +164,8 @@ impl Group {
             newborn,
         } = parts;
         let group_log = log.group(id);
-        // An index may outlive a log that had its last entries still to write. openraft purges the log up to what is applied
-        // then: that must not be lost any more.
+        // After a crash, the index can be ahead of a log whose last entries were not yet written. openraft then purges
+        // the log up to the applied index, so the index must be durable first.
         if group_log.state().last < index.applied().position {
             index.persist().map_err(|error| error.to_string())?;
         }
@@ -201,12 +195,13 @@ impl Group {
         let own_config = Arc::make_mut(&mut config);
         own_config.enable_elect = past.is_none();
         if newborn {
-            // Nobody else can have led it, nor was a lease granted that this process has forgotten.
+            // A new shard has had no other leader, and this process cannot have granted a lease for it before a
+            // restart.
             own_config.enable_leader_restore = Some(true);
         }
         let raft = Raft::new(own.0, config, network, store, machine)
             .await
-            .map_err(|error| format!("group {id} cannot start: {error}"))?;
+            .map_err(|error| format!("failed to start group {id}: {error}"))?;
         let lease = timings.silence();
         let read_index =
             ReadIndex::new(own, raft.clone(), group_log.clone(), applied.clone(), commits.clone(), rounds, lease);
@@ -230,17 +225,15 @@ impl Group {
         }))
     }
 
-    /// The group.
     pub fn id(&self) -> GroupId {
         self.id
     }
 
-    /// Its tables.
     pub fn index(&self) -> &Index {
         &self.index
     }
 
-    /// Its part of the log.
+    /// This group's part of the write-ahead log.
     pub fn log(&self) -> &GroupLog {
         &self.log
     }
@@ -250,7 +243,7 @@ impl Group {
         &self.raft
     }
 
-    /// Takes in what a leader sends.
+    /// Handles an `AppendEntries` request from a leader.
     pub(crate) async fn append(
         &self,
         request: AppendEntriesRequest<Types>,
@@ -260,15 +253,15 @@ impl Group {
         self.raft.append_entries(request).await
     }
 
-    /// Whether this member may vote for a candidate whose log ends at `last`. One that has come back remembers nothing of what
-    /// it had acknowledged but where that ended: a candidate that has slept since its first life would believe it to be a
-    /// voter still, and get the vote of an empty log.
+    /// Whether this member may vote for a candidate whose log ends at `last`. A member that has rejoined has lost the
+    /// entries that it acknowledged, and only knows where they ended. Without this check, a stale candidate that still
+    /// lists it as a voter would get the vote of an empty log.
     pub(crate) fn may_vote_for(&self, last: Option<Position>) -> bool {
         last >= self.past.map(|past| past.reached)
     }
 
-    /// Resolves once the log reaches, on disk, as far as the group had come when this node left it. Only then may it be
-    /// elected.
+    /// Resolves once the log on disk reaches the position at which this node left the group. Only then may the member
+    /// stand for election.
     pub(crate) async fn caught_up_with_past(&self) -> io::Result<()> {
         while self.log.state().last < self.past.map(|past| past.reached) {
             sleep(LOOK_AGAIN).await;
@@ -278,38 +271,38 @@ impl Group {
         Ok(())
     }
 
-    /// Whether no leader has sent anything for a while: each sends heartbeats to whoever is a member, learners included.
+    /// Whether no leader has sent anything for a while. A leader sends heartbeats to all members, including learners.
     pub(crate) fn is_abandoned(&self) -> bool {
         self.heard.lock().elapsed() >= ABANDONED
     }
 
-    /// Starts the group with these voters; does nothing if it has been started before.
+    /// Initializes the group with these voters. Does nothing if it is already initialized.
     pub async fn initialize(&self, voters: &[NodeId]) -> Result<(), String> {
         if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
             return Ok(());
         }
         let voters: BTreeSet<u64> = voters.iter().map(|node| node.0).collect();
         match self.raft.initialize(voters).await {
-            // It has received a vote or an entry in the meantime: somebody else was quicker.
+            // The member received a vote or an entry in the meantime: another node initialized the group first.
             Ok(()) | Err(RaftError::APIError(openraft::errors::InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(format!("group {} cannot be initialized: {error}", self.id)),
+            Err(error) => Err(format!("failed to initialize group {}: {error}", self.id)),
         }
     }
 
-    /// Tells followers at once what is committed.
+    /// Sends the commit index to the followers immediately.
     pub(crate) async fn announce(&self) {
-        // One that does not lead has nothing to tell.
+        // This fails on a member that is not the leader, which has nothing to send anyway.
         let _ = self.raft.trigger().heartbeat().await;
     }
 
-    /// Whether this member leads, as far as it knows.
+    /// Whether this member is the leader, as far as it knows.
     pub fn leads(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.state == ServerState::Leader
     }
 
-    /// Who leads, as far as this member knows.
+    /// The current leader, as far as this member knows.
     pub fn leader(&self) -> Option<NodeId> {
         self.raft.server_metrics().borrow_watched().current_leader.map(NodeId)
     }
@@ -325,7 +318,7 @@ impl Group {
         self.wait_applied(index, deadline).await.map(|()| index)
     }
 
-    /// Answers a question that `from` has for its reads.
+    /// Answers a read confirmation query from node `from`.
     pub(crate) async fn answer(&self, from: NodeId, question: &RoundQuestion) -> RoundAnswer {
         self.read_index.answer(from, question).await
     }
@@ -340,8 +333,8 @@ impl Group {
         }
     }
 
-    /// As [`wait_applied`](Self::wait_applied), for an index that the leader has not given: it may be holding back the word that so
-    /// much is committed, until it is asked.
+    /// Like [`wait_applied`](Self::wait_applied), for an index that did not come from the leader. The leader may be
+    /// delaying the commit notification, so this also requests a read index to trigger it.
     pub async fn catch_up(&self, index: u64, deadline: Instant) -> Result<(), CallError> {
         let mut applied = std::pin::pin!(self.wait_applied(index, deadline));
         tokio::select! {
@@ -351,12 +344,12 @@ impl Group {
         }
     }
 
-    /// Counts a read that this member has answered.
+    /// Counts a read that this member has served.
     pub(crate) fn count_read(&self) {
         self.reads.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Reads that this member has answered since it started.
+    /// The number of reads that this member has served since it started.
     pub(crate) fn reads(&self) -> u64 {
         self.reads.load(Ordering::Relaxed)
     }
@@ -366,7 +359,7 @@ impl Group {
         *self.applied.borrow()
     }
 
-    /// What this member knows of the others, if it leads.
+    /// The membership and replication progress, if this member is the leader.
     pub fn member_facts(&self) -> Option<MemberFacts> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let replication = metrics.replication?;
@@ -386,15 +379,15 @@ impl Group {
         let built = metrics.wait_until(|metrics| metrics.snapshot.as_ref().is_some_and(|id| id.index >= upto));
         tokio::time::timeout(SNAPSHOT_WITHIN, built)
             .await
-            .map_err(|_| "no snapshot in time".to_owned())?
+            .map_err(|_| "timed out building a snapshot".to_owned())?
             .map_err(|error| error.to_string())?;
-        // The snapshot that was waited for may be an older one: what is purged must be in the synced index, always.
+        // The awaited snapshot may be an older one, and purged entries must always be in the synced index.
         let index = self.index.clone();
         self.index_syncs.run(move || index.persist()).await.map_err(|error| error.to_string())?;
         self.raft.trigger().purge_log(upto).await.map_err(|error| error.to_string())
     }
 
-    /// This member's part, places and voters.
+    /// This member's role, log positions and voters.
     pub fn status(&self) -> GroupStatus {
         let metrics = self.raft.metrics().borrow_watched().clone();
         GroupStatus {
@@ -416,18 +409,18 @@ impl Group {
         }
     }
 
-    /// The last entry applied: its place, and the hash over all changes up to there.
+    /// The index of the last applied entry, and the rolling hash of all changes up to it.
     pub fn applied_hash(&self) -> Option<(u64, u64)> {
         let applied = self.index.applied();
         Some((applied.position?.index, applied.hash))
     }
 
-    /// A digest of the group's state, and the place up to which it is applied there. `None` if it cannot be read.
+    /// A digest of the group's state, and the applied index that it covers. `None` if the state cannot be read.
     pub fn digest(&self) -> Option<(u64, u64)> {
         self.index.digest()
     }
 
-    /// Where the committed membership stands in the log, if it has no place for `node` any more.
+    /// The log position of the committed membership, if that membership no longer includes `node`.
     pub fn left_at_by(&self, node: NodeId) -> Option<Position> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -436,7 +429,7 @@ impl Group {
         members.log_id().as_ref().filter(|_| gone).map(position)
     }
 
-    /// Calls `tell` at every change of leader or term; ends with the group.
+    /// Calls `tell` whenever the leader or term changes. Returns when the group stops.
     pub async fn role_changes(&self, tell: impl Fn()) {
         let mut metrics = self.raft.server_metrics();
         let mut seen = None;
@@ -455,10 +448,11 @@ impl Group {
         }
     }
 
-    /// Resolves with the reason once the group can do nothing any more, unless it was [stopped](Self::stop): the process
-    /// must end.
+    /// Resolves with the reason when the group fails fatally, after which the process must exit. Never resolves if the
+    /// group was [stopped](Self::stop).
     pub async fn failed(&self) -> String {
-        // These change at elections only, and end with the core; all the metrics would wake this at every entry.
+        // Server metrics change only at elections and close with the Raft core. The full metrics would wake this task
+        // for every entry.
         let mut rare = self.raft.server_metrics();
         while rare.changed().await.is_ok() {}
         if self.stopping.load(Ordering::Relaxed) {
@@ -466,23 +460,23 @@ impl Group {
         }
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => format!("group {}: {fatal}", self.id),
-            Ok(()) => format!("group {}: its Raft core is gone", self.id),
+            Ok(()) => format!("group {}: the Raft core stopped unexpectedly", self.id),
         }
     }
 
-    /// Stops the member; its state stays.
+    /// Stops the member and keeps its stored state.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(group = %self.id, %error, "a group did not stop cleanly");
+            tracing::warn!(group = %self.id, %error, "Raft group did not shut down cleanly");
         }
-        // Where everything stops at once, its Redis may have gone first: that is not waited for.
+        // When everything shuts down at once, Redis may have stopped first. Do not wait for it.
         let synced = match self.index.trouble() {
             Some(Trouble::Silent { reason, .. } | Trouble::Lost(reason)) => Err(reason),
             None => self.index.finish().map_err(|error| error.to_string()),
         };
         if let Err(error) = synced {
-            tracing::warn!(group = %self.id, error, "the index was not synced at the end; the log will replay it");
+            tracing::warn!(group = %self.id, error, "failed to sync the index at shutdown; will replay the log on start");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Proposing a command, and answering as its ack mode says.
+//! Proposes a command and responds according to its ack mode.
 
 use holdfast_wire::bucket::{AckMode, BucketState};
 use holdfast_wire::configuration::Versioning;
@@ -17,27 +17,28 @@ use crate::index::command::{Command, Envelope, Outcome};
 use crate::raft::early::Waiting;
 use crate::raft::types::{LeaderId, Proposal, Types};
 
-/// Where a write goes.
+/// The bucket and hash points that a write affects.
 struct Place {
     bucket: BucketId,
-    /// Those of its keys.
+    /// The hash points of the write's keys.
     points: Vec<u64>,
 }
 
-/// An answer before commit.
+/// A response that is sent before the entry is committed.
 struct Ahead {
     place: Place,
-    /// For the leader's own disk.
+    /// Resolves when the entry is on the leader's own disk.
     waiting: Waiting,
-    /// What it says.
+    /// Builds the response from the entry's sequence number.
     outcome: Box<dyn FnOnce(Seq) -> Outcome + Send>,
 }
 
 impl Group {
-    /// Proposes `command` and waits as `ack` says, at most until `deadline`.
+    /// Proposes `command` and waits as `ack` requires, at most until `deadline`.
     ///
     /// # Errors
-    /// [`CallError::NotLeader`]: not applied. [`CallError::Unknown`]: perhaps applied, now or later.
+    /// [`CallError::NotLeader`] means that the command was not applied. [`CallError::Unknown`] means that it may have
+    /// been applied, or may be applied later.
     pub async fn propose(
         &self,
         request: Option<RequestId>,
@@ -48,8 +49,8 @@ impl Group {
         self.propose_with(None, request, command, ack, deadline).await
     }
 
-    /// As [`propose`](Self::propose). A command that names a new blob needs a `permit`. With [`AckMode::All`] this waits for
-    /// the entry only; blobs are the caller's business.
+    /// Like [`propose`](Self::propose). A command that references a new blob needs a `permit`. With [`AckMode::All`]
+    /// this waits only for the entry; the caller is responsible for the blobs.
     pub(crate) async fn propose_with(
         &self,
         permit: Option<Permit<'_>>,
@@ -77,7 +78,7 @@ impl Group {
         if let Some(Ahead { place, mut waiting, outcome }) = early {
             tokio::select! {
                 biased;
-                // What changes the bucket may have come in between.
+                // An entry that changes the bucket may have been appended in the meantime.
                 durable = &mut waiting.durable => if let Ok(index) = durable
                     && self.early.is_settled(*self.applied.borrow())
                     && self.takes_plain_writes(&place)
@@ -95,13 +96,13 @@ impl Group {
         Ok(proposed)
     }
 
-    /// By which election this member leads.
+    /// The id of this member's current leadership. Fails if it is not the leader.
     pub fn leadership(&self) -> Result<LeaderId, CallError> {
         self.raft.as_leader().map(|leader| leader.to_committed_leader_id()).map_err(|forward| self.not_leader(&forward))
     }
 
-    /// Proposes `command` if this member has led without a break since `leadership` was asked for: nobody else has put anything into
-    /// the log in between.
+    /// Proposes `command` only if this member has been the leader continuously since `leadership` was obtained, so that
+    /// no other leader has appended to the log in between.
     pub async fn propose_in(
         &self,
         leadership: LeaderId,
@@ -125,12 +126,12 @@ impl Group {
             Ok(Ok(Ok(response))) => Ok(Proposed { index: response.log_id.index, outcome: response.data, ack }),
             Ok(Ok(Err(ClientWriteError::ForwardToLeader(forward)))) => Err(self.not_leader(&forward)),
             Ok(Ok(Err(ClientWriteError::LogEntryDiscarded(_)))) => {
-                tracing::warn!(group = %self.id, "an entry of this node was discarded by a new leader");
-                Err(CallError::Unknown { reason: "the leader changed while the entry was replicated".to_owned() })
+                tracing::warn!(group = %self.id, "a new leader discarded a log entry proposed by this node");
+                Err(CallError::Unknown { reason: "the leader changed during replication".to_owned() })
             }
             Ok(Ok(Err(error))) => Err(CallError::Unavailable { reason: error.to_string() }),
             Ok(Err(_)) => Err(CallError::Unknown { reason: "the group stopped".to_owned() }),
-            Err(_) => Err(CallError::Unknown { reason: "no majority confirmed the entry in time".to_owned() }),
+            Err(_) => Err(CallError::Unknown { reason: "timed out waiting for a quorum to commit".to_owned() }),
         }
     }
 
@@ -139,8 +140,8 @@ impl Group {
         CallError::NotLeader { leader }
     }
 
-    /// What `ack=leader` will answer for `write`, if that mode is possible now: the write asks for nothing of the
-    /// state it meets but a bucket that takes writes, and replication is not far behind.
+    /// The response that `ack=leader` will give for `write`, if that mode is possible now: the write depends on no
+    /// state other than a writable bucket, and replication is not far behind.
     fn early_outcome(&self, write: &Write, now_ms: u64, request: RequestId) -> Option<Ahead> {
         let place = self.place_of(write)?;
         if write.is_conditional() || !self.takes_plain_writes(&place) {
@@ -169,7 +170,7 @@ impl Group {
         Some(Ahead { place, waiting: self.early.wait(request), outcome })
     }
 
-    /// Of writes that may be answered ahead.
+    /// Returns `None` for kinds of write that cannot be acknowledged before commit.
     fn place_of(&self, write: &Write) -> Option<Place> {
         let bucket = self.index.bucket(write.bucket())?;
         let point = |key| placement::hash(bucket.id, bucket.placement, key);
@@ -181,7 +182,7 @@ impl Group {
         Some(Place { bucket: bucket.id, points })
     }
 
-    /// Whether the shard has the keys and the bucket takes writes, and what becomes of them depends neither on versions nor on a
+    /// Whether the shard owns the keys, the bucket accepts writes, and the outcome depends on neither versioning nor a
     /// quota.
     fn takes_plain_writes(&self, place: &Place) -> bool {
         self.index.covers(&place.points)
@@ -206,7 +207,7 @@ impl Group {
         match timeout_at(deadline, everybody).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(CallError::Unknown { reason: "committed, but the group is stopping".to_owned() }),
-            Err(_) => Err(CallError::Unknown { reason: "committed, but not every voter has it in time".to_owned() }),
+            Err(_) => Err(CallError::Unknown { reason: "committed, but timed out waiting for all voters".to_owned() }),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Majorities of one set of voters, or of several while a group moves from one to the next.
+//! Quorums of one voter set, or of several during a joint membership change.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ pub fn is_quorum(sets: &[BTreeSet<u64>], have: &[NodeId]) -> bool {
         && sets.iter().all(|set| set.iter().filter(|voter| have.contains(&NodeId(**voter))).count() > set.len() / 2)
 }
 
-/// How many of all voters, whichever they are, are a majority of each set.
+/// The smallest number of voters that is guaranteed to be a majority of each set, whichever voters they are.
 pub fn enough(sets: &[BTreeSet<u64>]) -> usize {
     let all: BTreeSet<&u64> = sets.iter().flatten().collect();
     let spare = sets.iter().map(|set| set.len().saturating_sub(1) / 2).min();
     all.len() - spare.unwrap_or(0)
 }
 
-/// Whom of `candidates`, taken in their order, it takes to make `have` a quorum; `None` if all of them do not.
+/// The `candidates`, taken in order, that are needed to make `have` a quorum. `None` if all of them are not enough.
 pub fn missing(sets: &[BTreeSet<u64>], have: &[NodeId], candidates: &[NodeId]) -> Option<Vec<NodeId>> {
     let mut all = have.to_vec();
     let mut added = Vec::new();

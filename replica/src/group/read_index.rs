@@ -1,14 +1,14 @@
-//! ReadIndex: a log index such that everything acknowledged before the question lies at or below it.
+//! `ReadIndex`: a log index that is at or above everything acknowledged before the read arrived.
 //!
-//! It takes the word of a majority, given after the question came, that this leader is still the last that they voted
-//! for. The asking follower is one of that majority and the leader another: with three voters one request between
-//! two nodes is the whole proof, shared by all reads that wait ([`Rounds`]). No clock is trusted.
+//! A majority must confirm, after the read arrived, that this leader is still the last one they voted for. The
+//! requesting follower and the leader both count towards that majority. With three voters, one request between two
+//! nodes is therefore enough, and all waiting reads share it ([`Rounds`]). No clock is trusted.
 //!
-//! While nobody writes to a group, its leader need not be asked. Whatever is committed is in the log of one member at least
-//! of each majority, and stays there: a follower that has applied all that a majority has in its logs, itself included, is
-//! fresh. So everything that a node wants to know for its reads it asks of the same neighbour, in one request. They must
-//! agree on the newest membership, too: one of a majority has heard of every change before what comes after it can be committed
-//! without them.
+//! While a group has no writes, its leader need not be contacted. Every committed entry is in the log of at least one
+//! member of each majority, and stays there. A follower is therefore up to date if it has applied everything in the
+//! logs of a majority that includes itself. This lets a node send the queries of all its groups to the same neighbour,
+//! in one request. The two must also agree on the newest membership: at least one member of a majority receives each
+//! membership change before later entries can be committed without that majority.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::message::{Extent, RoundAnswer, RoundQuestion};
 use crate::raft::types::{Raft, StoredMembership, position};
 
-/// Answers with read indexes.
+/// Obtains read indexes for one group.
 pub struct ReadIndex {
     raft: Raft,
     own: NodeId,
@@ -42,7 +42,7 @@ pub struct ReadIndex {
 }
 
 impl ReadIndex {
-    /// For the group of `raft` and `log`; `lease` bounds how long openraft is waited for.
+    /// `lease` is the timeout for waiting on openraft.
     pub fn new(
         own: NodeId,
         raft: Raft,
@@ -55,7 +55,7 @@ impl ReadIndex {
         Self { raft, own, lease, log, applied, commits, rounds }
     }
 
-    /// The read index, from wherever the leader is.
+    /// Obtains the read index, whether this member or another one is the leader.
     pub async fn ask(&self, deadline: Instant) -> Result<u64, CallError> {
         let leader = self.raft.server_metrics().borrow_watched().current_leader.map(NodeId);
         let asked = async {
@@ -65,7 +65,8 @@ impl ReadIndex {
                     Some(index) => Ok(index),
                     None => match self.rounds.ask(leader, &self.log).await {
                         RoundAnswer::Index(index) => Ok(index),
-                        // A follower's trouble with the leader is not the gateway's: it should try again or elsewhere.
+                        // Do not pass the follower's error on to the gateway, which should retry here or on another
+                        // replica.
                         RoundAnswer::Same(_) | RoundAnswer::No => Err(CallError::NotFresh),
                     },
                 },
@@ -75,7 +76,7 @@ impl ReadIndex {
         timeout_at(deadline, asked).await.unwrap_or(Err(CallError::NotFresh))
     }
 
-    /// Answers `from`'s question.
+    /// Answers a query from node `from`.
     pub async fn answer(&self, from: NodeId, question: &RoundQuestion) -> RoundAnswer {
         let same = self.log.ballot().is_some_and(|own| (own.term, own.node) == (question.term, question.leader));
         match same {
@@ -88,11 +89,11 @@ impl ReadIndex {
         }
     }
 
-    /// What this member's log holds now; `members` is the newest membership that it knows of.
+    /// The current extent of this member's log. `members` is the newest membership that it knows.
     fn extent(&self, members: &StoredMembership) -> Extent {
         let (last, ballot) = (self.log.state().last, self.log.ballot());
-        // Whose last entry is of the leader that it follows has all that was committed before: a member that came back to a
-        // group that it had left, with an empty log, has not until then.
+        // A member whose last entry comes from its current leader has everything that was committed earlier. A member
+        // that rejoined the group with an empty log may lack entries until then.
         let led = last.zip(ballot).is_some_and(|(last, ballot)| (last.term, last.node) == (ballot.term, ballot.node));
         let last = last.map_or(0, |last| last.index);
         let members = members.log_id().as_ref().map(position);
@@ -117,7 +118,7 @@ impl ReadIndex {
         }
         match timeout(QUICK, self.rounds.ask(neighbour, &self.log)).await {
             Ok(RoundAnswer::Same(held)) if fresh(held) => Some(*self.applied.borrow()),
-            // It has just been elected.
+            // The neighbour has just been elected leader.
             Ok(RoundAnswer::Index(index)) => Some(index),
             _ => None,
         }
@@ -133,13 +134,13 @@ impl ReadIndex {
         membership.voter_ids().map(NodeId).filter(move |voter| *voter != own)
     }
 
-    /// When a voter is asked, the lowest first: from the next node in the ring on, so that reads of all groups ask the
-    /// same one; slow ones last.
+    /// The sort key for choosing a voter to query, lowest first. The order starts at the next node in the ring, so that
+    /// the reads of all groups query the same node. Slow nodes come last.
     fn turn(&self, voter: NodeId) -> (bool, bool, NodeId) {
         (self.rounds.is_slow(voter), voter < self.own, voter)
     }
 
-    /// The read index, if this member leads; `with` has just said that it stands behind this leader and term.
+    /// The read index, if this member is the leader. `with` is a voter that has just confirmed this leader and term.
     async fn here(&self, with: Option<NodeId>) -> Result<u64, CallError> {
         let Some(ballot) = self.log.ballot().filter(|ballot| ballot.node == self.own) else {
             return Err(CallError::NotLeader { leader: None });
@@ -165,7 +166,7 @@ impl ReadIndex {
                 answer = asked.next() => match answer {
                     Some((voter, RoundAnswer::Same(_))) => {
                         have.push(voter);
-                        // This member may have voted for somebody else meanwhile.
+                        // This member may have voted for another candidate in the meantime.
                         let still = self.log.ballot().is_some_and(|now| (now.term, now.node) == (ballot.term, ballot.node));
                         if still && is_quorum(sets, &have) {
                             return Ok(index);
@@ -179,9 +180,9 @@ impl ReadIndex {
         }
     }
 
-    /// openraft's own way: a round of heartbeats.
+    /// Falls back to openraft's own method, a round of heartbeats.
     async fn by_heartbeats(&self) -> Result<u64, CallError> {
-        // An acknowledgement that was sent for before the question came proves nothing: zero age.
+        // An acknowledgement requested before the read arrived proves nothing, so the maximum age is zero.
         let option = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(self.lease);
         match self.raft.get_read_linearizer(option).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),

@@ -1,6 +1,6 @@
-//! Rounds of questions to one node: everything that reads of all groups want to know of it goes into one request, one
-//! request at a time. What is asked while a round is under way rides on the next one: an answer always was given after
-//! its question was put.
+//! Batches read confirmation queries. The queries of all groups for one node go into one request, a *round*, and only
+//! one round per node is in flight. A query that arrives during a round goes into the next one, so a response is always
+//! produced after its query arrived.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -20,12 +20,12 @@ use crate::log::GroupLog;
 use crate::peers::Peers;
 use crate::raft::message::{ROUND, RoundAnswer, RoundAsk, RoundQuestion};
 
-/// A node that took longer than this for a round is asked last by those who can choose.
+/// A node that takes longer than this for a round counts as slow, and is queried last where there is a choice.
 pub const QUICK: Duration = Duration::from_millis(20);
-/// How long it is asked last.
+/// How long a node counts as slow.
 const SHUNNED: Duration = Duration::from_secs(2);
 
-/// Asks nodes in rounds. Cheap to clone.
+/// Sends queries to nodes in rounds. Cheap to clone.
 #[derive(Clone)]
 pub struct Rounds {
     shared: Arc<Shared>,
@@ -39,12 +39,12 @@ struct Shared {
     lines: Mutex<HashMap<NodeId, Line>>,
 }
 
-/// To one node.
+/// The queue of queries for one node.
 struct Line {
     asks: mpsc::UnboundedSender<Asker>,
-    /// When the last round failed or began to take long, if it did.
+    /// When the last round failed or became slow, if it did.
     slow: Arc<Mutex<Option<Instant>>>,
-    /// Asks; ends when the line is dropped.
+    /// The task that sends the rounds. It is aborted on drop.
     _asking: AbortOnDropHandle<()>,
 }
 
@@ -54,12 +54,12 @@ struct Asker {
 }
 
 impl Rounds {
-    /// Rounds that node `own` asks; each waits for its answer up to `within`.
+    /// Creates the rounds of node `own`. `within` is the timeout of each round.
     pub fn new(own: NodeId, client: Client, peers: Peers, within: Duration) -> Self {
         Self { shared: Arc::new(Shared { own, client, peers, within, lines: Mutex::default() }) }
     }
 
-    /// What `node` says of the group of `log`; [`RoundAnswer::No`] also if it says nothing.
+    /// Queries `node` about the group of `log`. Returns [`RoundAnswer::No`] if the node does not respond.
     pub async fn ask(&self, node: NodeId, log: &GroupLog) -> RoundAnswer {
         let (answer, answered) = oneshot::channel();
         let asker = Asker { log: log.clone(), answer };
@@ -70,7 +70,7 @@ impl Rounds {
         answered.await.unwrap_or(RoundAnswer::No)
     }
 
-    /// Whether `node` is to be asked last, for its last round failed or took long.
+    /// Whether the last round to `node` failed or was slow, so that it should be queried last.
     pub fn is_slow(&self, node: NodeId) -> bool {
         self.line(node, |line| line.slow.lock().is_some_and(|since| since.elapsed() < SHUNNED))
     }
@@ -98,7 +98,7 @@ async fn rounds(
 ) {
     let mut askers = Vec::new();
     while queue.recv_many(&mut askers, usize::MAX).await > 0 {
-        // A round costs the same for one as for many.
+        // A round costs the same for one query as for many.
         gather(|| queue.len()).await;
         while let Ok(asker) = queue.try_recv() {
             askers.push(asker);
@@ -107,7 +107,7 @@ async fn rounds(
         for asker in &askers {
             let group = asker.log.id();
             if questions.iter().all(|question| question.group != group)
-                // Read after the askers came: a vote for somebody else from now on comes after their questions.
+                // Read the vote after the queries arrived, so that any later vote comes after them too.
                 && let Some(ballot) = asker.log.ballot()
             {
                 questions.push(RoundQuestion { group, term: ballot.term, leader: ballot.node });
@@ -115,7 +115,7 @@ async fn rounds(
         }
         let mut round = pin!(put(own, node, &client, &peers, within, questions));
         let quick = timeout(QUICK, &mut round).await;
-        // Who asks next need not wait as long for the same answer.
+        // Mark the node now, so that later reads do not wait for it as well.
         *slow.lock() = matches!(quick, Ok(None) | Err(_)).then(Instant::now);
         let answers = match quick {
             Ok(answers) => answers,
@@ -124,7 +124,7 @@ async fn rounds(
         let answers = answers.unwrap_or_default();
         for asker in askers.drain(..) {
             let answer = answers.get(&asker.log.id()).copied().unwrap_or(RoundAnswer::No);
-            // An asker that has left does not matter.
+            // The caller may have been cancelled.
             asker.answer.send(answer).ok();
         }
     }

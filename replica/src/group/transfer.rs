@@ -1,4 +1,4 @@
-//! A leader gives its place to another voter.
+//! Transfers leadership to another voter.
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::NodeId;
@@ -8,20 +8,20 @@ use tokio::time::{Instant, timeout_at};
 use super::{Group, LEAD_MAX, stopped};
 
 impl Group {
-    /// Hands the leadership to `to`; returns who leads then. That may be another voter: once this member has offered its
-    /// place it leads no more, and if `to` does not take it there is an election. One that this member wins is no end, it
-    /// offers its place again.
+    /// Transfers leadership to `to` and returns the new leader. That may be another voter: this member steps down when
+    /// it starts the transfer, and an election follows if `to` does not take over. If this member wins that election,
+    /// it retries the transfer.
     pub async fn transfer(&self, to: NodeId, deadline: Instant) -> Result<NodeId, CallError> {
         loop {
             let leader = self.offer(to, deadline).await?;
             if leader != self.own || leader == to {
                 return Ok(leader);
             }
-            tracing::info!(group = %self.id, %to, "it did not take over, and this node was elected again");
+            tracing::info!(group = %self.id, %to, "leader transfer failed and this node was re-elected; will retry");
         }
     }
 
-    /// One offer of this member's place; who was elected.
+    /// Makes one transfer attempt and returns the elected leader.
     async fn offer(&self, to: NodeId, deadline: Instant) -> Result<NodeId, CallError> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         if metrics.current_leader != Some(self.own.0) {
@@ -33,7 +33,7 @@ impl Group {
         let matched = metrics.replication.as_ref().and_then(|all| all.get(&to.0).cloned().flatten());
         let behind = metrics.last_log_index.unwrap_or(0).saturating_sub(matched.map_or(0, |id| id.index));
         if !metrics.membership_config.voter_ids().any(|voter| voter == to.0) {
-            return Err(CallError::Malformed { reason: format!("node {to} is no voter of group {}", self.id) });
+            return Err(CallError::Malformed { reason: format!("node {to} is not a voter of group {}", self.id) });
         }
         if behind > LEAD_MAX {
             return Err(CallError::Unavailable { reason: format!("node {to} is {behind} entries behind") });
@@ -47,7 +47,7 @@ impl Group {
         match timeout_at(deadline, elected).await {
             Ok(Ok(metrics)) => Ok(metrics.current_leader.map_or(to, NodeId)),
             Ok(Err(_)) => Err(stopped()),
-            Err(_) => Err(CallError::Unknown { reason: format!("node {to} did not take over in time") }),
+            Err(_) => Err(CallError::Unknown { reason: format!("leader transfer to node {to} timed out") }),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What a member knows to be committed and has told others is, as far as linearizable reads depend on it. The adapters of
-//! openraft keep it while entries pass through them, so that it never lags behind what others can see.
+//! Tracks the commit indexes that a member knows and has announced, as far as linearizable reads depend on them. The
+//! openraft adapters update the tracker as entries pass through, so it never lags behind what other nodes can see.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,30 +9,30 @@ use tokio::sync::watch;
 
 use crate::position::Position;
 
-/// Tracks commits for a member of one group. Volatile: a restarted member gives no read index until it is elected again, and does not
-/// vouch for its log until a leader has spoken.
+/// Tracks commits for a member of one group. The state is not persisted: a restarted member provides no read index
+/// until it is elected again, and does not report its log as complete until a leader has contacted it.
 #[derive(Debug, Default)]
 pub struct CommitTracker {
-    /// The highest log index that this member has told anybody is committed, or has begun to apply.
+    /// The highest log index that this member has announced as committed, or has begun to apply.
     announced: AtomicU64,
-    /// The newest leadership of which entries were appended here since the start, and the index of the first of them.
-    /// openraft orders leaders by term and node: one term may see two of them.
+    /// The newest leadership whose entries were appended since startup, and the index of its first entry. openraft
+    /// orders leaders by term and node, so one term may have two leaders.
     leadership: Mutex<Option<((u64, NodeId), u64)>>,
-    /// The newest membership that was appended here since the start.
+    /// The newest membership that was appended since startup.
     membership: Mutex<Option<Position>>,
-    /// One more than the highest log index that a leader has said here is committed; 0 before one has spoken.
+    /// One more than the highest commit index received from a leader; 0 until one is received.
     leader_commit: AtomicU64,
-    /// The highest read index that this member has given to another.
+    /// The highest read index that this member has returned to another member.
     awaited: watch::Sender<u64>,
 }
 
 impl CommitTracker {
-    /// Called before anybody can see that everything up to `index` is committed.
+    /// Must be called before anyone can observe that everything up to `index` is committed.
     pub fn announce(&self, index: u64) {
         self.announced.fetch_max(index, Ordering::SeqCst);
     }
 
-    /// Called for a read index that another member is given: it waits until it has heard that so much is committed.
+    /// Records a read index returned to another member, which now waits to learn that the index is committed.
     pub fn note_awaited(&self, index: u64) {
         self.awaited.send_if_modified(|awaited| {
             let higher = index > *awaited;
@@ -41,7 +41,7 @@ impl CommitTracker {
         });
     }
 
-    /// Follows the highest of those.
+    /// Subscribes to the highest index passed to [`note_awaited`](Self::note_awaited).
     pub fn awaited(&self) -> watch::Receiver<u64> {
         self.awaited.subscribe()
     }
@@ -54,33 +54,34 @@ impl CommitTracker {
         }
     }
 
-    /// Called for what a leader says is committed, before its entries are appended.
+    /// Records a leader's commit index, before the entries of the same request are appended.
     pub fn leader_committed(&self, committed: u64) {
         self.leader_commit.fetch_max(committed + 1, Ordering::SeqCst);
     }
 
-    /// Whether a log that ends at `last` has everything that leaders have said here is committed; not before one has
-    /// spoken. A member that came back to a group that it had left does not, until it has caught up: what its first
-    /// life had acknowledged is missing from its log.
+    /// Whether a log that ends at `last` reaches every commit index received from a leader. False until one is
+    /// received. Also false for a rejoined member until it has caught up, because its log lacks the entries that it
+    /// acknowledged before it left.
     pub fn is_complete(&self, last: u64) -> bool {
         (1..=last + 1).contains(&self.leader_commit.load(Ordering::SeqCst))
     }
 
-    /// Called for memberships that are appended, before anybody can count them as held here.
+    /// Records an appended membership. Must be called before the entry can be counted as replicated on this member.
     pub fn membership_appended(&self, at: Position) {
         *self.membership.lock() = Some(at);
     }
 
-    /// Whether a membership that stands at `known` in the log is the newest that was appended here. One that was cut off
-    /// again counts until there is a newer one.
+    /// Whether the membership at log position `known` is the newest one appended. A truncated membership still counts
+    /// until a newer one is appended.
     pub fn is_newest_membership(&self, known: Position) -> bool {
         self.membership.lock().is_none_or(|newest| newest <= known)
     }
 
-    /// The read index of `leader`, this member, in `term`: nothing that anybody has been shown lies behind it. `None`
-    /// if it has appended nothing as that leader since its start: then it does not lead, or does not know enough yet.
+    /// The read index of this member, `leader`, in `term`: no entry that anyone has observed is above it. `None` if the
+    /// member has appended nothing under that leadership since startup, in which case it is not the leader or does not
+    /// know enough yet.
     ///
-    /// Of use only together with a proof that, after the question came, nobody else had been elected.
+    /// The index is valid only together with proof that no other leader had been elected when the read arrived.
     pub fn read_index(&self, term: u64, leader: NodeId) -> Option<u64> {
         match *self.leadership.lock() {
             Some((newest, first)) if newest == (term, leader) => Some(self.announced.load(Ordering::SeqCst).max(first)),

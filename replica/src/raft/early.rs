@@ -1,4 +1,4 @@
-//! Answering when the leader's own log has an entry: who waits for which request, and the log's word that it is on disk.
+//! Acknowledges a request as soon as its entry is durable in the leader's own log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,29 +10,29 @@ use tokio::sync::oneshot;
 
 use crate::index::command::Envelope;
 
-/// Requests that want an answer before commit. Cheap to clone; all clones are one.
+/// The requests that are waiting for an acknowledgement before commit. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Early {
     waiting: Arc<Mutex<HashMap<RequestId, oneshot::Sender<u64>>>>,
-    /// Where the last entry stands that is no client's write: it may change what writes behind it come to.
+    /// The index of the last entry that is not a client write. Such an entry may change the outcome of later writes.
     change: Arc<AtomicU64>,
 }
 
-/// One waiting request; forgotten when dropped.
+/// A waiting request, which is unregistered on drop.
 pub struct Waiting {
     early: Early,
     request: RequestId,
-    /// Answers with the log index once the entry is on this node's disk.
+    /// Receives the log index once the entry is on this node's disk.
     pub durable: oneshot::Receiver<u64>,
 }
 
 impl Early {
-    /// Of a log that ends at `last`; what stands in it is not looked at.
+    /// Starts with a log that ends at `last`. Existing entries are not inspected, so they all count as changes.
     pub fn new(last: u64) -> Self {
         Self { waiting: Arc::default(), change: Arc::new(AtomicU64::new(last)) }
     }
 
-    /// Whether no entry on disk beyond `applied` changes what a write comes to.
+    /// Whether no durable entry after `applied` can change the outcome of a write.
     pub fn is_settled(&self, applied: u64) -> bool {
         self.change.load(Ordering::Acquire) <= applied
     }
@@ -44,7 +44,7 @@ impl Early {
         Waiting { early: self.clone(), request, durable }
     }
 
-    /// The log has synced these entries (index and payload).
+    /// Notifies the requests whose entries, given as index and payload, the log has just synced.
     pub fn synced<'a>(&self, entries: impl Iterator<Item = (u64, &'a [u8])>) {
         for (index, payload) in entries {
             let Some((request, write)) = Envelope::peek(payload) else { continue };
@@ -53,7 +53,7 @@ impl Early {
             }
             let Some(request) = request else { continue };
             if let Some(sender) = self.waiting.lock().remove(&request) {
-                // The receiver may have left.
+                // The receiver may have been dropped.
                 let _ = sender.send(index);
             }
         }

@@ -1,8 +1,8 @@
-//! openraft's log storage over the node's write-ahead log; no decisions of its own.
+//! Implements openraft's log storage on the node's write-ahead log. It makes no decisions of its own.
 //!
-//! `append` returns once the entries are readable and reports them from the log's writer after the fdatasync.
-//! `save_vote` and `truncate_after` return durable; `purge` and `save_committed` take their place in the order of
-//! writes. Reads that need a file run on a lane, so that they never block a task.
+//! `append` returns once the entries are readable, and the log writer reports them as flushed after the fdatasync.
+//! `save_vote` and `truncate_after` are durable when they return; `purge` and `save_committed` are queued in order with
+//! other writes. Reads from disk run on a lane, so that they never block a task.
 
 use std::fmt::Debug;
 use std::io;
@@ -19,10 +19,10 @@ use crate::file::Lane;
 use crate::log::GroupLog;
 use crate::node::format::Format;
 
-/// What one batch of entries for a follower holds at most, in bytes of payload.
+/// The maximum payload of one batch of entries for a follower, in bytes.
 const READ_BYTES: usize = 4 << 20;
 
-/// One group's log as openraft wants it. Writer and reader at once; cheap to clone.
+/// One group's log behind openraft's writer and reader traits. Cheap to clone.
 #[derive(Clone)]
 pub struct LogStore {
     log: GroupLog,
@@ -31,22 +31,23 @@ pub struct LogStore {
     lane: Lane,
 }
 
-/// Told of entries that have just become durable here: index and payload, in order.
+/// Called with the index and payload of entries that have just become durable, in log order.
 pub type DurableListener = Arc<dyn Fn(&[(u64, Bytes)]) + Send + Sync>;
 
 impl LogStore {
-    /// Reads from files run on `lane`; `commits` is told what is appended, `format` what that needs.
+    /// Reads from disk run on `lane`. Appended entries are reported to `commits`, and the format version that they
+    /// require to `format`.
     pub fn new(log: GroupLog, commits: Arc<CommitTracker>, format: Arc<Format>, lane: Lane) -> Self {
         Self { log, commits, format, lane }
     }
 
-    /// The log below.
+    /// The underlying group log.
     pub fn log(&self) -> &GroupLog {
         &self.log
     }
 
-    /// Has `listener` told of this group's entries right after their fdatasync, before openraft is. It runs on the
-    /// log's writer and must not block.
+    /// Registers `listener` to be called with this group's entries right after their fdatasync, before openraft is
+    /// notified. It runs on the log writer and must not block.
     pub fn set_durable_listener(&self, listener: DurableListener) {
         self.log.set_durable_listener(Arc::new(move |entries| {
             let told = entries.iter().map(|entry| (entry.position.index, entry.payload.clone()));
@@ -134,7 +135,8 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    /// Durable on return: a snapshot that replaces what was cut goes to other files and may be durable first.
+    /// Durable on return, because a snapshot that replaces the truncated entries goes to other files and could
+    /// otherwise become durable first.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         self.log.truncate_after(last_log_id.as_ref().map(types::position));
         self.log.flushed().await

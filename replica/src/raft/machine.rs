@@ -16,15 +16,15 @@ use crate::file::Lane;
 use crate::index::{Applied, Effects, Entry, Index, IndexError, IndexSnapshot, Installer};
 use crate::node::format::Format;
 
-/// What a snapshot is made of: a frozen view to send, or rows received and not yet in force.
+/// The content of a snapshot: a frozen view to send, or received rows that are not yet active.
 pub enum SnapshotData {
-    /// Of this node's own index.
+    /// A view of this node's own index.
     Frozen(IndexSnapshot),
-    /// From the leader; rows are in the engine beside the ones in force.
+    /// Rows received from the leader, staged in the engine next to the active ones.
     Received(Box<Installer>),
 }
 
-/// Told what an applied entry, by its log index, changed outside the index.
+/// Called with the log index of an applied entry and its effects outside the index.
 pub type OnEffects = Arc<dyn Fn(u64, Effects) + Send + Sync>;
 
 /// One group's state machine.
@@ -38,8 +38,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The machine over `index`; `applied` follows its applied log index, and `commits` knows of it before. `format` is
-    /// told what the rows of snapshots need. The disk is waited for on `syncs`.
+    /// Creates the state machine over `index`. `applied` follows the applied log index, and `commits` is updated before
+    /// it. The format version that snapshot rows require is reported to `format`. Disk syncs run on `syncs`.
     pub fn new(
         index: Index,
         applied: watch::Sender<u64>,
@@ -98,7 +98,8 @@ impl RaftStateMachine<Types> for Machine {
                 yield_now().await;
             }
             let (outcome, effects) = self.index.apply(position, what).map_err(io_error)?;
-            // Before it counts as applied: who sees the index must see what is missing for it.
+            // Report effects before the entry counts as applied: a reader that sees the index must also see which blobs
+            // are missing for it.
             if !effects.is_empty() {
                 (self.on_effects)(position.index, effects);
             }
@@ -119,7 +120,7 @@ impl RaftStateMachine<Types> for Machine {
             self.format.need(installer.form().into())?;
             let applied = installer.finish().map_err(io_error)?;
             if applied.position.map(types::log_id) != meta.last_log_id {
-                return Err(io::Error::other("the snapshot is not the one that was announced"));
+                return Err(io::Error::other("the snapshot's last log id does not match its metadata"));
             }
             (self.on_effects)(applied.position.map_or(0, |position| position.index), Effects::everything());
             self.publish();
@@ -149,7 +150,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
         let frozen = self.frozen.take().unwrap_or_else(|| self.index.snapshot());
-        // The log may be purged up to a snapshot: what is in it must survive a power cut first.
+        // The log may be purged up to a snapshot, so its content must be durable first.
         let index = self.index.clone();
         self.syncs.run(move || index.persist()).await.map_err(io_error)?;
         let meta = meta(frozen.applied())?;

@@ -1,4 +1,4 @@
-//! What Raft members send each other, in our own words: postcard heads, entry payloads as raw bytes behind them.
+//! The wire format of Raft messages: a postcard head, followed by the entry payloads as raw bytes.
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::error::CallError;
@@ -24,20 +24,19 @@ pub const ROUND: &str = "/raft/round";
 /// Entries, or a heartbeat. The payload holds the entries' bytes back to back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
-    /// The group.
     pub group: GroupId,
     /// The leader's vote.
     pub ballot: Ballot,
-    /// The entry before the first.
+    /// The entry that precedes the first one in `entries`.
     pub previous: Option<Position>,
-    /// What the leader has committed.
+    /// The leader's commit position.
     pub committed: Option<Position>,
-    /// Place and length in bytes of each entry.
+    /// The position and length in bytes of each entry.
     pub entries: Vec<(Position, u32)>,
 }
 
 impl Append {
-    /// Our form of openraft's request, and the payload.
+    /// Converts openraft's request into a head and a payload.
     pub fn new(group: GroupId, request: &AppendEntriesRequest<Types>) -> (Self, Bytes) {
         let entries: Vec<LogEntry> = request.entries.iter().map(types::log_entry).collect();
         let head = Self {
@@ -59,13 +58,13 @@ impl Append {
         (head, payload)
     }
 
-    /// openraft's request. The entries share `payload`.
+    /// Converts back to openraft's request. The entries share the memory of `payload`.
     pub fn request(self, mut payload: Bytes) -> Result<AppendEntriesRequest<Types>, CallError> {
         let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };
         let mut entries = Vec::with_capacity(self.entries.len());
         for (position, len) in self.entries {
             if payload.len() < len as usize {
-                return Err(malformed("fewer bytes than the entries announce"));
+                return Err(malformed("the payload is shorter than the declared entry lengths"));
             }
             let entry = LogEntry { position, payload: payload.split_to(len as usize) };
             entries.push(types::entry(entry).map_err(|error| malformed(&error.to_string()))?);
@@ -79,14 +78,14 @@ impl Append {
     }
 }
 
-/// The answer to [`Append`].
+/// The response to [`Append`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Appended {
-    /// All are on disk.
+    /// All entries are on disk.
     Success,
-    /// Those up to here are.
+    /// The entries up to this position are on disk.
     Partial(Option<Position>),
-    /// The entry before the first is not here.
+    /// The follower's log does not contain the preceding entry.
     Conflict,
     /// This member knows a higher vote.
     HigherVote(Ballot),
@@ -114,23 +113,22 @@ impl From<Appended> for AppendEntriesResponse<Types> {
     }
 }
 
-/// Asks for a vote, or whether there would be one.
+/// A vote or pre-vote request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteAsk {
-    /// The group.
     pub group: GroupId,
-    /// Pre-Vote: only asks, changes nothing.
+    /// Whether this is a pre-vote, which changes no state.
     pub pre: bool,
     /// The candidate's vote.
     pub ballot: Ballot,
     /// The candidate's last entry.
     pub last: Option<Position>,
-    /// The leader has handed over: do not wait for its lease.
+    /// The election follows a leader transfer, so voters do not wait for the leader's lease to expire.
     pub transfer: bool,
 }
 
 impl VoteAsk {
-    /// Our form of openraft's request.
+    /// Converts from openraft's request.
     pub fn new(group: GroupId, pre: bool, request: &VoteRequest<Types>) -> Self {
         Self {
             group,
@@ -141,7 +139,7 @@ impl VoteAsk {
         }
     }
 
-    /// openraft's request.
+    /// Converts to openraft's request.
     pub fn request(&self) -> VoteRequest<Types> {
         let mut request = VoteRequest::new(types::vote(self.ballot), self.last.map(types::log_id));
         request.leadership_transfer = self.transfer;
@@ -149,12 +147,11 @@ impl VoteAsk {
     }
 }
 
-/// The answer to [`VoteAsk`].
+/// The response to [`VoteAsk`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoteAnswer {
     /// The highest vote that this member knows.
     pub ballot: Ballot,
-    /// Whether it is granted.
     pub granted: bool,
     /// This member's last entry.
     pub last: Option<Position>,
@@ -180,33 +177,31 @@ impl From<VoteAnswer> for VoteResponse<Types> {
 /// [`Ballot`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotHead {
-    /// The group.
     pub group: GroupId,
     /// The leader's vote.
     pub ballot: Ballot,
-    /// The last entry whose effects are in it.
+    /// The last entry that the snapshot includes.
     pub applied: Position,
-    /// The membership as of then ([`types::Members`]).
+    /// The membership at that entry ([`types::Members`]).
     pub members: Bytes,
-    /// The rolling state hash as of then.
+    /// The rolling state hash at that entry.
     pub hash: u64,
 }
 
-/// Hands over the leadership. Answered with `()`.
+/// A leader transfer request. The response is `()`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transfer {
-    /// The group.
     pub group: GroupId,
     /// The leader's vote.
     pub ballot: Ballot,
-    /// Who is to lead.
+    /// The intended new leader.
     pub to: NodeId,
     /// The leader's last entry.
     pub last: Option<Position>,
 }
 
 impl Transfer {
-    /// Our form of openraft's request.
+    /// Converts from openraft's request.
     pub fn new(group: GroupId, request: &TransferLeaderRequest<Types>) -> Self {
         Self {
             group,
@@ -216,49 +211,47 @@ impl Transfer {
         }
     }
 
-    /// openraft's request.
+    /// Converts to openraft's request.
     pub fn request(&self) -> TransferLeaderRequest<Types> {
         TransferLeaderRequest::new(types::vote(self.ballot), self.to.0, self.last.map(types::log_id))
     }
 }
 
-/// What a node asks of another about groups that both are members of, for reads. Answered with one [`RoundAnswer`] for
-/// each question, in order.
+/// A batch of read confirmation queries about groups that both nodes are members of. The response has one
+/// [`RoundAnswer`] for each query, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundAsk {
-    /// Who asks.
     pub from: NodeId,
-    /// One for each group.
+    /// One query for each group.
     pub questions: Vec<RoundQuestion>,
 }
 
-/// "I have voted for `leader` in `term` and for nobody since: and you?"
+/// Asks whether the receiver's latest vote is also for `leader` in `term`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundQuestion {
-    /// The group.
     pub group: GroupId,
-    /// The asker's term.
+    /// The sender's term.
     pub term: u64,
-    /// Whom it holds for that term's leader.
+    /// The node that the sender considers the leader of that term.
     pub leader: NodeId,
 }
 
-/// The answer to a [`RoundQuestion`].
+/// The response to a [`RoundQuestion`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoundAnswer {
-    /// Another vote, no member, or nothing that can be said in time.
+    /// The receiver has a different vote, is not a member, or could not respond in time.
     No,
-    /// So have I, and this is what my log holds.
+    /// The receiver has the same vote, and reports the extent of its log.
     Same(Extent),
-    /// That leader is me, a majority stands behind me, and this is the read index.
+    /// The receiver is that leader, has confirmed its quorum, and returns the read index.
     Index(u64),
 }
 
-/// How far a member's log goes, and whom it counts with.
+/// How far a member's log reaches, and which membership it uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extent {
     /// The last log index, committed or not.
     pub last: u64,
-    /// Where the newest membership stands; `None` while that is not certain.
+    /// The log position of the newest membership; `None` while that is uncertain.
     pub members: Option<Position>,
 }

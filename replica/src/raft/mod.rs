@@ -1,5 +1,5 @@
-//! Adapters to openraft, which alone decides what is committed. [`types`] fixes the type configuration and is the one home of conversions between
-//! openraft's types and our own persisted and transmitted forms.
+//! Adapters to openraft, which alone decides what is committed. [`types`] declares the type configuration and holds all
+//! conversions between openraft's types and our own storage and wire formats.
 
 pub mod commit_tracker;
 pub mod early;

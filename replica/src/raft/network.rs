@@ -1,4 +1,5 @@
-//! openraft's network over our transport: our messages, a deadline on each, kept-alive authenticated connections.
+//! Implements openraft's network on our transport: our own messages, each with a deadline, over persistent
+//! authenticated connections.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -33,29 +34,28 @@ use super::piggyback::piggyback;
 use super::types::{self, Types, Vote};
 use crate::peers::Peers;
 
-/// Entries may wait for a follower's disk; openraft's own limit is the heartbeat interval, too short for 4 MiB and a
-/// sync.
+/// Timeout for appending entries, which may wait for the follower's disk. openraft's own timeout is the heartbeat
+/// interval, which is too short for 4 MiB and a sync.
 const ENTRIES_WITHIN: Duration = Duration::from_millis(2500);
-/// A receiver that does not take a chunk of a snapshot for so long, or does not install it, is given up: until then
-/// nothing is replicated to it.
+/// A snapshot transfer is aborted if the receiver accepts no chunk for this long. Nothing is replicated to the receiver
+/// in the meantime.
 const SNAPSHOT_PROGRESS: Duration = Duration::from_secs(10);
-/// Once all chunks are sent, the receiver has so long to put them in force.
+/// How long the receiver has to install a snapshot after all chunks are sent.
 const SNAPSHOT_INSTALL: Duration = Duration::from_secs(300);
-/// No transfer takes longer; what watches it is its progress.
+/// Overall timeout of a snapshot transfer. Stalls are detected earlier, by the progress timeout.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
-/// Makes connections of one group's members.
+/// Creates connections to the members of one group.
 #[derive(Clone)]
 pub struct Network {
-    /// The group.
     pub group: GroupId,
     /// Shared by all groups.
     pub client: Client,
-    /// Where the nodes are.
+    /// The addresses of the nodes.
     pub peers: Peers,
-    /// Told what others are told.
+    /// Records the commit indexes that are sent to followers.
     pub commits: Arc<CommitTracker>,
-    /// Whether the map shows a shard.
+    /// Whether the shard map contains a given shard.
     pub shown: Arc<dyn Fn(GroupId) -> bool + Send + Sync>,
 }
 
@@ -67,7 +67,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// Until when a transfer must have moved on.
+/// The deadline for the next progress of a snapshot transfer.
 #[derive(Clone)]
 struct Progress(Arc<Mutex<Instant>>);
 
@@ -86,7 +86,7 @@ impl Progress {
         *self.0.lock() = Instant::now() + SNAPSHOT_INSTALL;
     }
 
-    /// Resolves once nothing has moved for too long.
+    /// Resolves once the transfer has made no progress for too long.
     async fn stalled(&self) {
         loop {
             let due = *self.0.lock();
@@ -98,7 +98,7 @@ impl Progress {
     }
 }
 
-/// From this member to one other.
+/// The connection from this member to another one.
 pub struct Link {
     network: Network,
     to: NodeId,
@@ -122,7 +122,7 @@ impl Link {
     }
 }
 
-/// A member that cannot be reached is left alone for a while; everything else is tried again at once.
+/// openraft backs off from an unreachable member, and retries all other errors immediately.
 fn rpc_error(error: CallError) -> RPCError<Types> {
     match error {
         CallError::Unreachable { .. } | CallError::NotHosted | CallError::Unavailable { .. } => {
@@ -201,13 +201,14 @@ impl RaftNetworkV2<Types> for Link {
         let progress = Progress::default();
         let sending = async {
             let SnapshotData::Frozen(frozen) = snapshot.snapshot else {
-                return Err(CallError::Malformed { reason: "a received snapshot is not sent on".to_owned() });
+                return Err(CallError::Malformed { reason: "a received snapshot cannot be forwarded".to_owned() });
             };
-            // Whoever has this one can make no second shard of what it had: a majority has to have that before.
+            // A node that installs this snapshot skips the split and cannot create the child shard from its own rows. A
+            // majority must have the child first.
             let lineage =
                 frozen.reader().lineage().map_err(|error| CallError::Unavailable { reason: error.to_string() })?;
             if let Some(child) = lineage.child.filter(|child| !(self.network.shown)(*child)) {
-                let reason = format!("shard {child} was split off a moment ago");
+                let reason = format!("shard {child} was just split off and is not in the map yet");
                 return Err(CallError::Unreachable { reason });
             }
             let applied = frozen.applied();
@@ -246,7 +247,7 @@ impl RaftNetworkV2<Types> for Link {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             () = progress.stalled() => {
-                let error = CallError::Unknown { reason: "the snapshot does not move on".to_owned() };
+                let error = CallError::Unknown { reason: "the snapshot transfer stalled".to_owned() };
                 Err(StreamingError::Network(NetworkError::new(&error)))
             }
             sent = sending => match sent {

@@ -1,8 +1,8 @@
-//! What is committed travels with the next entries. openraft tells each follower of each commit at once, in a request of its own
-//! if it has no entries: half of all requests of a group whose writes come one by one.
+//! Piggybacks the commit index on the next entries. openraft notifies each follower of each commit immediately, in a
+//! separate request if it has no entries to send. With sequential writes, those are half of a group's requests.
 //!
-//! So a group that is written to all the time holds such a request back for a moment, unless a read waits for it. A later
-//! request of the same stream says all that it does, and openraft takes the answer for both.
+//! A busy group therefore delays such a request briefly, unless a read is waiting for it. A later request on the same
+//! stream supersedes it, and openraft accepts the response for both.
 
 use std::time::Duration;
 
@@ -14,14 +14,15 @@ use tokio::time::{Instant, sleep_until};
 
 use super::types::Types;
 
-/// A follower hears of a commit so much later at most.
+/// The maximum delay of a commit notification.
 const HOLD: Duration = Duration::from_millis(5);
-/// More entries are expected where the last ones came no further apart.
+/// More entries are expected if the last ones were at most this far apart.
 const BUSY: Duration = Duration::from_millis(20);
 
 type Request = AppendEntriesRequest<Types>;
 
-/// The `requests` for one follower, as far as they are sent. `awaited` is the highest index that a read there may wait for.
+/// Filters the `requests` for one follower down to those that must be sent. `awaited` is the highest index that a read
+/// on a follower may be waiting for.
 pub fn piggyback<S>(requests: S, awaited: watch::Receiver<u64>) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,
@@ -33,9 +34,9 @@ where
 struct Sender<S> {
     requests: Fuse<S>,
     awaited: watch::Receiver<u64>,
-    /// What the follower was told is committed.
+    /// The commit index last sent to the follower.
     told: u64,
-    /// When it was last sent entries.
+    /// When entries were last sent to the follower.
     entries_at: Option<Instant>,
     busy: bool,
 }
@@ -77,14 +78,15 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// At which millisecond, the entry that a request brings, and what it says is committed.
+    /// The time in milliseconds, the entry that a request carries, and its commit index.
     type Step = (u64, Option<u64>, u64);
 
     fn at(index: u64) -> LogId {
         log_id(Position { term: 1, node: NodeId(1), index })
     }
 
-    /// What is sent of `made`, where a `read` is given an index at some millisecond. The stream ends `idle` behind the last one.
+    /// Returns the requests of `made` that are sent. `read` is the time and index of a read, if any. The stream ends
+    /// `idle` after the last request.
     async fn sent(made: &'static [Step], read: Option<(u64, u64)>, idle: Duration) -> Vec<Step> {
         let ((requests, stream), (awaited, hears), began) = (mpsc::unbounded(), watch::channel(0), Instant::now());
         tokio::spawn(async move {

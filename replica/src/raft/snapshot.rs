@@ -1,4 +1,5 @@
-//! Receiving a snapshot: rows go into the engine beside those in force, and replace them in one step when all are there.
+//! Receives a snapshot. Its rows are staged in the engine next to the active ones, and replace them atomically once all
+//! have arrived.
 
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ use super::types::{self, Members, Types};
 use crate::node::Host;
 use crate::position::Ballot;
 
-/// A sender that is silent for so long is given up.
+/// The transfer is aborted if the sender sends nothing for this long.
 const PROGRESS: Duration = Duration::from_secs(5);
-/// The longest chunk of rows.
+/// The maximum size of a chunk of rows, in bytes.
 const CHUNK_MAX: usize = 64 << 20;
 
-/// Receives a snapshot and installs it. Answers with the highest vote known here.
+/// Receives and installs a snapshot. Returns the highest vote that this member knows.
 pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<Ballot, CallError> {
     let unavailable = |error: &dyn std::fmt::Display| CallError::Unavailable { reason: error.to_string() };
     let group = host.group(head.group)?;
@@ -40,7 +41,7 @@ pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<B
         while buffer.len() >= 4 {
             let len = u32::from_le_bytes(buffer[..4].try_into().expect("4 bytes")) as usize;
             if len > CHUNK_MAX {
-                return Err(CallError::Malformed { reason: "a chunk of rows of impossible length".to_owned() });
+                return Err(CallError::Malformed { reason: "a snapshot chunk exceeds the size limit".to_owned() });
             }
             if buffer.len() < 4 + len {
                 break;
@@ -51,7 +52,7 @@ pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<B
         }
     }
     if !buffer.is_empty() {
-        return Err(CallError::Malformed { reason: "the snapshot ends within a chunk".to_owned() });
+        return Err(CallError::Malformed { reason: "the snapshot ends in a truncated chunk".to_owned() });
     }
     let snapshot = Snapshot {
         meta: openraft::alias::SnapshotMetaOf::<Types> {

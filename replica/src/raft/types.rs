@@ -1,8 +1,8 @@
-//! The type configuration, and the one home of conversions between openraft's types and what we persist and send: no
+//! The openraft type configuration, and all conversions between openraft's types and our storage and wire formats. No
 //! openraft type reaches a file or a socket.
 //!
 //! A log payload is `0x00` (blank), `0xff` and a postcard [`Members`] (membership), or a command as
-//! [`Envelope`](crate::index::command::Envelope) encodes it, whose first byte is its form, 1 to 254.
+//! [`Envelope`](crate::index::command::Envelope) encodes it, whose first byte is its format version, 1 to 254.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -32,15 +32,12 @@ openraft::declare_raft_types!(
 
 /// One group's Raft.
 pub type Raft = openraft::Raft<Types, super::machine::Machine>;
-/// A log id.
 pub type LogId = LogIdOf<Types>;
-/// A vote.
 pub type Vote = VoteOf<Types>;
-/// A log entry.
 pub type Entry = openraft::alias::EntryOf<Types>;
-/// A membership and where it stands in the log.
+/// A membership and its log position.
 pub type StoredMembership = StoredMembershipOf<Types>;
-/// Who leads, by which election.
+/// Identifies a leadership by term and node.
 pub type LeaderId = CommittedLeaderIdOf<Types>;
 
 const BLANK: u8 = 0x00;
@@ -62,24 +59,23 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// A membership in our own words.
+/// The stored representation of a membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// Where it stands in the log; `None` before there is one.
+    /// The log position of the membership; `None` before the first one.
     pub position: Option<Position>,
-    /// One set of voters, or several while the group moves from one to the next.
+    /// One set of voters, or several during a joint membership change.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Everybody who gets the log: voters and learners.
+    /// All nodes that receive the log: voters and learners.
     pub nodes: BTreeSet<NodeId>,
 }
 
 impl Members {
-    /// Its bytes.
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).expect("a membership is always encodable").into()
     }
 
-    /// The membership behind `bytes`; empty bytes are none at all.
+    /// Decodes a membership. Empty input is the empty membership.
     pub fn decode(bytes: &[u8]) -> io::Result<Self> {
         if bytes.is_empty() {
             return Ok(Self::default());
@@ -88,7 +84,7 @@ impl Members {
     }
 }
 
-/// Our form of a log id.
+/// Converts openraft's log id to our representation.
 pub fn position(id: &LogId) -> Position {
     Position { term: id.leader_id.term, node: NodeId(id.leader_id.node_id), index: id.index }
 }
@@ -98,7 +94,7 @@ pub fn log_id(position: Position) -> LogId {
     LogId::new(LeaderId { term: position.term, node_id: position.node.0 }, position.index)
 }
 
-/// Our form of a vote.
+/// Converts openraft's vote to our representation.
 pub fn ballot(vote: &Vote) -> Ballot {
     Ballot { term: vote.leader_id.term, node: NodeId(vote.leader_id.node_id), committed: vote.committed }
 }
@@ -108,7 +104,7 @@ pub fn vote(ballot: Ballot) -> Vote {
     Vote::from_leader_id(LeaderId { term: ballot.term, node_id: ballot.node.0 }, ballot.committed)
 }
 
-/// Our form of a membership.
+/// Converts openraft's membership to our representation.
 pub fn members(at: Option<Position>, membership: &Membership<u64, ()>) -> Members {
     Members {
         position: at,
@@ -132,7 +128,7 @@ pub fn stored_membership(members: &Members) -> io::Result<StoredMembership> {
     Ok(StoredMembership::new(members.position.map(log_id), membership(members)?))
 }
 
-/// Our form of an entry. Commands are not copied.
+/// Converts openraft's entry to our representation, without copying commands.
 pub fn log_entry(entry: &Entry) -> LogEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => return blank(position(&entry.log_id)),
@@ -158,12 +154,12 @@ pub fn is_membership(entry: &LogEntry) -> bool {
     entry.payload.first() == Some(&MEMBERSHIP)
 }
 
-/// The [form of stored data](crate::node::format) that an entry of the log needs.
+/// The [format version](crate::node::format) that a log entry requires.
 pub fn form(entry: &LogEntry) -> u32 {
     entry.payload.first().filter(|first| **first != MEMBERSHIP).map_or(1, |form| (*form).into())
 }
 
-/// What an entry of the log is to the state machine.
+/// Converts a log entry to the state machine's input.
 pub fn applied(entry: &LogEntry) -> crate::index::Entry<'_> {
     match entry.payload.first() {
         Some(&BLANK) | None => crate::index::Entry::Blank,
@@ -178,7 +174,7 @@ pub fn entry(entry: LogEntry) -> io::Result<Entry> {
         Some(&BLANK) => EntryPayload::Blank,
         Some(&MEMBERSHIP) => EntryPayload::Membership(membership(&Members::decode(&entry.payload[1..])?)?),
         Some(_) => EntryPayload::Normal(Proposal(entry.payload)),
-        None => return Err(io::Error::new(io::ErrorKind::InvalidData, "a log entry without payload")),
+        None => return Err(io::Error::new(io::ErrorKind::InvalidData, "log entry has no payload")),
     };
     Ok(Entry::new(log_id(entry.position), payload))
 }

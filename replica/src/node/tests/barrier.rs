@@ -51,7 +51,7 @@ async fn a_blob_that_misses_a_newcomer_resets_the_barrier() {
     assert_eq!(barrier().await, first, "that blob is on the newcomer and on a majority of the new voters");
     assert!(leader.admit(&counted(&stand, &[1, 2, 3])).await.unwrap().is_some(), "no write is refused for a barrier");
     assert!(barrier().await.index > first.index);
-    assert_eq!(leader.change_voters(first).await, Err("a write has reset the barrier".to_owned()));
+    assert_eq!(leader.change_voters(first).await, Err("a concurrent write reset the barrier".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
