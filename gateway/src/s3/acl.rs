@@ -1,5 +1,5 @@
-//! GetBucketAcl, PutBucketAcl, GetObjectAcl, PutObjectAcl. Where a bucket's ownership lets no list count, its owner's full
-//! control is the only one.
+//! GetBucketAcl, PutBucketAcl, GetObjectAcl and PutObjectAcl. If the bucket's Object Ownership setting disables ACLs,
+//! the only grant is full control for the bucket owner.
 
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::{BucketChange, Document};
@@ -19,7 +19,6 @@ use super::request::version;
 use crate::error::of_route;
 use crate::ownership::{self, Ownership};
 
-/// GetBucketAcl
 pub async fn bucket(s3: &S3Service, req: S3Request<GetBucketAclInput>) -> S3Result<S3Response<GetBucketAclOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let list = match Ownership::of(&bucket).lists_count() {
@@ -29,7 +28,6 @@ pub async fn bucket(s3: &S3Service, req: S3Request<GetBucketAclInput>) -> S3Resu
     Ok(S3Response::new(GetBucketAclOutput { grants: Some(shown(&list)), owner: Some(owner(&bucket.owner)) }))
 }
 
-/// GetObjectAcl
 pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectAclInput>) -> S3Result<S3Response<GetObjectAclOutput>> {
     let input = &mut req.input;
     let version = version(input.version_id.as_deref())?;
@@ -46,7 +44,6 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectAclInput>) -> S3
     Ok(S3Response::new(output))
 }
 
-/// PutBucketAcl
 pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3Result<S3Response<PutBucketAclOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
@@ -69,7 +66,6 @@ pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3
     Ok(S3Response::new(PutBucketAclOutput {}))
 }
 
-/// PutObjectAcl
 pub async fn put_object(
     s3: &S3Service,
     mut req: S3Request<PutObjectAclInput>,
@@ -89,7 +85,7 @@ pub async fn put_object(
     let list = said.list(&parties)?.ok_or_else(|| s3_error!(MissingSecurityHeader))?;
     grants::allowed(&bucket, &list)?;
     let list = s3.resolve(list, &parties).await?;
-    // The version that was seen, and no later one, gets the list that its owner was asked about.
+    // Set the ACL on the version that was read and authorized, never on a newer one.
     let seen = object.summary.version().to_string();
     let subject = Subject { bucket: &input.bucket, owner: expected, key: name, version: Some(&seen) };
     let kept = Some(list).filter(|list| *list != Acl::private(parties.owner));

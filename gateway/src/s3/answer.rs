@@ -1,4 +1,4 @@
-//! From the wire's records to s3s's outputs.
+//! Converts wire records to s3s output types.
 
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::configuration::Versioning;
@@ -13,33 +13,32 @@ use super::ResponseDocument;
 use crate::header::{ACK, SEQ, moment};
 use crate::xml::writing;
 
-/// A moment, in whole seconds so that listings and headers agree.
+/// Converts Unix milliseconds to a timestamp in whole seconds, so that listings and headers agree.
 pub fn timestamp(unix_ms: u64) -> Timestamp {
     moment(unix_ms).into()
 }
 
-/// An entity tag.
 pub fn etag(text: &str) -> ETag {
     ETag::Strong(text.to_owned())
 }
 
-/// An owner: access keys stand for accounts.
+/// Builds an `Owner`. Access keys take the place of accounts, so the ID is also the display name.
 pub fn owner(id: &str) -> Owner {
     Owner { id: Some(id.to_owned()), display_name: Some(id.to_owned()) }
 }
 
-/// The version id that an answer shows: none where the bucket never had versions.
+/// Returns the version ID for a response, or `None` if versioning was never enabled on the bucket.
 pub fn version_id(bucket: &Bucket, summary: &Summary) -> Option<String> {
     let shown = summary.versioned || bucket.versioning() != Versioning::Off;
     shown.then(|| summary.version().to_string())
 }
 
-/// A count or size as s3s types it.
+/// Converts a count or size to the integer type that s3s uses; `None` if it does not fit.
 pub fn int<N: TryFrom<u64>>(number: u64) -> Option<N> {
     N::try_from(number).ok()
 }
 
-/// The kind's name.
+/// Returns the value of `x-amz-checksum-type` for this kind.
 pub fn kind(kind: ChecksumKind) -> &'static str {
     match kind {
         ChecksumKind::FullObject => "FULL_OBJECT",
@@ -47,7 +46,7 @@ pub fn kind(kind: ChecksumKind) -> &'static str {
     }
 }
 
-/// Sets the one of an output's ten checksum fields that a `&Checksum` is for.
+/// Sets whichever of an output's ten checksum fields matches the algorithm of a `&Checksum`.
 macro_rules! set_checksum {
     ($output:expr, $checksum:expr) => {
         if let Some(checksum) = $checksum {
@@ -68,7 +67,7 @@ macro_rules! set_checksum {
     };
 }
 
-/// As [`set_checksum`], and the kind beside it.
+/// Like [`set_checksum`], but also sets the checksum type.
 macro_rules! set_checksum_and_kind {
     ($output:expr, $checksum:expr) => {
         if let Some(checksum) = $checksum {
@@ -104,7 +103,8 @@ macro_rules! claimed_checksums {
 
 pub(super) use {claimed_checksums, set_checksum, set_checksum_and_kind};
 
-/// An answer that names what the client did not. s3s refuses to write a name with control characters, and with it all others.
+/// Serializes a listing, which contains names that the client did not send. s3s would fail the whole response if one
+/// name contained a control character.
 pub fn listing<T: Serialize + Default>(output: T) -> S3Result<S3Response<T>> {
     let mut xml = Vec::with_capacity(4 << 10);
     let mut writer = Serializer::new(&mut xml);
@@ -114,19 +114,20 @@ pub fn listing<T: Serialize + Default>(output: T) -> S3Result<S3Response<T>> {
     Ok(response)
 }
 
-/// A key that the client gave, for a document that says it back: left out where XML cannot write it, for what was asked is done by then.
+/// Returns a key to echo in a response document, or `None` if XML cannot represent it. The operation has already
+/// succeeded at this point, so the response must not fail.
 pub fn writable(key: String) -> Option<String> {
     Some(key).filter(|key| writing::is_writable(key))
 }
 
-/// An answer to a write: its version and the mode that answered.
+/// Builds the response to a write, with headers for its sequence number and the acknowledgement mode that was used.
 pub fn written<T>(output: T, seq: Seq, ack: AckMode) -> S3Response<T> {
     let mut headers = version(seq);
     headers.insert(ACK, HeaderValue::from_static(ack.as_str()));
     S3Response::with_headers(output, headers)
 }
 
-/// An answer to a read: how far the replica had applied.
+/// Builds the response to a read, with a header for the sequence number that the replica had applied.
 pub fn read<T>(output: T, seq: Seq) -> S3Response<T> {
     S3Response::with_headers(output, version(seq))
 }

@@ -15,7 +15,7 @@ use super::list::page_size;
 use super::request::{key, modes, version};
 use crate::error::of_route;
 
-/// What the client asks for.
+/// The attributes that the client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Wanted {
     etag: bool,
@@ -66,7 +66,6 @@ fn parts(object: &Object, after: i32, limit: i32) -> GetObjectAttributesParts {
     }
 }
 
-/// GetObjectAttributes
 pub async fn object(
     s3: &S3Service,
     mut req: S3Request<GetObjectAttributesInput>,

@@ -28,28 +28,28 @@ use crate::error::of_route;
 use crate::header::PLACEMENT;
 use crate::ownership::Ownership;
 
-/// The region in which creating one's own bucket again succeeds, and which `GetBucketLocation` names by nothing.
+/// The region in which re-creating a bucket that you own succeeds, and for which `GetBucketLocation` returns an empty
+/// location.
 const CLASSIC_REGION: &str = "us-east-1";
 
-/// Buckets of one page of ListBuckets.
+/// Maximum number of buckets in one ListBuckets page.
 const PAGE_MAX: i32 = 10_000;
 
 fn placement(headers: &HeaderMap) -> S3Result<Placement> {
     match headers.get(PLACEMENT).map(|value| value.to_str()) {
         None | Some(Ok("root")) => Ok(Placement::RootDirectory),
         Some(Ok("key")) => Ok(Placement::WholeKey),
-        Some(_) => Err(s3_error!(InvalidArgument, "{PLACEMENT} is either root or key")),
+        Some(_) => Err(s3_error!(InvalidArgument, "{PLACEMENT} must be either root or key")),
     }
 }
 
-/// CreateBucket
 pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3Result<S3Response<CreateBucketOutput>> {
     let input = &mut req.input;
     let name: BucketName = input.bucket.parse().map_err(|_| s3_error!(InvalidBucketName))?;
     let placement = placement(&req.headers)?;
     let lock = input.object_lock_enabled_for_bucket == Some(true);
     if input.bucket_namespace.as_ref().is_some_and(|namespace| namespace.as_str() != BucketNamespace::GLOBAL) {
-        return Err(not_implemented("A namespace of the account's own"));
+        return Err(not_implemented("The account regional bucket namespace"));
     }
     let controls = input.object_ownership.as_ref().map(|controls| controls.as_str().parse::<Ownership>());
     let controls =
@@ -84,7 +84,7 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
     Ok(S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")), ..Default::default() }))
 }
 
-/// A list that lists' not counting makes impossible, as S3 calls it where both are asked for at once.
+/// Maps the error to the one that S3 returns when a request both sets an ACL and disables ACLs.
 fn with_ownership(error: S3Error) -> S3Error {
     match error.code() {
         S3ErrorCode::AccessControlListNotSupported => s3_error!(
@@ -95,14 +95,12 @@ fn with_ownership(error: S3Error) -> S3Error {
     }
 }
 
-/// HeadBucket
 pub async fn head(s3: &S3Service, req: S3Request<HeadBucketInput>) -> S3Result<S3Response<HeadBucketOutput>> {
     s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let region = Some(s3.config.region.clone());
     Ok(S3Response::new(HeadBucketOutput { bucket_region: region, ..Default::default() }))
 }
 
-/// ListBuckets
 pub async fn list(s3: &S3Service, req: S3Request<ListBucketsInput>) -> S3Result<S3Response<ListBucketsOutput>> {
     let call = Call::of(&req.extensions);
     let input = req.input;
@@ -160,14 +158,12 @@ fn untoken(token: &str) -> S3Result<String> {
     BucketName::try_from(name).map(String::from).map_err(|_| bad())
 }
 
-/// DeleteBucket
 pub async fn delete(s3: &S3Service, req: S3Request<DeleteBucketInput>) -> S3Result<S3Response<DeleteBucketOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     s3.router.delete_bucket(bucket.name.clone()).await.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketOutput {}))
 }
 
-/// GetBucketLocation
 pub async fn location(
     s3: &S3Service,
     req: S3Request<GetBucketLocationInput>,
@@ -178,7 +174,6 @@ pub async fn location(
     Ok(S3Response::new(GetBucketLocationOutput { location_constraint }))
 }
 
-/// GetBucketTagging
 pub async fn tagging(
     s3: &S3Service,
     req: S3Request<GetBucketTaggingInput>,
@@ -190,7 +185,6 @@ pub async fn tagging(
     Ok(S3Response::new(GetBucketTaggingOutput { tag_set: tags::to_set(&bucket.tags) }))
 }
 
-/// PutBucketTagging
 pub async fn put_tagging(
     s3: &S3Service,
     req: S3Request<PutBucketTaggingInput>,
@@ -204,7 +198,6 @@ pub async fn put_tagging(
     Ok(response)
 }
 
-/// DeleteBucketTagging
 pub async fn delete_tagging(
     s3: &S3Service,
     req: S3Request<DeleteBucketTaggingInput>,

@@ -1,4 +1,4 @@
-//! Objects whose bytes may be in the [cache](crate::cache). Their records are asked for as without it.
+//! Reads objects through the [cache](crate::cache). Only bodies are cached; metadata is always read from the shard.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use super::read::Unread;
 use crate::cache::{Body, Identity, Rest};
 
 impl S3Service {
-    /// As [`read`](Self::read). Where bytes of the object that was here last are in the cache, the record comes first, and alone.
+    /// Like [`read`](Self::read). If the cache holds bytes of the last object seen under this key, only the metadata is
+    /// fetched first, to validate them.
     pub(super) async fn read_cached(
         &self,
         headers: &HeaderMap,
@@ -35,7 +36,8 @@ impl S3Service {
                 got.body = cache.serve(found, stored, self.rest_of(bucket, &get, &got.object));
                 return Ok((range, got));
             }
-            // It was replaced. What there is now may be so again before its bytes are asked for, so all of it is.
+            // The object was replaced. It could be replaced again before its bytes are fetched, so read metadata and
+            // bytes together.
         }
         let (range, mut got) = self.read(headers, bucket, modes, get).await?;
         if let Some(body) = self.body_of(&got.object) {
@@ -45,7 +47,7 @@ impl S3Service {
         Ok((range, got))
     }
 
-    /// The body of an object, if it is worth keeping: small ones come with their records.
+    /// Identifies the object's body if it is worth caching. Small bodies arrive with their metadata anyway.
     fn body_of(&self, object: &Object) -> Option<Body> {
         let cluster = self.router.cluster().filter(|_| object.summary.size > self.config.inline_max)?;
         let (seq, etag, pieces) = (object.summary.seq, object.summary.etag.as_str(), object.detail.pieces.as_slice());
@@ -53,8 +55,9 @@ impl S3Service {
         Some(Body::new(&Identity::Here { cluster, seq, etag, pieces }, len))
     }
 
-    /// What is asked of the shard when blocks are lost. The version was judged before, and whoever has applied its write has it, unless it is gone for
-    /// all.
+    /// Builds the fallback that reads from the shard when cached blocks are lost. The conditions were already
+    /// evaluated, and any replica that has applied the version's write has the version, unless it was deleted
+    /// everywhere.
     fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object) -> Rest {
         let (router, bucket, seq) = (self.router.clone(), bucket.clone(), object.summary.seq);
         let get = GetObject { condition: Default::default(), seq: Some(seq), ..get.clone() };

@@ -1,5 +1,5 @@
-//! CompleteMultipartUpload: everything that the client says of the parts is held against what is stored, then one
-//! write makes the object.
+//! CompleteMultipartUpload: validates the client's part list against the stored parts, then creates the object with a
+//! single write.
 
 use std::sync::Arc;
 
@@ -26,22 +26,22 @@ use crate::checksum::claim::Mismatch;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 
-/// Parts of one upload.
+/// Maximum number of parts in one upload.
 const PARTS_MAX: usize = 10_000;
 
-/// A part as Complete names it.
+/// A part as listed in the request.
 struct AskedPart {
     number: u16,
     etag: String,
     checksum: Option<(ChecksumAlgorithm, String)>,
 }
 
-/// Complete as the client asks for it.
+/// A parsed CompleteMultipartUpload request.
 struct Asked {
     upload: UploadId,
     condition: WriteCondition,
     parts: Vec<AskedPart>,
-    /// Of the whole.
+    /// The checksum of the whole object.
     checksum: Option<(ChecksumAlgorithm, String)>,
     kind: Option<ChecksumKind>,
     size: Option<u64>,
@@ -69,14 +69,14 @@ fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<AskedPart>> {
     if !parts.is_sorted_by_key(|part| part.number) {
         return Err(s3_error!(InvalidPartOrder));
     }
-    // Of a part that was sent again, and is named again, the last counts.
+    // If a part was uploaded again and is listed twice, the last entry wins.
     parts.reverse();
     parts.dedup_by_key(|part| part.number);
     parts.reverse();
     Ok(parts)
 }
 
-/// What is to be committed when everything that the client says of the parts holds.
+/// Validates the requested parts against the stored ones and returns the ETag and checksum to commit.
 fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Option<Checksum>)> {
     let mut parts = Vec::with_capacity(asked.parts.len());
     for part in &asked.parts {
@@ -110,17 +110,17 @@ fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Op
     let sums = || parts.iter().map(|part| (part.size, part.checksum.as_ref()));
     let computed = match upload.checksum {
         Some((algorithm, kind)) => combine::whole(algorithm, kind, sums()),
-        // Parts of several algorithms, or of one that cannot be combined, make an object without a checksum.
+        // If the parts use different algorithms, or one that cannot be combined, the object has no checksum.
         None => sums().next().and_then(|(_, first)| combine::whole(first?.algorithm, ChecksumKind::FullObject, sums())),
     };
     if let (Some(asked), Some(computed)) = (asked.kind, &computed)
         && asked != computed.kind
     {
-        return Err(s3_error!(InvalidRequest, "The checksum type of the request is not that of the upload."));
+        return Err(s3_error!(InvalidRequest, "The checksum type does not match the checksum type of the upload."));
     }
     if let Some((algorithm, value)) = &asked.checksum {
         let computed = computed.as_ref().ok_or_else(|| {
-            s3_error!(InvalidRequest, "The parts have no checksums from which that of the object could be computed.")
+            s3_error!(InvalidRequest, "The object checksum cannot be computed from the checksums of its parts.")
         })?;
         if computed.algorithm != *algorithm {
             return Err(type_mismatch(computed.algorithm, *algorithm));
@@ -135,7 +135,7 @@ fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Op
     Ok((etag, computed))
 }
 
-/// All parts of an upload, ascending.
+/// Lists all parts of an upload in ascending order.
 pub(super) async fn all_parts(
     router: &Router,
     bucket: &Bucket,
@@ -154,8 +154,8 @@ pub(super) async fn all_parts(
     }
 }
 
-/// Checks and commits. An upload that is gone is asked for all the same: the shard remembers which ones it completed,
-/// and a repetition gets the first answer.
+/// Validates and commits the upload. The write is sent even if the upload no longer exists: the shard remembers which
+/// uploads it completed, so a retry gets the original response.
 async fn finish(
     router: Router,
     bucket: Arc<Bucket>,
@@ -167,7 +167,7 @@ async fn finish(
     let (etag, checksum) = match all_parts(&router, &bucket, &key, asked.upload).await {
         Ok((upload, stored)) => {
             let planned = plan(&upload, &stored, &asked)?;
-            // Ascending, as they were found to be.
+            // `asked_parts` has verified that the parts are in ascending order.
             let chosen = |part: &&Part| asked.parts.binary_search_by_key(&part.number, |asked| asked.number).is_ok();
             let size = stored.iter().filter(chosen).map(|part| part.size).sum();
             expires = Expires::of(&bucket, size, &upload.attributes.tags);
@@ -192,7 +192,6 @@ async fn finish(
     Ok((router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await.map_err(of_route)?, seal, expires))
 }
 
-/// CompleteMultipartUpload
 pub async fn upload(
     s3: &S3Service,
     mut req: S3Request<CompleteMultipartUploadInput>,
@@ -211,15 +210,15 @@ pub async fn upload(
             .mpu_object_size
             .map(u64::try_from)
             .transpose()
-            .map_err(|_| s3_error!(InvalidArgument, "A size must not be negative"))?,
+            .map_err(|_| s3_error!(InvalidArgument, "The object size must not be negative"))?,
     };
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    // A client that leaves must not stop this half way: the work is its own task.
+    // Run in a separate task, so that a client disconnect cannot cancel the work halfway.
     let work = finish(s3.router.clone(), bucket.clone(), key.clone(), modes, asked);
     let work = s3.tasks.spawn(context::within(context::current(), work));
     let (answer, seal, expires) = work
         .await
-        .map_err(|_| RouteError::Unknown("completing an upload was interrupted".to_owned()))
+        .map_err(|_| RouteError::Unknown("CompleteMultipartUpload was interrupted".to_owned()))
         .map_err(of_route)??;
     let WriteOutcome::Stored { seq, etag: tag, checksum, version, modified_ms } = &answer.outcome else {
         return Err(unexpected(&answer));
@@ -240,7 +239,7 @@ pub async fn upload(
     Ok(written(output, *seq, answer.ack))
 }
 
-/// The object's URL, path style.
+/// Returns the object's path-style URL.
 pub fn location(headers: &http::HeaderMap, bucket: &str, key: &str) -> String {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let path = format!("/{bucket}/{}", Encoding::Url.name(key));

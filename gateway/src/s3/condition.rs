@@ -1,5 +1,5 @@
-//! Conditional requests: from S3's headers to the wire's conditions. RFC 9110 §13; S3 API reference, "Conditional
-//! requests".
+//! Converts S3's conditional headers to wire conditions. See RFC 9110 §13 and "Conditional requests" in the S3 API
+//! reference.
 
 use std::time::UNIX_EPOCH;
 
@@ -19,12 +19,12 @@ enum Comparison {
     Weak,
 }
 
-/// `If-Match`
+/// Parses `If-Match`, which uses strong comparison.
 pub fn if_match(condition: Option<&ETagCondition>) -> Option<ETags> {
     condition.map(|condition| tags(condition, Comparison::Strong))
 }
 
-/// `If-None-Match`
+/// Parses `If-None-Match`, which uses weak comparison.
 pub fn if_none_match(condition: Option<&ETagCondition>) -> Option<ETags> {
     condition.map(|condition| tags(condition, Comparison::Weak))
 }
@@ -38,7 +38,7 @@ fn tags(condition: &ETagCondition, comparison: Comparison) -> ETags {
     let mut weak = matches!(tag, ETag::Weak(_));
     let mut tags = Vec::new();
     for (at, piece) in tag.value().split('"').enumerate() {
-        // Pieces alternate between tags and what stands between them.
+        // The pieces alternate between tags and separators.
         if at % 2 == 1 {
             weak = piece.trim_matches([' ', '\t', ',']) == "W/";
         } else if !weak || comparison == Comparison::Weak {
@@ -48,24 +48,24 @@ fn tags(condition: &ETagCondition, comparison: Comparison) -> ETags {
     ETags::OneOf(tags)
 }
 
-/// Unix seconds.
+/// Converts to Unix seconds. Times before 1970 become 0.
 pub fn seconds(time: &Timestamp) -> u64 {
     u64::try_from(OffsetDateTime::from(time.clone()).unix_timestamp()).unwrap_or(0)
 }
 
-/// `If-Range`: which object the client has a part of. RFC 9110 §13.1.5.
+/// The `If-Range` header, which identifies the object that the client already has a part of. RFC 9110 §13.1.5.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IfRange {
-    /// That with this entity tag.
+    /// The object with this ETag.
     Tag(String),
-    /// That of this moment, Unix seconds.
+    /// The object that was last modified at this time, in Unix seconds.
     Modified(u64),
-    /// None that could be told from others: a weak tag, or no tag at all.
+    /// A weak ETag or an invalid value, which matches no object.
     Unknown,
 }
 
 impl IfRange {
-    /// What the header says, if it is there.
+    /// Parses the header, if present.
     pub fn of(headers: &HeaderMap) -> Option<Self> {
         let text = headers.get(header::IF_RANGE)?.to_str().unwrap_or_default().trim();
         let quoted = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
@@ -86,12 +86,12 @@ impl IfRange {
     }
 }
 
-/// Of PutObject, CompleteMultipartUpload and CopyObject.
+/// Builds the condition for PutObject, CompleteMultipartUpload and CopyObject.
 pub fn of_write(matches: Option<&ETagCondition>, none_match: Option<&ETagCondition>) -> WriteCondition {
     WriteCondition { if_match: if_match(matches), if_none_match: if_none_match(none_match), ..Default::default() }
 }
 
-/// Of DeleteObject.
+/// Builds the condition for DeleteObject.
 pub fn of_delete(
     matches: Option<&ETagCondition>,
     modified: Option<&Timestamp>,
@@ -102,11 +102,11 @@ pub fn of_delete(
         if_match: if_match(matches),
         if_none_match: None,
         if_modified_at_s: modified.map(seconds),
-        if_size: size.map_err(|_| s3_error!(InvalidArgument, "A size must not be negative"))?,
+        if_size: size.map_err(|_| s3_error!(InvalidArgument, "The object size must not be negative"))?,
     })
 }
 
-/// Of GetObject, HeadObject and of the source of a copy.
+/// Builds the condition for GetObject, HeadObject and the source of a copy.
 pub fn of_read(
     matches: Option<&ETagCondition>,
     none_match: Option<&ETagCondition>,

@@ -16,10 +16,9 @@ use super::{S3Service, condition};
 use crate::call::{Call, ObjectName};
 use crate::error::of_route;
 
-/// Keys of one DeleteObjects.
+/// Maximum number of keys in one DeleteObjects request.
 const KEYS_MAX: usize = 1000;
 
-/// DeleteObject
 pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3Result<S3Response<DeleteObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
@@ -32,7 +31,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3
     let version = match named {
         Named::Current => None,
         Named::Version(version) => Some(version),
-        // It is not there: deleted already.
+        // No such version can exist, so it counts as already deleted.
         Named::Foreign => {
             let version_id = input.version_id.take();
             return Ok(S3Response::new(DeleteObjectOutput { version_id, ..Default::default() }));
@@ -59,7 +58,8 @@ fn shown(deleted: Deleted) -> DeleteObjectOutput {
     }
 }
 
-/// Refuses a batch that is empty or too long. An empty key must never delete anything, nor be passed over in silence.
+/// Rejects a batch that is empty, too long or contains an empty key. An empty key must neither delete anything nor be
+/// skipped silently.
 pub fn check_batch(objects: &[ObjectIdentifier]) -> S3Result<()> {
     match objects.is_empty() || objects.len() > KEYS_MAX || objects.iter().any(|object| object.key.is_empty()) {
         true => Err(s3_error!(MalformedXML)),
@@ -67,12 +67,12 @@ pub fn check_batch(objects: &[ObjectIdentifier]) -> S3Result<()> {
     }
 }
 
-/// An object as the audit log names it.
+/// Formats an object's name for the audit log.
 pub(super) fn audited(key: &str, version: Option<&str>) -> String {
     version.map_or_else(|| key.to_owned(), |version| format!("{key}?versionId={version}"))
 }
 
-/// The errors for the objects that the access check took out of the batch. They are noted for the audit log.
+/// Returns the errors for the objects that authorization removed from the batch, and records them for the audit log.
 pub(super) fn refusals(call: &Call) -> S3Result<Vec<Error>> {
     let refusal = |object: &ObjectName| {
         call.notes().refused_keys.push(audited(&object.key, object.version.as_deref()));
@@ -86,7 +86,6 @@ pub(super) fn refusals(call: &Call) -> S3Result<Vec<Error>> {
     Ok(call.permit()?.refused().map(refusal).collect())
 }
 
-/// DeleteObjects
 pub async fn objects(
     s3: &S3Service,
     mut req: S3Request<DeleteObjectsInput>,
@@ -152,12 +151,12 @@ pub async fn objects(
     Ok(S3Response::new(output))
 }
 
-/// What is to be asked for one object; `None` when there is nothing to delete.
+/// Builds the delete request for one object; `None` if there is nothing to delete.
 fn plan(object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     let key = key(object.key.clone())?;
     let tag = object.e_tag.clone().map(ETagCondition::ETag);
     let condition = condition::of_delete(tag.as_ref(), object.last_modified_time.as_ref(), object.size)?;
-    // Of one key among many S3 says of any version id that it is not there.
+    // In a batch, S3 reports an invalid version ID as `NoSuchVersion`.
     let named = named_version(object.version_id.as_deref().filter(|version| !version.is_empty()));
     Ok(match named.map_err(|_| no_such_version())? {
         Named::Current => Some(DeleteKey::current(key, condition)),
@@ -166,7 +165,7 @@ fn plan(object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     })
 }
 
-/// The same, after what it depends on was brought.
+/// Like [`plan`], for a bucket that is being migrated: first ingests the versions that the delete depends on.
 async fn plan_moving(moving: &Moving, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     let Some(mut one) = plan(&ObjectIdentifier { version_id: None, ..object.clone() })? else { return Ok(None) };
     one.version = match object.version_id.as_deref().filter(|id| !id.is_empty()) {
@@ -182,7 +181,7 @@ fn outcome(answer: Option<Result<Deleted, RouteError>>) -> S3Result<Deleted> {
         Some(Ok(deleted)) => Ok(deleted),
         Some(Err(RouteError::Refused(Refusal::NoSuchKey))) => Ok(Deleted::default()),
         Some(Err(error)) => Err(of_route(error)),
-        None => Err(of_route(RouteError::Unknown("a delete was not answered".to_owned()))),
+        None => Err(of_route(RouteError::Unknown("no response to a delete request".to_owned()))),
     }
 }
 

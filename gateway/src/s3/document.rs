@@ -1,4 +1,5 @@
-//! Configurations that only gateways read, kept with the bucket as XML: default encryption, CORS, website.
+//! Bucket configurations that only gateways interpret, stored with the bucket as XML: default encryption, CORS and
+//! website.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
@@ -19,12 +20,12 @@ use super::request::not_implemented;
 use super::unconfigured::Absent;
 use crate::error::of_route;
 
-/// Rules of one CORS configuration.
+/// Maximum number of rules in a CORS configuration.
 const CORS_RULES_MAX: usize = 100;
-/// Routing rules of one website configuration.
+/// Maximum number of routing rules in a website configuration.
 const ROUTING_RULES_MAX: usize = 50;
 
-/// A configuration as it is kept.
+/// Serializes a configuration to the XML that is stored.
 pub fn write(configuration: &impl Serialize) -> S3Result<String> {
     let mut xml = Vec::new();
     let written = configuration.serialize(&mut Serializer::new(&mut xml));
@@ -35,7 +36,7 @@ pub fn write(configuration: &impl Serialize) -> S3Result<String> {
 /// The inverse of [`write`].
 pub fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
     T::deserialize(&mut Deserializer::new(text.as_bytes())).map_err(|error| {
-        tracing::error!(%error, "a bucket's configuration cannot be read");
+        tracing::error!(%error, "failed to parse a stored bucket configuration; the request fails");
         s3_error!(InternalError)
     })
 }
@@ -68,14 +69,13 @@ impl S3Service {
     }
 }
 
-/// The bucket that an input is about.
+/// Extracts the bucket name and the expected owner from a request.
 macro_rules! of {
     ($req:ident) => {
         ($req.input.bucket.as_str(), $req.input.expected_bucket_owner.as_deref())
     };
 }
 
-/// PutBucketCors
 pub async fn put_cors(s3: &S3Service, req: S3Request<PutBucketCorsInput>) -> S3Result<S3Response<PutBucketCorsOutput>> {
     let configuration = &req.input.cors_configuration;
     check_cors(configuration)?;
@@ -83,7 +83,7 @@ pub async fn put_cors(s3: &S3Service, req: S3Request<PutBucketCorsInput>) -> S3R
     Ok(S3Response::new(PutBucketCorsOutput {}))
 }
 
-/// What S3 demands of rules ("CORSRule", API reference).
+/// Validates the rules as S3 does ("CORSRule" in the API reference).
 fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
     let rules = &configuration.cors_rules;
     if rules.is_empty() || rules.len() > CORS_RULES_MAX {
@@ -120,13 +120,11 @@ fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
     Ok(())
 }
 
-/// GetBucketCors
 pub async fn cors(s3: &S3Service, req: S3Request<GetBucketCorsInput>) -> S3Result<S3Response<GetBucketCorsOutput>> {
     let configuration: CORSConfiguration = s3.document(of!(req), Document::Cors, Absent::Cors).await?;
     Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(configuration.cors_rules) }))
 }
 
-/// DeleteBucketCors
 pub async fn delete_cors(
     s3: &S3Service,
     req: S3Request<DeleteBucketCorsInput>,
@@ -140,7 +138,6 @@ pub fn cors_rules(bucket: &Bucket) -> S3Result<Option<CORSConfiguration>> {
     bucket.document(Document::Cors).map(read).transpose()
 }
 
-/// PutBucketEncryption
 pub async fn put_encryption(
     s3: &S3Service,
     req: S3Request<PutBucketEncryptionInput>,
@@ -172,7 +169,6 @@ pub async fn put_encryption(
     Ok(S3Response::new(PutBucketEncryptionOutput {}))
 }
 
-/// GetBucketEncryption
 pub async fn encryption(
     s3: &S3Service,
     req: S3Request<GetBucketEncryptionInput>,
@@ -182,7 +178,6 @@ pub async fn encryption(
     Ok(S3Response::new(GetBucketEncryptionOutput { server_side_encryption_configuration: Some(configuration) }))
 }
 
-/// DeleteBucketEncryption
 pub async fn delete_encryption(
     s3: &S3Service,
     req: S3Request<DeleteBucketEncryptionInput>,
@@ -191,7 +186,7 @@ pub async fn delete_encryption(
     Ok(S3Response::new(DeleteBucketEncryptionOutput {}))
 }
 
-/// PutBucketWebsite: kept and given back; nothing here serves it.
+/// Stores the configuration so that GetBucketWebsite can return it. Holdfast does not serve websites.
 pub async fn put_website(
     s3: &S3Service,
     req: S3Request<PutBucketWebsiteInput>,
@@ -221,13 +216,12 @@ fn check_website(website: &WebsiteConfiguration) -> S3Result<()> {
             Err(s3_error!(InvalidArgument, "The IndexDocument Suffix is not well formed"))
         }
         (None, Some(_)) if website.routing_rules.as_ref().is_some_and(|rules| rules.len() > ROUTING_RULES_MAX) => {
-            Err(s3_error!(InvalidRequest, "{ROUTING_RULES_MAX} is the most routing rules of one bucket"))
+            Err(s3_error!(InvalidRequest, "The number of routing rules must not exceed {ROUTING_RULES_MAX}"))
         }
         (None, Some(_)) => Ok(()),
     }
 }
 
-/// GetBucketWebsite
 pub async fn website(
     s3: &S3Service,
     req: S3Request<GetBucketWebsiteInput>,
@@ -238,7 +232,6 @@ pub async fn website(
     Ok(S3Response::new(output))
 }
 
-/// DeleteBucketWebsite
 pub async fn delete_website(
     s3: &S3Service,
     req: S3Request<DeleteBucketWebsiteInput>,

@@ -1,7 +1,7 @@
-//! Server-side encryption: what requests ask for, what buckets ask for, and the keys that follow from it.
+//! Server-side encryption: derives an object's keys from the request headers and the bucket's configuration.
 //!
-//! SSE-S3 wraps an object's key with the cluster's key ring, SSE-C with the key that the request brings. SSE-KMS is
-//! refused: nothing here asks a key management service.
+//! SSE-S3 wraps an object's data key with the cluster's key ring, and SSE-C with the key in the request. SSE-KMS is
+//! rejected, because Holdfast has no client for a key management service.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -20,7 +20,7 @@ use crate::seal::{BadCustomerKey, CustomerKey, DataKey, SegmentKey, Unsealable};
 /// The name of the only algorithm.
 const AES256: &str = "AES256";
 
-/// The headers about a new object's encryption.
+/// The encryption headers of a request that creates an object.
 pub struct Headers<'a> {
     pub method: Option<&'a str>,
     pub kms: bool,
@@ -42,7 +42,7 @@ macro_rules! new_object {
     };
 }
 
-/// The customer's key that an input carries.
+/// Extracts the SSE-C key from a request.
 macro_rules! customer {
     ($s3:expr, $req:expr) => {
         $s3.customer(
@@ -56,7 +56,7 @@ macro_rules! customer {
     };
 }
 
-/// The customer's key that an input carries for the source of a copy.
+/// Extracts the SSE-C key of the copy source from a request.
 macro_rules! source_customer {
     ($s3:expr, $req:expr) => {
         $s3.customer(
@@ -70,7 +70,7 @@ macro_rules! source_customer {
     };
 }
 
-/// Says in an output how the object is encrypted.
+/// Sets the output fields that report how the object is encrypted.
 macro_rules! encryption_headers {
     ($output:expr, $seal:expr, $customer:expr) => {
         match ($seal.map(|seal| &seal.by), $customer) {
@@ -89,23 +89,22 @@ macro_rules! encryption_headers {
 
 pub(super) use {customer, encryption_headers, new_object, source_customer};
 
-/// The method that answers name.
+/// The encryption method that responses report.
 pub fn aes256() -> ServerSideEncryption {
     ServerSideEncryption::from_static(AES256)
 }
 
-/// What a request asks of a new object.
+/// The encryption that a request specifies for a new object.
 pub enum Wanted {
-    /// Nothing: as the bucket says.
+    /// Not specified: the bucket's default applies.
     AsBucketSays,
-    /// SSE-S3.
+    /// SSE-S3, with the cluster's key ring.
     Cluster,
-    /// SSE-C.
+    /// SSE-C, with the key from the request.
     Customer(Box<CustomerKey>),
 }
 
 impl Wanted {
-    /// The customer's key.
     pub fn customer(&self) -> Option<&CustomerKey> {
         match self {
             Self::Customer(key) => Some(key),
@@ -113,7 +112,7 @@ impl Wanted {
         }
     }
 
-    /// Whether the request itself says how.
+    /// Whether the request specifies an encryption method.
     pub fn is_said(&self) -> bool {
         !matches!(self, Self::AsBucketSays)
     }
@@ -126,7 +125,7 @@ pub enum Wrapping<'a> {
 }
 
 impl Wrapping<'_> {
-    /// Whether it is of the same kind.
+    /// Whether `by` is the same kind of encryption (SSE-S3 or SSE-C).
     pub fn is_like(&self, by: &SealedBy) -> bool {
         matches!((self, by), (Self::Cluster, SealedBy::Ring(_)) | (Self::Customer(_), SealedBy::Customer))
     }
@@ -144,7 +143,6 @@ impl NewKey {
         self.key.segment(self.seal.salt)
     }
 
-    /// The object's entity tag.
     pub fn etag(&self, md5: String) -> String {
         etag(&self.key, &self.seal.by, md5)
     }
@@ -154,7 +152,7 @@ impl NewKey {
 pub struct PartKey {
     key: DataKey,
     by: SealedBy,
-    /// Drawn for this very request.
+    /// Generated randomly for each request.
     pub salt: Salt,
 }
 
@@ -164,7 +162,6 @@ impl PartKey {
         self.key.segment(self.salt)
     }
 
-    /// The part's entity tag.
     pub fn etag(key: Option<&Self>, md5: String) -> String {
         match key {
             Some(Self { key, by, .. }) => etag(key, by, md5),
@@ -173,7 +170,7 @@ impl PartKey {
     }
 }
 
-/// The entity tag of bytes with this MD5: that itself, unless a customer's key hides it.
+/// Returns the ETag for data with this MD5. It is the MD5 itself, except with SSE-C, where the key masks it.
 pub fn etag(key: &DataKey, by: &SealedBy, md5: String) -> String {
     match by {
         SealedBy::Ring(_) => md5,
@@ -193,7 +190,7 @@ impl From<BadCustomerKey> for S3Error {
     }
 }
 
-/// What a bucket's configuration asks for.
+/// The settings in a bucket's encryption configuration.
 pub struct BucketRules {
     pub by_default: bool,
     pub customer_keys_blocked: bool,
@@ -217,7 +214,8 @@ impl BucketRules {
 }
 
 impl S3Service {
-    /// A customer's key, if the request carries one, and over a connection that keeps it secret.
+    /// Returns the request's SSE-C key, if any. Rejects a key sent over plain HTTP unless the configuration allows
+    /// that.
     pub(super) fn customer(
         &self,
         [algorithm, key, md5]: [Option<&str>; 3],
@@ -235,7 +233,7 @@ impl S3Service {
         Ok(key)
     }
 
-    /// What a request asks of a new object.
+    /// Validates the encryption headers of a request that creates an object.
     pub(super) fn wanted(&self, headers: &Headers<'_>, extensions: &Extensions) -> S3Result<Wanted> {
         let customer = self.customer([headers.algorithm, headers.key, headers.md5], extensions)?;
         match (headers.method, customer) {
@@ -261,12 +259,12 @@ impl S3Service {
         }
     }
 
-    /// How a new object in this bucket is encrypted; `None`: not at all.
+    /// Decides how a new object in this bucket is encrypted; `None` means unencrypted.
     pub(super) fn wrapping<'a>(&self, bucket: &Bucket, wanted: &'a Wanted) -> S3Result<Option<Wrapping<'a>>> {
         let rules = BucketRules::of(bucket)?;
         match wanted {
             Wanted::Customer(_) if rules.customer_keys_blocked => {
-                Err(s3_error!(AccessDenied, "The bucket blocks encryption with customers' keys (SSE-C)"))
+                Err(s3_error!(AccessDenied, "The bucket blocks encryption with customer-provided keys (SSE-C)"))
             }
             Wanted::Customer(key) => Ok(Some(Wrapping::Customer(key))),
             Wanted::Cluster => Ok(Some(Wrapping::Cluster)),
@@ -275,7 +273,6 @@ impl S3Service {
         }
     }
 
-    /// Wraps an object's key.
     pub(super) fn wrap(&self, wrapping: &Wrapping<'_>, key: &DataKey, salt: Salt) -> S3Result<Encryption> {
         match wrapping {
             Wrapping::Customer(customer) => Ok(customer.seal(key, salt, self.random.as_ref())),
@@ -286,7 +283,7 @@ impl S3Service {
         }
     }
 
-    /// A new object's key, if it is to be encrypted.
+    /// Generates a data key for a new object, if it is to be encrypted.
     pub(super) fn new_key(&self, bucket: &Bucket, wanted: &Wanted) -> S3Result<Option<NewKey>> {
         let Some(wrapping) = self.wrapping(bucket, wanted)? else { return Ok(None) };
         let key = DataKey::draw(self.random.as_ref());
@@ -294,7 +291,7 @@ impl S3Service {
         Ok(Some(NewKey { key, seal }))
     }
 
-    /// The key of a part of an upload that is sealed so.
+    /// Returns the key for a new part of an upload, if the upload is encrypted.
     pub(super) fn part_key(
         &self,
         seal: Option<&Encryption>,
@@ -305,12 +302,11 @@ impl S3Service {
         Ok(key)
     }
 
-    /// A fresh salt.
     pub(super) fn draw_salt(&self) -> Salt {
         Salt(self.random.next_u128())
     }
 
-    /// The key behind a seal, if the request may have it.
+    /// Unwraps a data key. Fails if the request's encryption parameters do not match.
     pub(super) fn unwrap(&self, seal: &Encryption, customer: Option<&CustomerKey>) -> S3Result<DataKey> {
         match (&seal.by, customer) {
             (SealedBy::Customer, Some(customer)) => customer.open(seal).map_err(|Unsealable| {
@@ -327,11 +323,11 @@ impl S3Service {
                 match opened {
                     Some(Ok(key)) => Ok(key),
                     Some(Err(error)) => {
-                        tracing::error!(key = name, %error, "an object's key cannot be unwrapped");
-                        Err(s3_error!(InternalError, "The object's key cannot be unwrapped"))
+                        tracing::error!(key = name, %error, "cannot decrypt an object: failed to unwrap its data key");
+                        Err(s3_error!(InternalError, "The data key of the object could not be decrypted"))
                     }
                     None => {
-                        tracing::error!(key = name, "an object is encrypted with a key that the key ring has not");
+                        tracing::error!(key = name, "cannot decrypt an object: its key is not in the key ring");
                         Err(s3_error!(InternalError, "The object is encrypted with a key that is not in the key ring"))
                     }
                 }
@@ -339,12 +335,13 @@ impl S3Service {
         }
     }
 
-    /// The key of an object that is read; `None` if it is not encrypted.
+    /// Returns the data key of an object; `None` if it is not encrypted.
     pub(super) fn key_of(&self, object: &Object, customer: Option<&CustomerKey>) -> S3Result<Option<DataKey>> {
         self.key_behind(object.detail.seal.as_ref(), customer)
     }
 
-    /// The key behind a seal, if there is one; a customer's key where there is none means another object.
+    /// Unwraps the data key, if there is one. An SSE-C key for an unencrypted object is an error, because the client
+    /// expects a different object.
     pub(super) fn key_behind(
         &self,
         seal: Option<&Encryption>,
@@ -362,9 +359,9 @@ fn not_applicable() -> S3Error {
     s3_error!(InvalidRequest, "The encryption parameters are not applicable to this object.")
 }
 
-/// SSE-S3 was asked for, and the cluster has no keys.
+/// The error for an SSE-S3 request to a cluster that has no encryption keys.
 pub fn no_keys() -> S3Error {
-    not_implemented("Server-side encryption without keys of the cluster (encryption-keys)")
+    not_implemented("Server-side encryption on a cluster without the encryption-keys setting")
 }
 
 #[cfg(test)]

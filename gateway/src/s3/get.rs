@@ -20,10 +20,10 @@ use crate::call::{Call, Who};
 use crate::header::http_date;
 use crate::seal;
 
-/// What S3 answers when the client named no type.
+/// The content type that S3 returns if the uploader did not set one.
 const CONTENT_TYPE: &str = "binary/octet-stream";
 
-/// Which bytes a request asks for.
+/// Converts the `Range` header or the `partNumber` parameter to the bytes to read.
 pub fn range_spec(range: Option<&Range>, part: Option<i32>) -> S3Result<RangeSpec> {
     match (range, part) {
         (Some(_), Some(_)) => {
@@ -37,7 +37,7 @@ pub fn range_spec(range: Option<&Range>, part: Option<i32>) -> S3Result<RangeSpe
     }
 }
 
-/// `Content-Range`, unless the whole object is asked for or there are no bytes that it could name.
+/// Returns the `Content-Range` value; `None` if the whole object was requested or the range is empty.
 fn content_range(asked: RangeSpec, (first, count): (u64, u64), size: u64) -> Option<String> {
     match asked {
         RangeSpec::All => None,
@@ -87,7 +87,7 @@ macro_rules! object_output {
     }};
 }
 
-/// The checksum of just the bytes that are answered: of the object, of one part, and none for other ranges.
+/// Adds the checksum that covers exactly the returned bytes: the object's or one part's. Other ranges get none.
 macro_rules! add_checksum {
     ($output:expr, $object:expr, $asked:expr, $mode:expr) => {
         if $mode.as_ref().is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED) {
@@ -99,7 +99,7 @@ macro_rules! add_checksum {
                     let checksum = part.and_then(|part| part.checksum.as_ref());
                     let whole = checksum.filter(|checksum| checksum.kind == ChecksumKind::FullObject);
                     set_checksum!($output, whole);
-                    // The kind is the object's, beside the part's value.
+                    // The value is the part's, but the checksum type is the object's.
                     if let (Some(_), Some(of_object)) = (whole, object.checksum()) {
                         $output.checksum_type = Some(ChecksumType::from_static(kind(of_object.kind)));
                     }
@@ -111,7 +111,7 @@ macro_rules! add_checksum {
     };
 }
 
-/// Reads say nothing of SSE-S3 and SSE-KMS: S3 refuses those headers there.
+/// Rejects SSE-S3 and SSE-KMS headers on a read, as S3 does.
 fn no_encryption_asked(headers: &HeaderMap) -> S3Result<()> {
     match headers.contains_key("x-amz-server-side-encryption") {
         true => {
@@ -121,7 +121,7 @@ fn no_encryption_asked(headers: &HeaderMap) -> S3Result<()> {
     }
 }
 
-/// What the `response-*` parameters of a read say.
+/// Collects the `response-*` query parameters of a read.
 macro_rules! overrides {
     ($req:expr) => {{
         let input = &$req.input;
@@ -140,14 +140,15 @@ macro_rules! overrides {
     }};
 }
 
-/// Headers that a signed request chooses for its answer. In a link that nobody signed they would let anybody say what an object is taken for.
+/// Builds the response header overrides. Only signed requests may use them; otherwise anybody could craft a link that
+/// changes how an object is interpreted.
 fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>); 6]) -> S3Result<HeaderMap> {
     let mut headers = HeaderMap::new();
     for (name, value) in asked {
         let Some(value) = value else { continue };
         let value = HeaderValue::try_from(value);
         headers
-            .insert(name, value.map_err(|_| s3_error!(InvalidArgument, "A response header cannot have this value"))?);
+            .insert(name, value.map_err(|_| s3_error!(InvalidArgument, "Invalid value for a response-* parameter"))?);
     }
     match Call::of(extensions).and_then(|call| call.who()) {
         Some(Who::Anonymous) if !headers.is_empty() => Err(s3_error!(
@@ -158,7 +159,6 @@ fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>);
     }
 }
 
-/// GetObject
 pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
     no_encryption_asked(&req.headers)?;
     let customer = customer!(s3, req)?;
@@ -196,7 +196,6 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     Ok(read(output, got.seen))
 }
 
-/// HeadObject
 pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
     no_encryption_asked(&req.headers)?;
     let customer = customer!(s3, req)?;

@@ -1,4 +1,4 @@
-//! Access control lists between requests and records: canned ones, grant headers, documents.
+//! Converts ACLs between requests and stored records: canned ACLs, grant headers and XML documents.
 
 use holdfast_wire::acl::{Acl, Grant, Grantee, Permission};
 use holdfast_wire::bucket::Bucket;
@@ -20,14 +20,14 @@ pub const EVERYBODY: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 pub const AUTHENTICATED: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
 const LOG_DELIVERY: &str = "http://acs.amazonaws.com/groups/s3/LogDelivery";
 
-/// What a request says of a list.
+/// The ways in which a request can specify an ACL.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AclRequest<'a> {
-    /// `x-amz-acl`
+    /// The `x-amz-acl` header.
     pub canned: Option<&'a str>,
-    /// `x-amz-grant-*`
+    /// The `x-amz-grant-*` headers, in the order of [`GRANTED`].
     pub headers: [Option<&'a str>; 5],
-    /// The body.
+    /// The ACL in the request body.
     pub policy: Option<&'a AccessControlPolicy>,
 }
 
@@ -35,7 +35,7 @@ pub struct AclRequest<'a> {
 const GRANTED: [Permission; 5] =
     [Permission::FullControl, Permission::Read, Permission::ReadAcp, Permission::Write, Permission::WriteAcp];
 
-/// Takes [`AclRequest`] out of an input: of one about a bucket, or of one about an object.
+/// Extracts an [`AclRequest`] from the input of a bucket or object operation.
 macro_rules! acl_request {
     (bucket $input:expr) => {
         $crate::s3::grants::acl_request!(@ $input, $input.grant_write.as_deref(), None)
@@ -62,14 +62,14 @@ macro_rules! acl_request {
 }
 pub(super) use acl_request;
 
-/// Whom a list is for.
+/// The owners that an ACL refers to.
 #[derive(Clone, Copy, Debug)]
 pub struct Parties<'a> {
-    /// Who owns what the list is about.
+    /// The owner of the bucket or object that the ACL applies to.
     pub owner: &'a str,
-    /// Who owns the bucket.
+    /// The bucket owner.
     pub bucket: &'a str,
-    /// Whether it is about an object.
+    /// Whether the ACL applies to an object.
     pub object: bool,
 }
 
@@ -78,7 +78,7 @@ impl AclRequest<'_> {
         self.headers.iter().any(Option::is_some)
     }
 
-    /// Where lists count for nothing, only what changes nothing is accepted: the owner has full control.
+    /// Checks a request to a bucket with ACLs disabled, which may only grant full control to the owner.
     pub fn changes_nothing(&self, owner: &str) -> S3Result<()> {
         let of_owner = |grant: &dto::Grant| {
             let to_owner = grant.grantee.as_ref().is_some_and(|grantee| grantee.id.as_deref() == Some(owner));
@@ -95,7 +95,7 @@ impl AclRequest<'_> {
         }
     }
 
-    /// The list that is asked for; `None`: nothing is said of one.
+    /// Returns the requested ACL; `None` if the request does not specify one.
     pub fn list(&self, parties: &Parties<'_>) -> S3Result<Option<Acl>> {
         match (self.canned, self.grants(), self.policy) {
             (None, false, None) => Ok(None),
@@ -123,7 +123,7 @@ impl AclRequest<'_> {
     }
 }
 
-/// A list that S3 has a name for. `None` of those about buckets' owners mean anything for a bucket's own.
+/// Expands a canned ACL. The `bucket-owner-*` ACLs have no effect on a bucket.
 pub fn canned(name: &str, parties: &Parties<'_>) -> S3Result<Acl> {
     let own = Acl::private(parties.owner);
     let given = |permission| match parties.object && parties.owner != parties.bucket {
@@ -137,7 +137,7 @@ pub fn canned(name: &str, parties: &Parties<'_>) -> S3Result<Acl> {
         "authenticated-read" => own.and(Grantee::Authenticated, Permission::Read),
         "bucket-owner-read" => given(Permission::Read),
         "bucket-owner-full-control" => given(Permission::FullControl),
-        "log-delivery-write" | "aws-exec-read" => return Err(not_implemented("Access lists for services of AWS")),
+        "log-delivery-write" | "aws-exec-read" => return Err(not_implemented("Granting access to AWS services")),
         _ => return Err(BadArgument::CannedAcl.into()),
     })
 }
@@ -154,7 +154,7 @@ pub const CANNED: [&str; 8] = [
     "aws-exec-read",
 ];
 
-/// A grantee by what names it; `None`: that is no kind of name.
+/// Parses a grantee; `None` if `kind` is not a known grantee type.
 fn grantee(kind: &str, value: &str) -> Option<S3Result<Grantee>> {
     Some(match kind.to_ascii_lowercase().as_str() {
         "id" if value.is_empty() => Err(invalid_id()),
@@ -162,10 +162,10 @@ fn grantee(kind: &str, value: &str) -> Option<S3Result<Grantee>> {
         "uri" => match value {
             EVERYBODY => Ok(Grantee::Everybody),
             AUTHENTICATED => Ok(Grantee::Authenticated),
-            LOG_DELIVERY => Err(not_implemented("Access lists for services of AWS")),
+            LOG_DELIVERY => Err(not_implemented("Granting access to AWS services")),
             _ => Err(s3_error!(InvalidArgument, "Invalid group uri")),
         },
-        // Nobody here has an address.
+        // Holdfast users have no email addresses.
         "emailaddress" => Err(custom(
             "UnresolvableGrantByEmailAddress",
             StatusCode::BAD_REQUEST,
@@ -188,7 +188,7 @@ fn malformed() -> S3Error {
 }
 
 fn of_document(policy: &AccessControlPolicy, owner: &str) -> S3Result<Acl> {
-    // A list gives nothing away.
+    // An ACL cannot transfer ownership.
     match policy.owner.as_ref().map(|owner| owner.id.as_deref()) {
         Some(Some(id)) if id != owner => return Err(s3_error!(AccessDenied)),
         Some(Some(_)) => {}
@@ -227,7 +227,7 @@ fn named(permission: Permission) -> &'static str {
     }
 }
 
-/// As S3 shows a list: groups before those who are named.
+/// Converts an ACL to grants in S3's order: groups first, then individual grantees.
 pub fn shown(list: &Acl) -> Vec<dto::Grant> {
     let of = |grant: &Grant| {
         let group = |uri: &str| dto::Grantee {
@@ -256,7 +256,7 @@ pub fn shown(list: &Acl) -> Vec<dto::Grant> {
     groups.into_iter().chain(named).map(of).collect()
 }
 
-/// Refuses a public list where the bucket's public access block does.
+/// Rejects a public ACL if the bucket's public access block forbids it.
 pub fn allowed(bucket: &Bucket, list: &Acl) -> S3Result<()> {
     match list.is_public() && PublicAccess::of(bucket).block_public_acls {
         true => Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public ACLs")),
@@ -298,7 +298,7 @@ impl S3Service {
         Ok(list)
     }
 
-    /// Who will own an object that `requester` writes, and its list.
+    /// Returns the owner and the ACL of an object that `requester` writes.
     pub(super) async fn new_owner(
         &self,
         bucket: &Bucket,

@@ -1,4 +1,4 @@
-//! Configurations that exist here in one state only: setting that state succeeds, any other is refused.
+//! Bucket configurations that support only their default state. Setting that state succeeds; any other is rejected.
 
 use s3s::dto::{
     PutBucketAccelerateConfigurationInput, PutBucketAccelerateConfigurationOutput, PutBucketLoggingInput,
@@ -10,7 +10,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use super::request::not_implemented;
 
-/// PutBucketRequestPayment: the owner pays.
+/// Accepts only `BucketOwner` as the payer.
 pub async fn put_request_payment(
     s3: &S3Service,
     req: S3Request<PutBucketRequestPaymentInput>,
@@ -18,12 +18,12 @@ pub async fn put_request_payment(
     s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     match req.input.request_payment_configuration.payer.as_str() {
         "BucketOwner" => Ok(S3Response::new(PutBucketRequestPaymentOutput {})),
-        "Requester" => Err(not_implemented("Payment by the requester")),
+        "Requester" => Err(not_implemented("Requester Pays")),
         _ => Err(s3_error!(MalformedXML)),
     }
 }
 
-/// PutBucketLogging: off.
+/// Accepts only a request that disables logging.
 pub async fn put_logging(
     s3: &S3Service,
     req: S3Request<PutBucketLoggingInput>,
@@ -31,11 +31,11 @@ pub async fn put_logging(
     s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     match req.input.bucket_logging_status.logging_enabled {
         None => Ok(S3Response::new(PutBucketLoggingOutput {})),
-        Some(_) => Err(not_implemented("Access logging into buckets")),
+        Some(_) => Err(not_implemented("Server access logging")),
     }
 }
 
-/// PutBucketAccelerateConfiguration: suspended.
+/// Accepts only the status `Suspended`.
 pub async fn put_accelerate(
     s3: &S3Service,
     req: S3Request<PutBucketAccelerateConfigurationInput>,
@@ -48,7 +48,7 @@ pub async fn put_accelerate(
     }
 }
 
-/// PutBucketNotificationConfiguration: none.
+/// Accepts only an empty configuration.
 pub async fn put_notification(
     s3: &S3Service,
     req: S3Request<PutBucketNotificationConfigurationInput>,
@@ -61,6 +61,6 @@ pub async fn put_notification(
         && asked.topic_configurations.as_ref().is_none_or(Vec::is_empty);
     match none {
         true => Ok(S3Response::new(PutBucketNotificationConfigurationOutput {})),
-        false => Err(not_implemented("Event notifications")),
+        false => Err(not_implemented("Event notification")),
     }
 }

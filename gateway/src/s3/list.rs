@@ -1,6 +1,6 @@
 //! ListObjects, version 1 and 2.
 //!
-//! A page ends behind its last key or common prefix; going on behind a common prefix skips all keys that have it.
+//! A page ends after its last key or common prefix. Continuing after a common prefix skips all keys under it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -20,23 +20,24 @@ use super::request::modes;
 use crate::checksum;
 use crate::error::of_route;
 
-/// Keys and common prefixes of one page.
+/// Maximum number of keys and common prefixes in one page.
 pub const PAGE_MAX: i32 = 1000;
 
-/// Left as they are by `encoding-type=url`.
+/// The characters that `encoding-type=url` encodes: all but alphanumerics and `/-_.~*`.
 const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*');
 
 /// How names are written into XML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// As they are. XML 1.0 has no way to write most control characters: S3 writes references that strict readers refuse.
+    /// Unencoded. XML 1.0 cannot represent most control characters; S3 writes character references that strict parsers
+    /// reject.
     Plain,
-    /// Percent-encoded.
+    /// Percent-encoded, for `encoding-type=url`.
     Url,
 }
 
 impl Encoding {
-    /// As the request asks.
+    /// Parses the `encoding-type` parameter.
     pub fn of(asked: Option<&EncodingType>) -> S3Result<Self> {
         match asked.map(EncodingType::as_str) {
             None => Ok(Self::Plain),
@@ -45,7 +46,6 @@ impl Encoding {
         }
     }
 
-    /// A name as it is written.
     pub fn name(self, name: &str) -> String {
         match self {
             Self::Url => utf8_percent_encode(name, KEPT).to_string(),
@@ -53,17 +53,15 @@ impl Encoding {
         }
     }
 
-    /// A name as it is written, if there is one.
     pub fn opt(self, name: Option<&str>) -> Option<String> {
         name.map(|name| self.name(name))
     }
 
-    /// Common prefixes as they are written.
     pub fn prefixes(self, prefixes: &[String]) -> Vec<CommonPrefix> {
         prefixes.iter().map(|prefix| CommonPrefix { prefix: Some(self.name(prefix)) }).collect()
     }
 
-    /// What the answer says.
+    /// The `EncodingType` to report in the response.
     pub fn answer(self) -> Option<EncodingType> {
         match self {
             Self::Plain => None,
@@ -72,7 +70,7 @@ impl Encoding {
     }
 }
 
-/// How many entries a page may have.
+/// Validates the requested page size and caps it at [`PAGE_MAX`].
 pub fn page_size(asked: Option<i32>, name: &str) -> S3Result<i32> {
     match asked {
         None => Ok(PAGE_MAX),
@@ -88,7 +86,7 @@ pub fn common_prefix<'a>(prefix: &str, delimiter: Option<&str>, text: &'a str) -
     Some(&text[..prefix.len() + at + delimiter.len()])
 }
 
-/// Where to go on behind a marker that a client gives: when it is a common prefix, behind all of that.
+/// Returns where to continue after a client's marker. If the marker is a common prefix, all keys under it are skipped.
 pub fn from_marker(prefix: &str, delimiter: Option<&str>, marker: Option<&str>) -> ListFrom {
     match marker {
         None | Some("") => ListFrom::Start,
@@ -110,7 +108,6 @@ pub fn last(page: &ListPage) -> Option<ListFrom> {
     }
 }
 
-/// The text of an entry.
 pub fn text(entry: &ListFrom) -> &str {
     match entry {
         ListFrom::Start => "",
@@ -132,7 +129,7 @@ pub fn token(from: &ListFrom) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// What a continuation token says; `None` if it is none of ours.
+/// Decodes a continuation token; `None` if Holdfast did not issue it.
 pub fn untoken(token: &str) -> Option<ListFrom> {
     let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
     let (head, text) = bytes.split_at_checked(6)?;
@@ -148,7 +145,6 @@ pub fn untoken(token: &str) -> Option<ListFrom> {
     }
 }
 
-/// One object as a listing shows it.
 fn object(encoding: Encoding, key: &str, summary: &Summary, with_owner: bool) -> dto::Object {
     let class = summary
         .storage_class
@@ -173,7 +169,7 @@ fn contents(encoding: Encoding, page: &ListPage, with_owner: bool) -> Vec<dto::O
     page.objects.iter().map(|(key, summary)| object(encoding, key, summary, with_owner)).collect()
 }
 
-/// A query of both versions.
+/// The parameters that ListObjects and ListObjectsV2 share.
 struct Query<'a> {
     bucket: &'a str,
     expected_owner: Option<&'a str>,
@@ -187,7 +183,7 @@ impl S3Service {
     async fn page(&self, headers: &http::HeaderMap, query: Query<'_>) -> S3Result<ListPage> {
         let modes = modes(headers)?;
         let Some(limit) = u32::try_from(query.limit).ok().filter(|&limit| limit > 0) else {
-            // No shard is asked, so root is: the bucket may be gone.
+            // No shard is queried, so check with the root group that the bucket still exists.
             self.bucket_now(query.bucket, query.expected_owner).await?;
             return Ok(ListPage::default());
         };
@@ -206,7 +202,6 @@ impl S3Service {
     }
 }
 
-/// ListObjects
 pub async fn v1(s3: &S3Service, req: S3Request<ListObjectsInput>) -> S3Result<S3Response<ListObjectsOutput>> {
     let input = req.input;
     let encoding = Encoding::of(input.encoding_type.as_ref())?;
@@ -222,7 +217,7 @@ pub async fn v1(s3: &S3Service, req: S3Request<ListObjectsInput>) -> S3Result<S3
         limit,
     };
     let page = s3.page(&req.headers, query).await?;
-    // S3 names a next marker only where the last key might not be it.
+    // S3 returns `NextMarker` only with a delimiter, when the last key may not be the last entry.
     let next = last(&page).filter(|_| page.more && delimiter.is_some());
     listing(ListObjectsOutput {
         contents: Some(contents(encoding, &page, true)),
@@ -239,7 +234,6 @@ pub async fn v1(s3: &S3Service, req: S3Request<ListObjectsInput>) -> S3Result<S3
     })
 }
 
-/// ListObjectsV2
 pub async fn v2(s3: &S3Service, req: S3Request<ListObjectsV2Input>) -> S3Result<S3Response<ListObjectsV2Output>> {
     let input = req.input;
     let encoding = Encoding::of(input.encoding_type.as_ref())?;

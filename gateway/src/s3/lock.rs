@@ -1,5 +1,5 @@
-//! Object Lock: the bucket's configuration, retention and legal hold of versions. What they forbid is decided where
-//! writes are applied; here is only the language.
+//! Object Lock: the bucket configuration, and the retention and legal hold of versions. This module only parses and
+//! formats them; they are enforced where writes are applied.
 
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, ObjectLock, Period, Retention};
@@ -23,9 +23,9 @@ use super::put::unexpected;
 use super::request::{key, modes, version};
 use crate::error::{custom, of_route};
 
-/// The longest default retention, as S3 has it.
+/// The longest default retention that S3 allows, in days.
 const DAYS_MAX: i32 = 36_500;
-/// The same in years.
+/// The longest default retention that S3 allows, in years.
 const YEARS_MAX: i32 = 100;
 
 /// The lock headers of a write, before they are checked.
@@ -37,7 +37,7 @@ pub struct RawLock {
 }
 
 impl RawLock {
-    /// Checked, as it is kept.
+    /// Validates the headers and converts them to the stored form.
     pub fn check(self) -> S3Result<ObjectLock> {
         let retention = match (self.mode, self.until) {
             (None, None) => None,
@@ -88,17 +88,17 @@ fn time(unix_ms: u64) -> Timestamp {
         .into()
 }
 
-/// `x-amz-object-lock-mode`
+/// Returns the value of `x-amz-object-lock-mode`.
 pub fn shown_mode(lock: &ObjectLock) -> Option<ObjectLockMode> {
     lock.retention.map(|retention| ObjectLockMode::from_static(name(retention.mode)))
 }
 
-/// `x-amz-object-lock-retain-until-date`
+/// Returns the value of `x-amz-object-lock-retain-until-date`.
 pub fn shown_until(lock: &ObjectLock) -> Option<Timestamp> {
     lock.retention.map(|retention| time(retention.until_ms))
 }
 
-/// `x-amz-object-lock-legal-hold`
+/// Returns the value of `x-amz-object-lock-legal-hold`.
 pub fn shown_hold(lock: &ObjectLock) -> Option<ObjectLockLegalHoldStatus> {
     lock.legal_hold.map(hold_status)
 }
@@ -140,7 +140,6 @@ pub(super) fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3R
     Ok(BucketLock { default: Some(DefaultRetention { mode, period }) })
 }
 
-/// PutObjectLockConfiguration
 pub async fn put_configuration(
     s3: &S3Service,
     req: S3Request<PutObjectLockConfigurationInput>,
@@ -152,7 +151,6 @@ pub async fn put_configuration(
     Ok(S3Response::new(PutObjectLockConfigurationOutput::default()))
 }
 
-/// GetObjectLockConfiguration
 pub async fn configuration(
     s3: &S3Service,
     req: S3Request<GetObjectLockConfigurationInput>,
@@ -179,15 +177,12 @@ pub async fn configuration(
     }))
 }
 
-/// The version that a request is about.
+/// The object version that a request targets.
 pub struct Subject<'a> {
-    /// The bucket's name.
     pub bucket: &'a str,
-    /// Whose the bucket must be.
+    /// The expected bucket owner.
     pub owner: Option<&'a str>,
-    /// The object's key.
     pub key: String,
-    /// The version's id.
     pub version: Option<&'a str>,
 }
 
@@ -206,7 +201,7 @@ macro_rules! subject {
 pub(super) use subject;
 
 impl S3Service {
-    /// A version whose lock is asked for, in a bucket that has locks.
+    /// Reads a version's metadata. Fails if the bucket does not have Object Lock enabled.
     async fn lockable(
         &self,
         headers: &http::HeaderMap,
@@ -219,7 +214,7 @@ impl S3Service {
         Ok(self.record(headers, bucket, expected_owner, name, version).await?.1)
     }
 
-    /// Changes what is kept beside a version's bytes.
+    /// Changes a version's metadata without touching its data.
     pub(super) async fn amend<T>(
         &self,
         headers: &http::HeaderMap,
@@ -245,7 +240,6 @@ fn no_lock() -> s3s::S3Error {
     )
 }
 
-/// GetObjectRetention
 pub async fn retention(
     s3: &S3Service,
     mut req: S3Request<GetObjectRetentionInput>,
@@ -271,7 +265,6 @@ fn asked_retention(retention: Option<ObjectLockRetention>) -> S3Result<Option<Re
     }
 }
 
-/// PutObjectRetention
 pub async fn put_retention(
     s3: &S3Service,
     mut req: S3Request<PutObjectRetentionInput>,
@@ -284,7 +277,6 @@ pub async fn put_retention(
     s3.amend(&req.headers, subject!(input), change, output).await
 }
 
-/// GetObjectLegalHold
 pub async fn legal_hold(
     s3: &S3Service,
     mut req: S3Request<GetObjectLegalHoldInput>,
@@ -296,7 +288,6 @@ pub async fn legal_hold(
     Ok(S3Response::new(GetObjectLegalHoldOutput { legal_hold: Some(ObjectLockLegalHold { status }) }))
 }
 
-/// PutObjectLegalHold
 pub async fn put_legal_hold(
     s3: &S3Service,
     mut req: S3Request<PutObjectLegalHoldInput>,

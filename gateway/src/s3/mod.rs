@@ -1,6 +1,7 @@
-//! S3's operations on top of the [`Router`]: each is a function, in a file of its own or of its small family.
+//! The S3 operations, implemented on top of the [`Router`]. Each is a function, in its own file or with closely related
+//! ones.
 //!
-//! What arrives here was authenticated, allowed and parsed. It is carried out, or refused with the error that S3 gives.
+//! Requests arrive authenticated, authorized and parsed. They are executed, or rejected with the error that S3 returns.
 
 pub(crate) mod acl;
 mod answer;
@@ -58,22 +59,22 @@ use crate::ownership::Ownership;
 use crate::remote::Remotes;
 use crate::seal::KeyRing;
 
-/// What operations need to know of the configuration.
+/// The settings that S3 operations need.
 #[derive(Clone, Debug)]
 pub struct S3Config {
-    /// The region that this endpoint is.
+    /// The region of this endpoint.
     pub region: String,
-    /// Bodies of up to so many bytes travel within the log; longer ones become blobs.
+    /// Bodies up to this many bytes are stored inline in the log; larger ones become blobs.
     pub inline_max: u64,
     /// The root user, who sees every bucket.
     pub root_access_key: String,
-    /// The cluster's keys; without them there is no SSE-S3.
+    /// The cluster's encryption keys. SSE-S3 is unavailable without them.
     pub keys: Option<Arc<KeyRing>>,
-    /// Whether customers may send their keys over plain HTTP.
+    /// Whether SSE-C keys are accepted over plain HTTP.
     pub customer_keys_over_http: bool,
-    /// What a new bucket gets whose maker says nothing of it.
+    /// The Object Ownership of a new bucket if CreateBucket does not specify one.
     pub default_ownership: Ownership,
-    /// Milliseconds of what lifecycle rules call a day: a day, but in tests.
+    /// The length of a day for lifecycle rules, in milliseconds. Only tests shorten it.
     pub lifecycle_day_ms: u64,
 }
 
@@ -92,11 +93,11 @@ impl S3Config {
     }
 }
 
-/// An extension of an answer whose status s3s does not choose as S3 does: the server sets it on the way out.
+/// A response extension that overrides the status code where s3s differs from S3. The server applies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseStatus(pub StatusCode);
 
-/// An extension of an answer whose document s3s does not write as S3 does: the server puts it in its place.
+/// A response extension that replaces the body where s3s differs from S3. The server applies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResponseDocument(pub Bytes);
 
@@ -106,17 +107,17 @@ pub struct S3Service {
     router: Router,
     random: Arc<dyn Random>,
     config: Arc<S3Config>,
-    /// Where buckets can be whose objects are not here.
+    /// The remote stores that can back a bucket.
     remotes: Option<Arc<Remotes>>,
-    /// Of large bodies.
+    /// Caches large bodies.
     cache: Option<Arc<Cache>>,
-    /// Work that outlives a client who leaves.
+    /// Tasks that continue after the client disconnects.
     tasks: TaskTracker,
     moves: Arc<moving::Memory>,
 }
 
 impl S3Service {
-    /// S3 on top of `router`; `random` names uploads.
+    /// Creates the service. `random` generates upload IDs, data keys and salts.
     pub fn new(router: Router, random: Arc<dyn Random>, config: S3Config) -> Self {
         Self {
             router,
@@ -129,17 +130,17 @@ impl S3Service {
         }
     }
 
-    /// With other stores. Without them, buckets that are there cannot be used.
+    /// Adds the remote stores. Remote buckets cannot be used without them.
     pub fn with_remotes(self, remotes: Arc<Remotes>) -> Self {
         Self { remotes: Some(remotes), ..self }
     }
 
-    /// With a cache before large bodies, those of other stores included.
+    /// Adds a cache for large bodies, including those from remote stores.
     pub fn with_cache(self, cache: Option<Arc<Cache>>) -> Self {
         Self { cache, ..self }
     }
 
-    /// Work under way that outlives its client; to be closed and awaited before the process ends.
+    /// The tasks that outlive their requests. Close and await the tracker before the process exits.
     pub fn tasks(&self) -> &TaskTracker {
         &self.tasks
     }

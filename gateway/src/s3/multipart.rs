@@ -23,7 +23,7 @@ use crate::checksum::{self, combine};
 use crate::error::of_route;
 use crate::ownership::Ownership;
 
-/// The checksum that Create names.
+/// Validates the checksum algorithm and type of a CreateMultipartUpload request.
 fn named_checksum(
     algorithm: Option<&dto::ChecksumAlgorithm>,
     kind: Option<&ChecksumType>,
@@ -51,7 +51,7 @@ fn named_checksum(
     Ok(Some((algorithm, kind)))
 }
 
-/// The kind of this name.
+/// Parses the value of `x-amz-checksum-type`.
 pub fn parse_kind(kind: &ChecksumType) -> S3Result<ChecksumKind> {
     match kind.as_str() {
         ChecksumType::FULL_OBJECT => Ok(ChecksumKind::FullObject),
@@ -60,7 +60,6 @@ pub fn parse_kind(kind: &ChecksumType) -> S3Result<ChecksumKind> {
     }
 }
 
-/// CreateMultipartUpload
 pub async fn create(
     s3: &S3Service,
     mut req: S3Request<CreateMultipartUploadInput>,
@@ -75,7 +74,7 @@ pub async fn create(
     let requester = requester(&req.extensions);
     let said = acl_request!(object input);
     let (owner, acl) = s3.new_owner(&bucket, requester.as_deref(), &said).await?;
-    // Where lists count for nothing the owner shows who began it.
+    // With ACLs disabled, the owner field records who initiated the upload.
     let owner = if Ownership::of(&bucket).lists_count() { owner } else { requester.unwrap_or(owner) };
     attributes.acl = acl;
     let seal = s3.new_key(&bucket, &wanted)?.map(|new| new.seal);
@@ -101,8 +100,8 @@ pub async fn create(
     Ok(written(output, seq, answer.ack))
 }
 
-/// The claim about a part of an upload: computed with the upload's algorithm unless the client names one. A part
-/// with a checksum is welcome when Create named none; one with another checksum than Create named is not.
+/// Determines which checksum to compute for a part: the upload's algorithm, unless the client names one. Any algorithm
+/// is accepted if the upload has none; otherwise the two must match.
 pub fn claim_of_part(claim: Claim, upload: &Upload) -> S3Result<Claim> {
     match (claim.named(), upload.checksum) {
         (_, None) => Ok(claim),
@@ -112,7 +111,7 @@ pub fn claim_of_part(claim: Claim, upload: &Upload) -> S3Result<Claim> {
     }
 }
 
-/// Refuses a checksum of another algorithm than the upload's.
+/// The error for a checksum whose algorithm differs from the upload's.
 pub fn type_mismatch(expected: ChecksumAlgorithm, actual: ChecksumAlgorithm) -> S3Error {
     let (expected, actual) = (checksum::name(expected), checksum::name(actual));
     s3_error!(
@@ -122,13 +121,13 @@ pub fn type_mismatch(expected: ChecksumAlgorithm, actual: ChecksumAlgorithm) -> 
 }
 
 impl S3Service {
-    /// An open upload. Asked before a part's body is read: an upload that is gone costs no bytes.
+    /// Looks up an upload in progress. Call it before reading a part's body, so that no data is transferred for an
+    /// upload that no longer exists.
     pub(super) async fn open_upload(&self, bucket: &Bucket, key: &ObjectKey, id: UploadId) -> S3Result<Upload> {
         let (upload, _, _) = self.router.list_parts(bucket, key, id, u16::MAX, 1).await.map_err(of_route)?;
         Ok(upload)
     }
 
-    /// Commits a part.
     pub(super) async fn put_part(
         &self,
         bucket: &Bucket,
@@ -142,7 +141,6 @@ impl S3Service {
     }
 }
 
-/// UploadPart
 pub async fn upload_part(
     s3: &S3Service,
     mut req: S3Request<UploadPartInput>,
@@ -183,7 +181,6 @@ pub async fn upload_part(
     Ok(written(output, *seq, answer.ack))
 }
 
-/// AbortMultipartUpload
 pub async fn abort(
     s3: &S3Service,
     mut req: S3Request<AbortMultipartUploadInput>,
@@ -193,7 +190,7 @@ pub async fn abort(
     let key = key(std::mem::take(&mut input.key))?;
     let upload = upload_id(&input.upload_id)?;
     if input.if_match_initiated_time.is_some() {
-        return Err(not_implemented("Aborting by time of initiation"));
+        return Err(not_implemented("The x-amz-if-match-initiated-time header"));
     }
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let write = Write::AbortUpload { bucket: bucket.id, key: key.clone(), upload };

@@ -1,4 +1,4 @@
-//! What decides who may use a bucket: its policy, its public access block, its ownership controls.
+//! Bucket access control: the bucket policy, the public access block and the ownership controls.
 
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
@@ -30,14 +30,13 @@ async fn set(s3: &S3Service, bucket: &Bucket, kind: Document, text: Option<Strin
     Ok(())
 }
 
-/// S3 answers these with 204.
+/// Builds the 204 response that S3 returns for these operations.
 fn done<T: Default>() -> S3Response<T> {
     let mut response = S3Response::new(T::default());
     response.extensions.insert(ResponseStatus(StatusCode::NO_CONTENT));
     response
 }
 
-/// PutBucketPolicy
 pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Result<S3Response<PutBucketPolicyOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
@@ -51,14 +50,13 @@ pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Resu
     Ok(done())
 }
 
-/// GetBucketPolicy: the document as it was put.
+/// Returns the policy exactly as it was uploaded.
 pub async fn get(s3: &S3Service, req: S3Request<GetBucketPolicyInput>) -> S3Result<S3Response<GetBucketPolicyOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let policy = bucket.document(Document::Policy).ok_or_else(|| Absent::Policy.error())?.to_owned();
     Ok(S3Response::new(GetBucketPolicyOutput { policy: Some(policy) }))
 }
 
-/// DeleteBucketPolicy
 pub async fn delete(
     s3: &S3Service,
     req: S3Request<DeleteBucketPolicyInput>,
@@ -68,20 +66,19 @@ pub async fn delete(
     Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
 }
 
-/// GetBucketPolicyStatus: whether the policy is public.
+/// Reports whether the bucket policy is public.
 pub async fn status(
     s3: &S3Service,
     req: S3Request<GetBucketPolicyStatusInput>,
 ) -> S3Result<S3Response<GetBucketPolicyStatusOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let text = bucket.document(Document::Policy).ok_or_else(|| Absent::Policy.error())?;
-    // A policy that cannot be read lets nobody in.
+    // A policy that cannot be parsed grants no access.
     let is_public = Policy::bucket(text, bucket.name.as_str()).is_ok_and(|policy| public::is_public(&policy));
     let policy_status = Some(PolicyStatus { is_public: Some(is_public) });
     Ok(S3Response::new(GetBucketPolicyStatusOutput { policy_status }))
 }
 
-/// PutPublicAccessBlock
 pub async fn put_public_access(
     s3: &S3Service,
     req: S3Request<PutPublicAccessBlockInput>,
@@ -99,7 +96,6 @@ pub async fn put_public_access(
     Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
 }
 
-/// GetPublicAccessBlock
 pub async fn public_access(
     s3: &S3Service,
     req: S3Request<GetPublicAccessBlockInput>,
@@ -115,7 +111,6 @@ pub async fn public_access(
     Ok(S3Response::new(GetPublicAccessBlockOutput { public_access_block_configuration: Some(configuration) }))
 }
 
-/// DeletePublicAccessBlock
 pub async fn delete_public_access(
     s3: &S3Service,
     req: S3Request<DeletePublicAccessBlockInput>,
@@ -125,7 +120,6 @@ pub async fn delete_public_access(
     Ok(S3Response::new(DeletePublicAccessBlockOutput::default()))
 }
 
-/// PutBucketOwnershipControls
 pub async fn put_ownership(
     s3: &S3Service,
     req: S3Request<PutBucketOwnershipControlsInput>,
@@ -135,9 +129,9 @@ pub async fn put_ownership(
     let [rule] = &input.ownership_controls.rules[..] else { return Err(s3_error!(MalformedXML)) };
     let asked: Ownership = rule.object_ownership.as_str().parse().map_err(|_| s3_error!(MalformedXML))?;
     if asked.lists_count() && Elsewhere::needed_by(&bucket).is_some() {
-        return Err(s3_error!(InvalidRequest, "Access control lists cannot count in a bucket of another store"));
+        return Err(s3_error!(InvalidRequest, "ACLs cannot be enabled on a remote bucket"));
     }
-    // Nobody is shut out silently.
+    // Disabling ACLs must not silently revoke existing grants.
     let shared = ownership::list_of(&bucket) != Acl::private(&bucket.owner);
     if !asked.lists_count() && Ownership::of(&bucket).lists_count() && shared {
         let message = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting";
@@ -147,7 +141,6 @@ pub async fn put_ownership(
     Ok(S3Response::new(PutBucketOwnershipControlsOutput::default()))
 }
 
-/// GetBucketOwnershipControls
 pub async fn ownership(
     s3: &S3Service,
     req: S3Request<GetBucketOwnershipControlsInput>,
@@ -160,7 +153,7 @@ pub async fn ownership(
     Ok(S3Response::new(GetBucketOwnershipControlsOutput { ownership_controls: Some(controls) }))
 }
 
-/// DeleteBucketOwnershipControls: what holds then holds by default, too.
+/// Removes the ownership controls, so that the default for a bucket without them applies.
 pub async fn delete_ownership(
     s3: &S3Service,
     req: S3Request<DeleteBucketOwnershipControlsInput>,

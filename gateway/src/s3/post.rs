@@ -1,5 +1,5 @@
-//! PostObject: a browser's form upload. The [form](crate::form) was judged when it was read, s3s writes the answer; the
-//! object is put like any other.
+//! PostObject: browser-based form uploads. The [form](crate::form) was validated when it was read, and s3s writes the
+//! response. The object is stored as in PutObject.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, StatusCode, header};
@@ -11,7 +11,7 @@ use crate::call::Call;
 use crate::guard::error_xml::element;
 use crate::xml::writing;
 
-/// The same object without the form around it.
+/// Moves the listed fields of a form upload into a `PutObjectInput`.
 macro_rules! without_form {
     ($input:ident: $($field:ident)*) => {
         PutObjectInput { $($field: $input.$field),* }
@@ -31,7 +31,7 @@ fn put_input(input: PostObjectInput) -> PutObjectInput {
     }
 }
 
-/// What an answer to a form carries in headers, of what PutObject tells.
+/// Returns the fields of a PutObject output that the response to a form carries as headers.
 fn told(put: &PutObjectOutput) -> Vec<(HeaderName, String)> {
     let tag = put.e_tag.as_ref().map(|tag| format!("\"{}\"", tag.value()));
     let text = |text: &Option<String>| text.clone();
@@ -57,16 +57,17 @@ fn told(put: &PutObjectOutput) -> Vec<(HeaderName, String)> {
     all.into_iter().filter_map(|(name, value)| Some((HeaderName::from_static(name), value?))).collect()
 }
 
-/// Whether a form asks for a document. s3s, which would refuse to write one about some keys when the object is there, is not told of it.
+/// Whether the form requests a 201 response with an XML body. This is hidden from s3s, which would fail to serialize
+/// some keys after the object was already stored.
 fn asks_for_document(req: &S3Request<PostObjectInput>) -> bool {
     let said = Call::of(&req.extensions).and_then(|call| call.form()?.get("success_action_status"));
     said == Some("201") || req.input.success_action_status == Some(201)
 }
 
-/// The document of a 201: s3s's names a path where S3's names the whole URL.
+/// Builds the body of a 201 response. s3s would write only a path as the location, whereas S3 writes the full URL.
 fn document(location: &str, bucket: &str, key: &str, tag: &str) -> Bytes {
     let mut xml = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<PostResponse>".to_owned();
-    // The location says the key in any case.
+    // A key that XML cannot represent is omitted; the location still contains it.
     let key = Some(key).filter(|key| writing::is_writable(key));
     for (name, value) in [("Location", Some(location)), ("Bucket", Some(bucket)), ("Key", key), ("ETag", Some(tag))] {
         if let Some(value) = value {
@@ -77,7 +78,6 @@ fn document(location: &str, bucket: &str, key: &str, tag: &str) -> Bytes {
     xml.into()
 }
 
-/// PostObject
 pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Result<S3Response<PostObjectOutput>> {
     let location = complete::location(&req.headers, &req.input.bucket, &req.input.key);
     let redirects = req.input.success_action_redirect.is_some();
@@ -93,10 +93,10 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Re
             headers.insert(name, value);
         }
     }
-    // In the document and in the redirect's query, too, a tag stands in its quotes.
+    // The ETag is quoted in the XML body and in the redirect's query string too.
     let quoted = put.output.e_tag.map(|tag| format!("\"{}\"", tag.value()));
     let document = names.map(|(bucket, key)| document(&location, &bucket, &key, quoted.as_deref().unwrap_or_default()));
-    // What redirects says itself whereto.
+    // A redirect sets its own `Location`.
     if let (false, Ok(location)) = (redirects, HeaderValue::try_from(location)) {
         headers.insert(header::LOCATION, location);
     }

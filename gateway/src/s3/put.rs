@@ -1,4 +1,4 @@
-//! PutObject, and taking a body in for any write that brings bytes.
+//! PutObject, and receiving the body of any write that carries data.
 
 use futures::future::BoxFuture;
 use holdfast_cluster::router::{RouteError, Uploaded, Written};
@@ -27,7 +27,6 @@ use crate::seal::{self, SegmentKey};
 /// The largest object of one request, and the largest part: 5 GiB.
 pub const BYTES_MAX: u64 = 5 << 30;
 
-/// PutObject
 pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
@@ -88,7 +87,7 @@ pub fn client_body(
 ) -> S3Result<Intake> {
     let body = body.unwrap_or_else(|| StreamingBlob::from_bytes(bytes::Bytes::new()));
     let len = match content_length {
-        Some(len) => u64::try_from(len).map_err(|_| s3_error!(InvalidArgument, "A length must not be negative"))?,
+        Some(len) => u64::try_from(len).map_err(|_| s3_error!(InvalidArgument, "Content-Length cannot be negative"))?,
         None => match body.remaining_length().exact() {
             Some(len) => len as u64,
             None => return Err(s3_error!(MissingContentLength)),
@@ -100,22 +99,22 @@ pub fn client_body(
     Ok(Intake::of_client(body, len, claim, trailers))
 }
 
-/// A write that was answered as another one is: never by a replica of this version.
+/// The error for a write outcome of the wrong kind, which a replica of this version never returns.
 pub fn unexpected(answer: &Written) -> s3s::S3Error {
-    of_route(RouteError::Unknown(format!("an answer of another kind: {:?}", answer.outcome)))
+    of_route(RouteError::Unknown(format!("unexpected write outcome: {:?}", answer.outcome)))
 }
 
-/// A body that was taken in.
+/// A body that was received and verified.
 pub(super) struct Taken {
     pub body: NewBody,
     pub received: Received,
-    /// Until when the write that names a large one may be waited for.
+    /// For a blob, the deadline for the write that references it.
     pub name_by: Option<Instant>,
 }
 
 impl S3Service {
-    /// Takes a body in: small ones into memory, large ones onto the disks of a majority. On return everything that
-    /// the client said about it holds. Encrypted, where there is a key for it.
+    /// Receives a body: a small one into memory, a large one onto the disks of a quorum. On success, its length and
+    /// checksums match what the client declared. The body is encrypted if a key is given.
     pub(super) async fn take_in(
         &self,
         bucket: &Bucket,
@@ -148,22 +147,22 @@ impl S3Service {
                 self.reclaim(bucket, key, id);
                 Err(error.into())
             }
-            // Answered before the end of the body: it cannot be whole.
+            // The response came before the end of the body, so the blob cannot be complete.
             (Ok(Uploaded { id, .. }), None) => {
                 self.reclaim(bucket, key, id);
-                Err(of_route(RouteError::SlowDown("an upload was answered before its end".to_owned())))
+                Err(of_route(RouteError::SlowDown("a node responded before the upload was complete".to_owned())))
             }
             (Err(_), Some(Err(error))) => Err(error.into()),
             (Err(error), _) => Err(of_route(error)),
         }
     }
 
-    /// Lets go of an uploaded blob that nothing will name. The client is answered meanwhile.
+    /// Deletes an uploaded blob that no object will reference. Runs in the background, so the response is not delayed.
     pub(super) fn reclaim(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) {
         self.tasks.spawn(self.router.drop_blob(bucket, key, blob));
     }
 
-    /// Commits a write that brings `body`; when it is certain not to have been applied, an uploaded blob is reclaimed.
+    /// Commits a write that carries `body`. If the write was definitely not applied, its uploaded blob is reclaimed.
     pub(super) fn commit<'a>(
         &'a self,
         bucket: &'a Bucket,

@@ -1,4 +1,4 @@
-//! Reading an object for an answer: its record, its bytes, and what is said of one that is not read.
+//! Reads an object's metadata and bytes for a response, and builds the error if it cannot be read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,13 +24,14 @@ use super::request::{key, modes};
 use crate::call::{BasedOn, Basis, Call};
 use crate::error::{of_route, slow_down};
 
-/// Whether an object is the one whose access control list let the request in. Otherwise it was replaced meanwhile, and the
-/// client is to ask again.
+/// Checks that this is the object whose ACL authorized the request. If it was replaced in the meantime, the client is
+/// told to retry.
 pub fn as_authorized(extensions: &http::Extensions, object: &Object) -> S3Result<()> {
     Call::of(extensions).map_or(Ok(()), |call| authorized_for(call, object))
 }
 
-/// The same by the request's record. An object of another store has no number.
+/// Like [`as_authorized`], given the request's [`Call`]. An object in a remote store has no sequence number, so its
+/// ETag is compared.
 pub fn authorized_for(call: &Call, object: &Object) -> S3Result<()> {
     match call.based_on() {
         Some(BasedOn(Some(Basis::Etag(etag))))
@@ -43,10 +44,10 @@ pub fn authorized_for(call: &Call, object: &Object) -> S3Result<()> {
     }
 }
 
-/// Why an object is not read.
+/// The reason why an object was not read.
 pub struct Unread {
     error: RouteError,
-    /// Of one that was not modified: what the answer with its bytes would say to caches. RFC 9110 §15.4.5.
+    /// For 304 Not Modified: the caching headers that a 200 response would carry. RFC 9110 §15.4.5.
     caches: Box<Headers>,
 }
 
@@ -57,7 +58,7 @@ impl From<RouteError> for Unread {
 }
 
 impl Unread {
-    /// The error for the client, who may have chosen what caches are told.
+    /// Builds the S3 error, applying the client's overrides to the caching headers.
     pub fn told(self, overrides: &HeaderMap) -> S3Error {
         let Headers { cache_control, expires, .. } = *self.caches;
         let mut error = of_route(self.error);
@@ -74,7 +75,7 @@ impl Unread {
 }
 
 impl S3Service {
-    /// Reads an object, the whole of it if it was replaced since the client got a part (`If-Range`). Says which range that was.
+    /// Reads an object and returns the range that was read. If `If-Range` does not match, the whole object is read.
     pub(super) async fn read(
         &self,
         headers: &HeaderMap,
@@ -94,7 +95,7 @@ impl S3Service {
                 let this = GetObject { seq: Some(object.summary.seq), ..get };
                 match part_of.is(&object.summary) {
                     true => match self.router.get(bucket, modes, this.clone()).await {
-                        // Replaced meanwhile.
+                        // The object was replaced between the two reads.
                         Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => {
                             (whole.range, self.router.get(bucket, modes, whole).await)
                         }
@@ -112,7 +113,7 @@ impl S3Service {
                     &unread.error
                 {
                     let same = GetObject { seq: Some(summary.seq), ..record };
-                    // One that was replaced meanwhile says nothing any more.
+                    // If the object was replaced in the meantime, the caching headers are omitted.
                     unread.caches = self
                         .router
                         .get(bucket, modes, same)
@@ -125,7 +126,7 @@ impl S3Service {
         }
     }
 
-    /// An object's record alone.
+    /// Reads only an object's metadata.
     pub(super) async fn record(
         &self,
         headers: &HeaderMap,
@@ -151,11 +152,10 @@ impl S3Service {
     }
 }
 
-/// An object's bytes on their way out: exactly as many as announced, or an error that breaks the connection.
+/// A response body that yields exactly the announced number of bytes, or an error that aborts the connection.
 pub struct ObjectBody {
-    /// What comes.
     pub bytes: BoxStream<'static, Result<Bytes, CallError>>,
-    /// How many are still to come.
+    /// The number of bytes still to send.
     pub left: u64,
 }
 

@@ -1,4 +1,4 @@
-//! RenameObject: one entry in the log, no bytes move. Old and new key must live in one shard.
+//! RenameObject: a single log entry that moves no data. The source and destination keys must be in the same shard.
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
@@ -17,23 +17,23 @@ use crate::guard::copied;
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
     let source = copied::renamed(text, bucket.name.as_str());
-    key(source.ok_or_else(|| s3_error!(InvalidArgument, "The rename source is not UTF-8"))?)
+    key(source.ok_or_else(|| s3_error!(InvalidArgument, "The rename source is not valid UTF-8"))?)
 }
 
-/// The source's tags come as text.
+/// Parses an ETag condition on the source, which s3s passes as a string.
 fn tag(text: Option<&str>) -> S3Result<Option<ETagCondition>> {
     let tag = text.map(str::parse::<ETagCondition>).transpose();
-    tag.map_err(|_| s3_error!(InvalidArgument, "Not an entity tag"))
+    tag.map_err(|_| s3_error!(InvalidArgument, "Invalid ETag in a source condition"))
 }
 
-/// Characters of a client's token.
+/// Maximum length of `x-amz-client-token`, in characters.
 const TOKEN_MAX: usize = 64;
 
-/// The request's identity where the client gives it one: whoever sends the same rename under the same token once more
-/// gets the first outcome, as long as the shard remembers it.
+/// Derives the request ID from the client's idempotency token. A retry of the same rename with the same token gets the
+/// original outcome for as long as the shard remembers it.
 fn once(token: &str, caller: &str, bucket: &Bucket, (from, to): (&ObjectKey, &ObjectKey)) -> S3Result<RequestId> {
     if token.len() > TOKEN_MAX || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(s3_error!(InvalidArgument, "x-amz-client-token has at most {TOKEN_MAX} printable characters"));
+        return Err(s3_error!(InvalidArgument, "x-amz-client-token must be at most {TOKEN_MAX} printable characters"));
     }
     let mut hash = Sha256::new();
     for text in ["rename", token, caller, &bucket.id.0.to_string(), from.as_str(), to.as_str()] {
@@ -45,7 +45,6 @@ fn once(token: &str, caller: &str, bucket: &Bucket, (from, to): (&ObjectKey, &Ob
     Ok(RequestId(u128::from_be_bytes(*id)))
 }
 
-/// RenameObject
 pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3Result<S3Response<RenameObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
@@ -64,7 +63,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         input.source_if_modified_since.as_ref(),
         input.source_if_unmodified_since.as_ref(),
     );
-    // A repetition may be of a rename from before a split: then the shard has to say.
+    // With a token, this may be a retry of a rename from before a shard split, so the shard must decide.
     if input.client_token.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
         return Err(across_shards());
     }
@@ -89,8 +88,8 @@ fn across_shards() -> s3s::S3Error {
     custom(
         "NotImplemented",
         http::StatusCode::NOT_IMPLEMENTED,
-        "Old and new key live in different shards, between which a rename is not atomic: in this bucket it is \
-         possible below one top-level directory. Copy and delete instead.",
+        "The source and destination keys are in different shards, so the rename cannot be atomic. This bucket \
+         supports renames only within one top-level directory. Copy and delete instead.",
     )
 }
 

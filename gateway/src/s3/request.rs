@@ -1,4 +1,4 @@
-//! What operations read out of a request besides s3s's typed input: names, modes, tags, attributes.
+//! Parses the parts of a request that s3s leaves untyped: names, modes, tags and attributes.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
 
-/// User metadata, names and values together.
+/// Maximum size of user metadata in bytes, counting names and values.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-/// What S3 knows.
+/// The storage classes that S3 accepts.
 const STORAGE_CLASSES: [&str; 10] = [
     "STANDARD",
     "REDUCED_REDUNDANCY",
@@ -34,7 +34,7 @@ const STORAGE_CLASSES: [&str; 10] = [
     "EXPRESS_ONEZONE",
 ];
 
-/// The modes that the request's headers ask for.
+/// Parses the acknowledgement mode, read mode and sequence number from the request headers.
 pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
     fn parsed<T>(
         headers: &HeaderMap,
@@ -44,7 +44,7 @@ pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
         let Some(value) = headers.get(name) else { return Ok(None) };
         match value.to_str().ok().and_then(parse) {
             Some(value) => Ok(Some(value)),
-            None => Err(s3_error!(InvalidArgument, "Invalid value of the header {name}")),
+            None => Err(s3_error!(InvalidArgument, "Invalid value for the {name} header")),
         }
     }
     Ok(Modes {
@@ -54,7 +54,6 @@ pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
     })
 }
 
-/// An object's key.
 pub fn key(text: String) -> S3Result<ObjectKey> {
     ObjectKey::try_from(text).map_err(|error| match error {
         NotAKey::Empty => s3_error!(InvalidRequest, "An object key must not be empty"),
@@ -62,12 +61,11 @@ pub fn key(text: String) -> S3Result<ObjectKey> {
     })
 }
 
-/// An upload's id; text that is none names no upload.
+/// Parses an upload ID. A malformed ID is reported as `NoSuchUpload`.
 pub fn upload_id(text: &str) -> S3Result<UploadId> {
     text.parse().map_err(|_| s3_error!(NoSuchUpload))
 }
 
-/// A part's number.
 pub fn part_number(number: i32) -> S3Result<u16> {
     match u16::try_from(number) {
         Ok(number @ 1..=10_000) => Ok(number),
@@ -75,18 +73,18 @@ pub fn part_number(number: i32) -> S3Result<u16> {
     }
 }
 
-/// The version that a client names.
+/// The version that a request specifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
-    /// None: the current object.
+    /// No version ID was given, which means the current version.
     Current,
-    /// This one, which may or may not be there.
+    /// A well-formed version ID. The version may not exist.
     Version(VersionId),
-    /// One of the form that Amazon S3 gives out, and this service never did: kept, perhaps, from before a move here.
+    /// An ID in Amazon S3's format, which Holdfast never issues. The client may have kept it from before a migration.
     Foreign,
 }
 
-/// What a version id names.
+/// Parses the `versionId` parameter.
 pub fn named_version(id: Option<&str>) -> S3Result<Named> {
     match id {
         None => Ok(Named::Current),
@@ -98,7 +96,7 @@ pub fn named_version(id: Option<&str>) -> S3Result<Named> {
     }
 }
 
-/// The version that is to be read or changed; `None` is the current object.
+/// Returns the version to read or change; `None` means the current version.
 pub fn version(id: Option<&str>) -> S3Result<Option<VersionId>> {
     match named_version(id)? {
         Named::Current => Ok(None),
@@ -107,35 +105,34 @@ pub fn version(id: Option<&str>) -> S3Result<Option<VersionId>> {
     }
 }
 
-/// Whether Amazon S3 could have given out this version id.
+/// Whether Amazon S3 could have issued this version ID.
 fn is_of_amazon(id: &str) -> bool {
     id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_'))
 }
 
-/// 404 `NoSuchVersion`
 pub fn no_such_version() -> S3Error {
     s3_error!(NoSuchVersion, "The specified version does not exist.")
 }
 
-/// What the caller's buckets and uploads have as their owner; `None` for the anonymous.
+/// Returns the owner ID for the caller's buckets and uploads; `None` for anonymous requests.
 pub fn requester(extensions: &http::Extensions) -> Option<String> {
     Call::of(extensions).and_then(|call| call.who()).and_then(Who::owner)
 }
 
 impl S3Service {
-    /// The bucket, if it exists and, where the client says whose it must be, is theirs.
+    /// Looks up a bucket and checks the expected owner, if the client specified one.
     pub(super) async fn bucket(&self, name: &str, expected_owner: Option<&str>) -> S3Result<Arc<Bucket>> {
         let name = BucketName::from_str(name).map_err(|_| s3_error!(NoSuchBucket))?;
         self.known(self.router.bucket(&name).await, expected_owner)
     }
 
-    /// As [`bucket`](Self::bucket), from root rather than from the cache.
+    /// Like [`bucket`](Self::bucket), but reads from the root group instead of the cache.
     pub(super) async fn bucket_now(&self, name: &str, expected_owner: Option<&str>) -> S3Result<Arc<Bucket>> {
         let name = BucketName::from_str(name).map_err(|_| s3_error!(NoSuchBucket))?;
         self.known(self.router.bucket_now(&name).await, expected_owner)
     }
 
-    /// The same of one that was looked for.
+    /// Checks the state and the expected owner of a bucket that was already looked up.
     pub(super) fn known(
         &self,
         found: Result<Arc<Bucket>, RouteError>,
@@ -147,14 +144,14 @@ impl S3Service {
             BucketState::Active | BucketState::Deleting => {}
         }
         match expected_owner {
-            // Clients know either the account or, from the answers, the owner.
+            // Clients send either the account ID or the owner ID that they saw in a response.
             Some(owner) if owner != bucket.owner && owner != ACCOUNT => Err(s3_error!(AccessDenied)),
             _ => Ok(bucket),
         }
     }
 }
 
-/// User metadata in a stable order, within S3's bounds. Names come in lower case.
+/// Sorts user metadata and enforces S3's size limit. Names are already in lower case.
 pub fn metadata(metadata: Option<dto::Metadata>) -> S3Result<Vec<(String, String)>> {
     let mut metadata: Vec<_> = metadata.unwrap_or_default().into_iter().collect();
     metadata.sort_unstable();
@@ -162,7 +159,7 @@ pub fn metadata(metadata: Option<dto::Metadata>) -> S3Result<Vec<(String, String
     if size > METADATA_BYTES_MAX { Err(s3_error!(MetadataTooLarge)) } else { Ok(metadata) }
 }
 
-/// The storage class to keep; `None` is STANDARD.
+/// Returns the storage class to store; `None` means `STANDARD`.
 pub fn storage_class(class: Option<&StorageClass>) -> S3Result<Option<String>> {
     match class.map(StorageClass::as_str) {
         None | Some("STANDARD") => Ok(None),
@@ -171,7 +168,7 @@ pub fn storage_class(class: Option<&StorageClass>) -> S3Result<Option<String>> {
     }
 }
 
-/// The encoding of the object itself: `aws-chunked` is one of the transfer.
+/// Removes `aws-chunked` from `Content-Encoding`, because it describes the transfer and not the object.
 pub fn content_encoding(encoding: Option<String>) -> Option<String> {
     let encoding = encoding?;
     if !encoding.to_ascii_lowercase().contains("aws-chunked") {
@@ -192,7 +189,7 @@ pub struct RawAttributes {
 }
 
 impl RawAttributes {
-    /// Checked, as it is kept.
+    /// Validates the attributes and converts them to the stored form.
     pub fn check(self) -> S3Result<Attributes> {
         let content_encoding = content_encoding(self.headers.content_encoding);
         let content_type = self.headers.content_type.map(|kind| kind.trim().to_owned());
@@ -235,7 +232,7 @@ macro_rules! raw_attributes {
 
 pub(super) use raw_attributes;
 
-/// 501 for what is not built.
+/// Builds a 501 error. `what` is the subject of the sentence "… is not implemented".
 pub fn not_implemented(what: &'static str) -> S3Error {
     S3Error::with_message(S3ErrorCode::NotImplemented, format!("{what} is not implemented"))
 }

@@ -13,7 +13,6 @@ use super::read::as_authorized;
 use super::request::version;
 use super::{S3Service, tags};
 
-/// GetObjectTagging
 pub async fn get(
     s3: &S3Service,
     mut req: S3Request<GetObjectTaggingInput>,
@@ -29,7 +28,6 @@ pub async fn get(
     }))
 }
 
-/// PutObjectTagging
 pub async fn put(
     s3: &S3Service,
     mut req: S3Request<PutObjectTaggingInput>,
@@ -40,7 +38,6 @@ pub async fn put(
     s3.amend(&req.headers, subject!(input), change, output).await
 }
 
-/// DeleteObjectTagging
 pub async fn delete(
     s3: &S3Service,
     mut req: S3Request<DeleteObjectTaggingInput>,

@@ -1,4 +1,4 @@
-//! Tags of objects and buckets: S3's rules, and the two bucket tags that mean something here.
+//! Object and bucket tags: S3's validation rules, and the two bucket tags that Holdfast interprets.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use crate::error::custom;
 
 /// RFC 3986, section 2.3.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// Tags of one object at most, and what S3 calls them.
+/// Maximum number of tags on an object, and the subject of S3's error message.
 const OBJECT_TAGS: (usize, &str) = (10, "Object tags");
-/// The same of one bucket.
+/// Maximum number of tags on a bucket, and the subject of S3's error message.
 const BUCKET_TAGS: (usize, &str) = (50, "Bucket tag count");
-/// Characters of a tag's name.
+/// Maximum length of a tag key, in characters.
 const KEY_MAX: usize = 128;
-/// Characters of a tag's value.
+/// Maximum length of a tag value, in characters.
 const VALUE_MAX: usize = 256;
 
 /// An object's tags from `x-amz-tagging`, checked and sorted by key.
@@ -40,7 +40,8 @@ pub fn decode_header(text: &str) -> S3Result<Vec<(String, String)>> {
     let misencoded = || {
         s3_error!(
             InvalidArgument,
-            "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."
+            "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag \
+             name duplicates."
         )
     };
     let decode = |text: &str| match percent_decode_str(&text.replace('+', " ")).decode_utf8() {
@@ -83,13 +84,13 @@ pub fn of_bucket(set: TagSet) -> S3Result<Vec<(String, String)>> {
             other => !other.starts_with("holdfast."),
         };
         if !sound {
-            return Err(s3_error!(InvalidTag, "The tag {name} has no such value"));
+            return Err(s3_error!(InvalidTag, "Invalid value for the reserved tag {name}"));
         }
     }
     Ok(tags)
 }
 
-/// Tags as S3 answers them.
+/// Converts tags to their S3 representation.
 pub fn to_set(tags: &[(String, String)]) -> TagSet {
     tags.iter().map(|(key, value)| Tag { key: Some(key.clone()), value: Some(value.clone()) }).collect()
 }

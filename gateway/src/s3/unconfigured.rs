@@ -1,4 +1,4 @@
-//! Configurations that cannot be set here: reads answer as S3 does where nothing is configured, writes are 501.
+//! Unsupported bucket configurations. Reads respond as S3 does when nothing is configured; writes return 501.
 
 use http::StatusCode;
 use s3s::dto::{
@@ -15,31 +15,23 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use crate::error::custom;
 
-/// What S3 says about a configuration that is not there.
+/// A kind of bucket configuration that is not set. Each has its own S3 error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
-    /// Bucket policy.
     Policy,
-    /// Lifecycle rules.
     Lifecycle,
-    /// CORS rules.
     Cors,
-    /// Static website.
     Website,
-    /// Replication rules.
     Replication,
-    /// Default encryption.
     Encryption,
-    /// Public access block.
     PublicAccessBlock,
-    /// Ownership controls.
     Ownership,
-    /// One of the configurations of which a bucket may have many.
+    /// An analytics, Intelligent-Tiering, inventory or metrics configuration, of which a bucket can have many.
     Configuration,
 }
 
 impl Absent {
-    /// The error that says so.
+    /// Returns the 404 error for the missing configuration.
     pub fn error(self) -> S3Error {
         let mut error = match self {
             Self::Policy => s3_error!(NoSuchBucketPolicy, "The bucket policy does not exist"),
@@ -63,7 +55,7 @@ impl Absent {
     }
 }
 
-/// Of a bucket that exists: nothing is configured.
+/// Checks that the bucket exists, then reports that the configuration does not.
 pub async fn absent<T>(
     s3: &S3Service,
     bucket: &str,
@@ -74,7 +66,7 @@ pub async fn absent<T>(
     Err(what.error())
 }
 
-/// Removing what is not configured: done already.
+/// Deletes a configuration that is never set, which succeeds if the bucket exists.
 pub async fn removed<T: Default>(
     s3: &S3Service,
     bucket: &str,
@@ -84,7 +76,7 @@ pub async fn removed<T: Default>(
     Ok(S3Response::new(T::default()))
 }
 
-/// GetBucketLogging: off.
+/// Always reports that logging is disabled.
 pub async fn logging(
     s3: &S3Service,
     req: S3Request<GetBucketLoggingInput>,
@@ -93,7 +85,7 @@ pub async fn logging(
     Ok(S3Response::new(GetBucketLoggingOutput::default()))
 }
 
-/// GetBucketNotificationConfiguration: none.
+/// Always returns an empty configuration.
 pub async fn notification(
     s3: &S3Service,
     req: S3Request<GetBucketNotificationConfigurationInput>,
@@ -102,7 +94,7 @@ pub async fn notification(
     Ok(S3Response::new(GetBucketNotificationConfigurationOutput::default()))
 }
 
-/// GetBucketAccelerateConfiguration: off.
+/// Always reports that acceleration is not configured.
 pub async fn accelerate(
     s3: &S3Service,
     req: S3Request<GetBucketAccelerateConfigurationInput>,
@@ -111,7 +103,7 @@ pub async fn accelerate(
     Ok(S3Response::new(GetBucketAccelerateConfigurationOutput::default()))
 }
 
-/// GetBucketRequestPayment: the owner pays.
+/// Always reports that the bucket owner pays.
 pub async fn request_payment(
     s3: &S3Service,
     req: S3Request<GetBucketRequestPaymentInput>,
@@ -131,15 +123,15 @@ macro_rules! empty_lists {
     )*};
 }
 
-// Of each of these a bucket may have many, and has none.
+// A bucket can have many of each of these configurations in S3. In Holdfast the lists are always empty.
 empty_lists! {
-    /// ListBucketAnalyticsConfigurations
+    /// Returns an empty list of analytics configurations.
     analytics(ListBucketAnalyticsConfigurationsInput) -> ListBucketAnalyticsConfigurationsOutput;
-    /// ListBucketIntelligentTieringConfigurations
+    /// Returns an empty list of Intelligent-Tiering configurations.
     intelligent_tiering(ListBucketIntelligentTieringConfigurationsInput) -> ListBucketIntelligentTieringConfigurationsOutput;
-    /// ListBucketInventoryConfigurations
+    /// Returns an empty list of inventory configurations.
     inventory(ListBucketInventoryConfigurationsInput) -> ListBucketInventoryConfigurationsOutput;
-    /// ListBucketMetricsConfigurations
+    /// Returns an empty list of metrics configurations.
     metrics(ListBucketMetricsConfigurationsInput) -> ListBucketMetricsConfigurationsOutput;
 }
 

@@ -15,7 +15,7 @@ use crate::checksum;
 use crate::error::of_route;
 use crate::ownership::Ownership;
 
-/// Sorts behind every key that begins with the text before it, save keys with this very character there.
+/// Appended to a prefix, this sorts after every key under it, except keys that continue with this same character.
 const LAST_CHARACTER: char = char::MAX;
 
 fn initiator(id: &str) -> Initiator {
@@ -26,7 +26,7 @@ fn storage_class(class: Option<String>) -> StorageClass {
     class.map_or_else(|| StorageClass::from_static(StorageClass::STANDARD), StorageClass::from)
 }
 
-/// Where a listing of uploads goes on: behind a key or one of its uploads, or behind all of a common prefix.
+/// Returns where a listing of uploads continues: after a key, after one of its uploads, or after a whole common prefix.
 fn after(
     prefix: &str,
     delimiter: Option<&str>,
@@ -44,7 +44,6 @@ fn after(
     Ok(Some((marker.to_owned(), upload)))
 }
 
-/// ListMultipartUploads
 pub async fn list(
     s3: &S3Service,
     req: S3Request<ListMultipartUploadsInput>,
@@ -105,7 +104,6 @@ pub async fn list(
     })
 }
 
-/// ListParts
 pub async fn parts(s3: &S3Service, req: S3Request<ListPartsInput>) -> S3Result<S3Response<ListPartsOutput>> {
     let input = req.input;
     let limit = page_size(input.max_parts, "max-parts")?;

@@ -11,7 +11,7 @@ use super::S3Service;
 use super::request::not_implemented;
 use crate::error::of_route;
 
-/// GetBucketVersioning: says nothing where versioning was never enabled.
+/// Returns no status if versioning was never enabled.
 pub async fn of_bucket(
     s3: &S3Service,
     req: S3Request<GetBucketVersioningInput>,
@@ -25,7 +25,6 @@ pub async fn of_bucket(
     Ok(S3Response::new(GetBucketVersioningOutput { status, ..Default::default() }))
 }
 
-/// PutBucketVersioning
 pub async fn put_bucket(
     s3: &S3Service,
     req: S3Request<PutBucketVersioningInput>,

@@ -16,10 +16,10 @@ use super::request::{Named, modes, named_version};
 use crate::checksum;
 use crate::error::of_route;
 
-/// Older than every version there can be: behind a marker that names none of ours, nothing of its key is left.
+/// Older than any possible version. A marker that Holdfast did not issue therefore skips all versions of its key.
 pub(super) const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
 
-/// The version behind which to go on.
+/// Parses the version after which the listing continues.
 fn version_marker(text: Option<&str>, key_marker: Option<&str>) -> S3Result<Option<VersionId>> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(None) };
     if key_marker.unwrap_or_default().is_empty() {
@@ -74,7 +74,6 @@ fn last(page: &VersionPage) -> Option<(&str, Option<VersionId>)> {
     }
 }
 
-/// ListObjectVersions
 pub async fn list(
     s3: &S3Service,
     req: S3Request<ListObjectVersionsInput>,

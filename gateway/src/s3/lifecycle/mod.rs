@@ -1,4 +1,4 @@
-//! Lifecycle configurations, and what they say of one object.
+//! Lifecycle configuration operations and the `x-amz-expiration` header.
 
 mod rules;
 
@@ -18,37 +18,36 @@ use super::unconfigured::Absent;
 use crate::error::of_route;
 use crate::header::http_date;
 
-/// `x-amz-expiration`: when the current object goes, and by which rule.
+/// Returns the `x-amz-expiration` value: when the current version expires, and under which rule.
 pub fn expiration(bucket: &Bucket, key: &str, summary: &Summary, tags: &[(String, String)]) -> Option<String> {
     let (due_ms, rule) = bucket.configuration.lifecycle.as_ref()?.current(key, summary, tags)?;
     let id = utf8_percent_encode(&rule.id, &ID_KEPT);
     Some(format!("expiry-date=\"{}\", rule-id=\"{id}\"", http_date(due_ms)))
 }
 
-/// What lifecycle rules may ask about a new object; kept only where there are rules.
+/// The properties of a new object that lifecycle rules can filter on. They are kept only if the bucket has rules.
 pub struct Expires {
     size: u64,
     tags: Vec<(String, String)>,
 }
 
 impl Expires {
-    /// Of an object of this size and with these tags.
+    /// Returns `None` if the bucket has no lifecycle configuration.
     pub fn of(bucket: &Bucket, size: u64, tags: &[(String, String)]) -> Option<Self> {
         bucket.configuration.lifecycle.as_ref().map(|_| Self { size, tags: tags.to_vec() })
     }
 
-    /// `x-amz-expiration`
+    /// Returns the `x-amz-expiration` value, if a rule applies.
     pub fn told(self, bucket: &Bucket, key: &str, modified_ms: u64) -> Option<String> {
         let summary = Summary { size: self.size, modified_ms, ..Summary::default() };
         expiration(bucket, key, &summary, &self.tags)
     }
 }
 
-/// What stands in a rule's name as it is; the rest is percent-encoded.
+/// The characters of a rule ID to percent-encode: all but alphanumerics, `-_.~` and space.
 const ID_KEPT: percent_encoding::AsciiSet =
     NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b' ');
 
-/// PutBucketLifecycleConfiguration
 pub async fn put(
     s3: &S3Service,
     req: S3Request<PutBucketLifecycleConfigurationInput>,
@@ -64,7 +63,6 @@ pub async fn put(
     }))
 }
 
-/// GetBucketLifecycleConfiguration
 pub async fn get(
     s3: &S3Service,
     req: S3Request<GetBucketLifecycleConfigurationInput>,
@@ -77,7 +75,6 @@ pub async fn get(
     }))
 }
 
-/// DeleteBucketLifecycle
 pub async fn delete(
     s3: &S3Service,
     req: S3Request<DeleteBucketLifecycleInput>,

@@ -1,4 +1,4 @@
-//! Rules: S3's XML on one side, what shards carry out on the other. Pure.
+//! Pure conversions between S3's lifecycle XML and the rules that shards execute.
 
 use std::collections::BTreeSet;
 
@@ -15,18 +15,18 @@ use crate::s3::answer::int;
 use crate::s3::request::not_implemented;
 use crate::s3::tags;
 
-/// Rules of one configuration.
+/// Maximum number of rules in a configuration.
 const RULES_MAX: usize = 1000;
-/// Characters of a rule's name.
+/// Maximum length of a rule ID, in characters.
 const ID_MAX: usize = 255;
-/// The most versions that a rule keeps for being new.
+/// Maximum value of `NewerNoncurrentVersions`.
 const NEWER_MAX: i32 = 100;
 
 fn malformed() -> S3Error {
     s3_error!(MalformedXML)
 }
 
-/// A count of days: at least one.
+/// Validates a number of days, which must be at least 1.
 fn days(days: i32, what: &str) -> S3Result<u32> {
     match u32::try_from(days) {
         Ok(days @ 1..) => Ok(days),
@@ -36,7 +36,7 @@ fn days(days: i32, what: &str) -> S3Result<u32> {
 
 fn size(bytes: Option<i64>) -> S3Result<Option<u64>> {
     let bytes = bytes.map(u64::try_from).transpose();
-    bytes.map_err(|_| s3_error!(InvalidArgument, "An object's size must not be negative"))
+    bytes.map_err(|_| s3_error!(InvalidArgument, "The object size must not be negative"))
 }
 
 fn filter(rule: &mut LifecycleRule) -> S3Result<(Filter, Form)> {
@@ -74,14 +74,14 @@ fn of_filter(filter: LifecycleRuleFilter) -> S3Result<Filter> {
     Ok(Filter { prefix: filter.prefix.or(and.prefix), tags, greater_than, less_than })
 }
 
-/// A date of a rule, Unix milliseconds.
+/// Converts a rule's date, which must be midnight UTC, to Unix milliseconds.
 fn midnight(date: Timestamp) -> S3Result<u64> {
     let seconds = OffsetDateTime::from(date).unix_timestamp();
     let ms = u64::try_from(seconds).ok().map(|seconds| seconds * 1000).filter(|ms| ms % DAY_MS == 0);
     ms.ok_or_else(|| s3_error!(InvalidArgument, "'Date' must be at midnight GMT"))
 }
 
-/// When current objects go, and whether a delete marker does that is left alone.
+/// Returns when current versions expire, and whether expired object delete markers are removed.
 fn of_expiration(expiration: Option<LifecycleExpiration>) -> S3Result<(Option<Expiration>, bool)> {
     let Some(expiration) = expiration else { return Ok((None, false)) };
     match (expiration.days, expiration.date, expiration.expired_object_delete_marker) {
@@ -107,14 +107,14 @@ fn of_noncurrent(expiration: Option<NoncurrentVersionExpiration>) -> S3Result<Op
 }
 
 fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
-    // What is wrong is said before what is not there.
+    // Report invalid input before unsupported features.
     for date in rule.transitions.iter().flatten().filter_map(|transition| transition.date.clone()) {
         midnight(date)?;
     }
     if rule.transitions.as_ref().is_some_and(|all| !all.is_empty())
         || rule.noncurrent_version_transitions.as_ref().is_some_and(|all| !all.is_empty())
     {
-        return Err(not_implemented("Transition to another storage class (there is only one)"));
+        return Err(not_implemented("Transition to another storage class"));
     }
     let enabled = match rule.status.as_str() {
         ExpirationStatus::ENABLED => true,
@@ -135,7 +135,7 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
     if expiration.is_none() && !expired_markers && noncurrent.is_none() && abort_uploads.is_none() {
         return Err(s3_error!(InvalidRequest, "At least one action needs to be specified in a rule"));
     }
-    // Uploads have neither tags nor, before they end, a size; delete markers have no tags.
+    // Multipart uploads have no tags, and no size until they complete. Delete markers have no tags.
     let tags = !filter.tags.is_empty();
     let size = filter.greater_than.is_some() || filter.less_than.is_some();
     if tags && expired_markers {
@@ -154,7 +154,7 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
     Ok(Rule { id, enabled, filter, form, expiration, expired_markers, noncurrent, abort_uploads })
 }
 
-/// A configuration as shards carry it out.
+/// Validates a configuration and converts it to the form that shards execute.
 pub fn of_rules(rules: Vec<LifecycleRule>, day_ms: u64, size_varies: bool) -> S3Result<Lifecycle> {
     if rules.is_empty() || rules.len() > RULES_MAX {
         return Err(malformed());
@@ -189,7 +189,7 @@ fn shown_filter(filter: &Filter, form: Form) -> LifecycleRuleFilter {
     }
 }
 
-/// A rule as S3 writes it.
+/// Converts a rule to its S3 representation.
 pub fn shown(rule: &Rule) -> LifecycleRule {
     let count = |days: u32| i32::try_from(days).ok();
     let expiration = match rule.expiration {
@@ -222,7 +222,8 @@ pub fn shown(rule: &Rule) -> LifecycleRule {
     }
 }
 
-/// `x-amz-transition-default-minimum-object-size`: clients wait until it comes back as they gave it.
+/// Parses `x-amz-transition-default-minimum-object-size`. It is stored because clients poll until they read back the
+/// value that they set.
 pub fn size_varies(said: Option<&TransitionDefaultMinimumObjectSize>) -> S3Result<bool> {
     match said.map(TransitionDefaultMinimumObjectSize::as_str) {
         None | Some(TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K) => Ok(false),
