@@ -137,7 +137,7 @@ def s3fs(bench):
 
 
 def terraform(bench):
-    """state in S3 with a lock file: two who apply at once, the second waits or is refused, none is lost"""
+    """state in S3 with a lock file: of two concurrent applies, the second waits or is refused, and no update is lost"""
     bench.s3().create_bucket(Bucket=bench.bucket)
     tool = "tofu" if shutil.which("tofu") else "terraform"
     with open(bench.path("main.tf"), "w") as out:

@@ -8,7 +8,7 @@ from bench import ACCESS, LIMIT, MIB, REGION, SECRET, Absent
 
 
 def boto3_(bench):
-    """s3transfer up and down in parts, presigned URLs and forms (with `signature_version="s3v4"`), conditions, batch delete"""
+    """multipart upload and download, presigned URLs and forms (with `signature_version="s3v4"`), conditions, batch delete"""
     s3, signer = bench.s3(), bench.s3(signature_version="s3v4")
     s3.create_bucket(Bucket=bench.bucket)
     large = bench.file("large.bin", 24 * MIB + 1)

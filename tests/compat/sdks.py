@@ -14,7 +14,7 @@ GO_SDK = f"{GOCODE}/src/github.com/aws/aws-sdk-go-v2"
 
 
 def javascript(bench):
-    """lib-storage up in parts, streams down, presigned URL, form, conditions, listing by pages, batch delete"""
+    """multipart upload with lib-storage, streamed download, presigned URL, form, conditions, listing by pages, batch delete"""
     if shutil.which("node") is None or not os.path.isdir(f"{NODE_MODULES}/@aws-sdk/client-s3"):
         raise Absent
     # Packages are looked for beside the program.
@@ -32,7 +32,7 @@ def javascript_version():
 
 
 def go(bench):
-    """transfer manager up and down in parts, presigned URL, conditions, listing by pages, batch delete"""
+    """multipart upload and download with the transfer manager, presigned URL, conditions, listing by pages, batch delete"""
     if not os.path.isdir(GO_SDK):
         raise Absent
     # Debian's sources are for GOPATH: nothing is fetched.

@@ -1,6 +1,6 @@
 //! The long gate: runs everything that proves something and writes the figures down, with what they are worth.
 //!
-//! [`seeds`] (simulated clusters), [`teeth`] (planted bugs, each of which must be found), [`real`] (processes and file
+//! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes and file
 //! systems), [`fuzz`] (inputs guided by coverage), [`ledger`] (what was run already), [`page`] (the table in
 //! `docs/reliability.md`).
 
@@ -12,7 +12,7 @@ pub mod ledger;
 pub mod page;
 pub mod real;
 pub mod seeds;
-pub mod teeth;
+pub mod planted_bugs;
 
 /// Why nothing was proven: neither a pass nor a failure of the product.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::fuzz::Fuzzed;
 use super::real::{Outcome, Status};
 use super::seeds::Sum;
-use super::teeth::{Bite, Finder};
+use super::planted_bugs::{Bite, Finder};
 use super::{Bound, HarnessError};
 
 /// Stands before a part of the page that is written.
@@ -33,9 +33,9 @@ pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
     let failed = Bound { failed: all.violations.len() as u64, of: all.runs };
     let Sum { simulated, cpu, faults, operations, acknowledged, .. } = all;
     let mut text = format!(
-        "Runs that broke a promise: {failed}, with 95 % confidence. In them {faults} faults, {operations} operations and \
-         {acknowledged} acknowledged writes; {:.0} minutes simulated in {cpu:.0} s of CPU, safety phases of {safety} s.\n\n\
-         Runs and faults of each scenario: ",
+        "Runs that violated an invariant: {failed}. The runs covered {faults} faults, {operations} operations and \
+         {acknowledged} acknowledged writes. They simulated {:.0} minutes in {cpu:.0} s of CPU, with {safety} s of \
+         faults per run.\n\nRuns/faults per scenario: ",
         simulated / 60.0
     );
     let each = sums.iter().map(|(name, sum)| format!("`{name}` {}/{}", sum.runs, sum.faults));
@@ -61,13 +61,13 @@ pub fn teeth(bites: &[Bite]) -> String {
         format!("`{}` ({by})", bite.fault)
     });
     let each = each.collect::<Vec<_>>().join(", ");
-    format!("Caught: {found} of {}, median {median:.1} s of CPU: {each}.\n", bites.len())
+    format!("Planted bugs caught: {found} of {}, after a median of {median:.1} s of CPU: {each}.\n", bites.len())
 }
 
 /// Real processes, as a table. What shows that each fault was there, and all other figures, are printed where they run.
 pub fn real(outcomes: &[Outcome]) -> String {
     let mut text =
-        "| what | rounds | tests | acknowledged writes lost | longest time without a write, p50 / p99 in ms |\n\
+        "| Suite | Rounds | Result | Acknowledged writes lost | Longest write outage, p50 / p99 in ms |\n\
                     |---|---|---|---|---|\n"
             .to_owned();
     for outcome in outcomes {
@@ -122,7 +122,7 @@ pub fn fuzz(outcomes: &[Fuzzed], seconds: u64) -> String {
     let each = outcomes.iter().map(|outcome| format!("`{}` {}", outcome.target, outcome.executions));
     let each = each.collect::<Vec<_>>().join(", ");
     let mut text = format!(
-        "Targets that broke their promise: {broken} of {}, in {seconds} s each. Executions: {each}.\n",
+        "Targets that failed: {broken} of {}, after {seconds} s each. Executions: {each}.\n",
         outcomes.len()
     );
     for Fuzzed { target, broken, .. } in outcomes {

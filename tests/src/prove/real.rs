@@ -37,21 +37,21 @@ const fn once(what: &'static str, module: &'static str, rows: &'static [u8]) -> 
 /// All of them.
 pub const SUITES: [Suite; 16] = [
     suite("kills and pauses", "faults", &[1, 2, 21, 27]),
-    Suite { scale: 0.5, ..suite("partitions, slow and torn connections", "network", &[16, 17, 18, 19, 20, 42]) },
-    suite("lost packets, pulled cables", "packets", &[16, 17, 19, 20]),
+    Suite { scale: 0.5, ..suite("partitions, slow and reset connections", "network", &[16, 17, 18, 19, 20, 42]) },
+    suite("packet loss and link failures", "packets", &[16, 17, 19, 20]),
     suite("power cuts on real file systems", "power", &[4, 5]),
     Suite { optimized: true, ..suite("crash images at any flush", "images", &[6]) },
-    Suite { scale: 0.5, ..suite("full and rotten disks", "disk", &[9, 12, 13, 14]) },
+    Suite { scale: 0.5, ..suite("full disks and bit rot", "disk", &[9, 12, 13, 14]) },
     suite("failing and slow system calls", "syscalls", &[3, 10, 11, 15, 35]),
-    suite("clocks that jump, scarce memory", "hosts", &[22, 23, 32]),
-    suite("clients and gateways that die or crawl", "clients", &[24, 25, 33]),
-    once("nodes that come and go", "members", &[26, 30]),
+    suite("clock jumps and low memory", "hosts", &[22, 23, 32]),
+    suite("failing and slow clients or gateways", "clients", &[24, 25, 33]),
+    once("membership changes", "members", &[26, 30]),
     Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &[30, 31]) },
     once("scrub and repair", "scrub", &[12]),
-    once("faults that testers plant", "fault_api", &[15, 16]),
+    once("fault injection API", "fault_api", &[15, 16]),
     once("thousands of connections", "crowd", &[32, 33]),
-    once("a Redis that forgets", "redis", &[29]),
-    once("releases beside each other", "upgrade", &[28]),
+    once("Redis data loss", "redis", &[29]),
+    once("mixed versions", "upgrade", &[28]),
 ];
 
 /// Whether the tests of a suite passed.

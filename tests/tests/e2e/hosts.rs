@@ -43,7 +43,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
     let home = tempfile::TempDir::with_prefix("holdfast-clock-").unwrap_or_else(|error| panic!("{error}"));
     let clock = match Clock::make(home.path()) {
         Ok(clock) => clock,
-        Err(error) => return fault::skipped(Need::Package("faketime"), "22", "a wall clock that jumps", &error),
+        Err(error) => return fault::skipped(Need::Package("faketime"), "22", "wall clock jump", &error),
     };
     let env = vec![("HOLDFAST_LIFECYCLE_DAY_SECONDS".to_owned(), DAY.as_secs().to_string())];
     let mut options = Options { env, ..Options::default() };
@@ -112,7 +112,7 @@ async fn clocks_that_jump_decide_nothing() {
             clock.jump(0)?;
         }
         fault::counted("22", "a wall clock that jumps an hour", skews, "requests out of its time")?;
-        println!("{}", line("a wall clock that jumps", &gaps));
+        println!("{}", line("wall clock jump", &gaps));
         cluster.ready().await?;
         storm.judge(cluster).await
     })

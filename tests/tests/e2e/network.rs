@@ -111,7 +111,7 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
                 let cut = |proxy: &Proxy| {
                     others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], Weather::SHUT));
                 };
-                whole.push(spell((cluster, proxy, &storm), ("16", "cut off both ways"), others[0], cut).await?);
+                whole.push(spell((cluster, proxy, &storm), ("16", "full partition"), others[0], cut).await?);
             }
             // All six in the long form, each node deaf and mute once in the short one.
             let directions = [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)];
@@ -122,13 +122,13 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
             }
             let (left, right) = (round % 3, (round + 1) % 3);
             let cut = |proxy: &Proxy| proxy.set_both(NODES[left], NODES[right], Weather::SHUT);
-            let what = ("17", "two that only the third reaches");
+            let what = ("17", "partial partition");
             bridges.push(spell((cluster, proxy, &storm), what, (round + 2) % 3, cut).await?);
         }
         assert!(in_minority > 0 && in_majority > 0);
-        sum_up("cut off both ways", &whole)?;
-        sum_up("cut one way", &one_way)?;
-        sum_up("two that only the third reaches", &bridges)?;
+        sum_up("full partition", &whole)?;
+        sum_up("one-way partition", &one_way)?;
+        sum_up("partial partition", &bridges)?;
         let (terms, minutes) = one_way.iter().chain(&bridges).fold((0, 0.0), |(terms, minutes), spell| {
             (terms + spell.terms, minutes + spell.lasted.as_secs_f64() / 60.0)
         });
@@ -159,10 +159,10 @@ async fn a_node_that_dies_without_a_word_keeps_no_request_for_ever() {
             proxy.heal();
             cluster.node(victim).start()?;
             cluster.ready().await?;
-            fault::counted("20", "dead without a reset", proxy.counts().kept() - kept, "ends kept back")?;
+            fault::counted("20", "unresponsive peer", proxy.counts().kept() - kept, "ends kept back")?;
             spells.push(Spell { gap, healed: heals.elapsed(), terms: 0, lasted: began.elapsed() });
         }
-        sum_up("dead without a reset", &spells)?;
+        sum_up("unresponsive peer", &spells)?;
         let longest = storm.longest();
         println!("FIGURE longest request with a silent peer: {} ms", longest.as_millis());
         storm.judge(cluster).await?;
@@ -184,7 +184,7 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
         for (what, weather, operations, count, unit) in [
             ("50 ± 20 ms", slow, 100, Counts::delayed as Count, "bytes delayed"),
             ("8 Mbit/s", narrow, 100, Counts::held_ms as Count, "ms held back, over all connections"),
-            ("segments of one byte", bytewise, 40, Counts::single as Count, "such segments"),
+            ("one-byte segments", bytewise, 40, Counts::single as Count, "such segments"),
         ] {
             let mut gaps = Vec::new();
             for _ in 0..rounds(1) {
@@ -206,9 +206,9 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
             }
             storm.goes_on(began + Duration::from_secs(2), 100).await?;
             gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
-            fault::counted("19, 42", "connections reset in the middle", proxy.counts().reset() - before, "were reset")?;
+            fault::counted("19, 42", "connection resets", proxy.counts().reset() - before, "were reset")?;
         }
-        println!("{}", line("connections reset in the middle", &gaps));
+        println!("{}", line("connection resets", &gaps));
         cluster.ready().await?;
         storm.judge(cluster).await
     })

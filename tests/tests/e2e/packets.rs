@@ -100,13 +100,13 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
             network.plug(victim, true)?;
             cluster.node(victim).start()?;
             cluster.ready().await?;
-            fault::counted("20", "cable pulled and power off", 1, "node gone without a word")?;
+            fault::counted("20", "link and power lost", 1, "node gone without a word")?;
         }
         for (what, gaps) in [
             ("packets dropped both ways", &cut),
             ("packets dropped one way", &one_way),
             ("1, 5 or 20 % of packets lost", &lossy),
-            ("cable pulled and power off", &pulled),
+            ("link and power lost", &pulled),
         ] {
             println!("{}", line(what, gaps));
         }

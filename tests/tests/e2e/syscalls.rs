@@ -128,7 +128,7 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
         })
         .await;
     }
-    println!("{}", line("killed at a step of storing", &gaps));
+    println!("{}", line("killed during a write", &gaps));
     println!("FIGURE kinds of steps at which a node was killed: {} of {steps}", reached.len());
     let never: Vec<_> = STEPS.into_iter().take(steps).filter(|step| !reached.contains(step)).collect();
     // In one round a call may be too rare; in many it is not.

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 
 use super::ledger::Ledger;
 use super::seeds::simulate;
@@ -38,65 +38,65 @@ const SEEDS: u64 = 40;
 const SAFETY: u64 = 8;
 
 /// Who is to find which bug.
-pub fn finder(fault: Fault) -> Finder {
+pub fn finder(fault: PlantedBug) -> Finder {
     match fault {
-        Fault::VoteUnsynced => Finder::Seeds(Scenario::Election),
-        Fault::EntriesUnsynced | Fault::NameUnsynced | Fault::BlobUnsynced | Fault::AppliedApart => {
+        PlantedBug::VoteUnsynced => Finder::Seeds(Scenario::Election),
+        PlantedBug::EntriesUnsynced | PlantedBug::NameUnsynced | PlantedBug::BlobUnsynced | PlantedBug::AppliedApart => {
             Finder::Seeds(Scenario::Power)
         }
-        Fault::OneReplica | Fault::PurgeUnmarked | Fault::AppliedTwice => Finder::Seeds(Scenario::Kill),
-        Fault::LeaseUnchecked | Fault::StaleList => Finder::Seeds(Scenario::Partition),
-        Fault::CorruptAsTorn => Finder::Seeds(Scenario::LogRot),
+        PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
+        PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
+        PlantedBug::CorruptAsTorn => Finder::Seeds(Scenario::LogRot),
         // The simulation does not see it: repair brings back what one node removed from one that has not looked yet.
-        Fault::CollectsUploads => {
+        PlantedBug::CollectsUploads => {
             Finder::Test("node::tests::collecting::an_upload_is_nobodys_orphan_before_its_entry_comes")
         }
-        Fault::MovedRead | Fault::GapListed => {
+        PlantedBug::MovedRead | PlantedBug::GapListed => {
             Finder::Test("node::tests::splitting::refusals_name_the_new_shard_before_any_map_does")
         }
-        Fault::BornEmpty => Finder::Test("node::tests::splitting::a_late_voter_does_not_begin_the_new_shard_empty"),
-        Fault::MirrorLags => Finder::Test("index::tests::split::halves_are_the_same_however_they_came_to_be"),
-        Fault::IdsForgotten => {
+        PlantedBug::BornEmpty => Finder::Test("node::tests::splitting::a_late_voter_does_not_begin_the_new_shard_empty"),
+        PlantedBug::MirrorLags => Finder::Test("index::tests::split::halves_are_the_same_however_they_came_to_be"),
+        PlantedBug::IdsForgotten => {
             Finder::Test("index::tests::split::each_half_takes_its_own_and_knows_what_was_asked_before")
         }
-        Fault::BornTwice => {
+        PlantedBug::BornTwice => {
             Finder::Test("index::tests::split::a_late_split_leaves_a_new_shard_alone_that_is_here_already")
         }
-        Fault::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
-        Fault::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
-        Fault::VoteEarly | Fault::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
-        Fault::NewcomersOnly => {
+        PlantedBug::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
+        PlantedBug::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
+        PlantedBug::VoteEarly | PlantedBug::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
+        PlantedBug::NewcomersOnly => {
             Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
         }
-        Fault::BarrierStays => Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier"),
-        Fault::HoldersStale => Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change"),
-        Fault::AllIsMajority => Finder::Seeds(Scenario::Absence),
-        Fault::ParentOnly | Fault::MapTrusted => {
+        PlantedBug::BarrierStays => Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier"),
+        PlantedBug::HoldersStale => Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change"),
+        PlantedBug::AllIsMajority => Finder::Seeds(Scenario::Absence),
+        PlantedBug::ParentOnly | PlantedBug::MapTrusted => {
             Finder::Test("node::tests::handover::a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows")
         }
-        Fault::RangeFirst => {
+        PlantedBug::RangeFirst => {
             Finder::Test("node::tests::handover::a_handover_covers_only_the_range_that_the_reports_cover")
         }
-        Fault::ReturnUnnoticed => {
+        PlantedBug::ReturnUnnoticed => {
             Finder::Test("node::tests::handover::a_node_that_votes_again_does_not_use_its_earlier_proof")
         }
-        Fault::OrphanEarly => {
+        PlantedBug::OrphanEarly => {
             Finder::Test("node::tests::handover::a_parents_file_goes_only_when_the_child_has_its_link")
         }
-        Fault::VotesOnly => Finder::Test(
+        PlantedBug::VotesOnly => Finder::Test(
             "cluster::decommission::tests::a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it",
         ),
-        Fault::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
-        Fault::SyncRetried => Finder::Seeds(Scenario::Disk),
-        Fault::CacheUnchecked => {
+        PlantedBug::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
+        PlantedBug::SyncRetried => Finder::Seeds(Scenario::Disk),
+        PlantedBug::CacheUnchecked => {
             Finder::Test("router::tests::bucket::a_deleted_bucket_is_forgotten_even_by_an_answer_under_way")
         }
-        Fault::StaleBlock => Finder::Test("s3::tests::cached::a_replaced_object_is_never_served_old"),
-        Fault::DropForgotten | Fault::BroughtNewest => {
+        PlantedBug::StaleBlock => Finder::Test("s3::tests::cached::a_replaced_object_is_never_served_old"),
+        PlantedBug::DropForgotten | PlantedBug::BroughtNewest => {
             Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
         }
-        Fault::Deaf => Finder::Seeds(Scenario::Volumes),
-        Fault::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
+        PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
+        PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
 }
 
@@ -108,7 +108,7 @@ pub fn bite(
     mut shown: impl FnMut(&[Bite]) -> Result<(), HarnessError>,
 ) -> Result<Vec<Bite>, HarnessError> {
     let mut bites = Vec::new();
-    for (name, fault) in Fault::ALL {
+    for (name, fault) in PlantedBug::ALL {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
             continue;
         }
