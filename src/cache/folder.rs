@@ -1,62 +1,67 @@
-//! A folder of blocks, a file for each. Nothing is synced: a file that a power cut has damaged does not open. Which files there are is known without
-//! asking the disk, and which go when there is no more room.
+//! A cache tier in a directory, with one file per block. Files are not synced: a block damaged by a power failure fails
+//! to decrypt and is a miss. An in-memory index tracks which files exist and which to evict.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_gateway::cache::BLOCK;
-use holdfast_gateway::cache::tier::{Name, Tier, TierError};
-use holdfast_replica::file::{self, Files, Lane, Open};
+use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
+use holdfast_replica::file::{self, Files, Lane, OpenMode};
 use quick_cache::sync::Cache;
 use quick_cache::{DefaultHashBuilder, Lifecycle, Weighter};
 
-/// Files that are read or written at once. All that is done to a file is done in order.
+/// Number of files read or written concurrently. Operations on one file run in order.
 const LANES: usize = 4;
-/// A tenth of the file system stays free, but no more than this: others may have their data there.
-const FREE_MOST: u64 = 20 << 30;
+/// A tenth of the file system, up to this many bytes, is left free for other users of the disk.
+const RESERVE_MAX: u64 = 20 << 30;
 
 /// Files by name, with their lengths.
-type Index = Cache<Name, u64, Length, DefaultHashBuilder, Evicted>;
+type FolderIndex = Cache<BlockName, u64, LengthWeighter, DefaultHashBuilder, EvictionListener>;
 
 #[derive(Clone)]
-struct Length;
+struct LengthWeighter;
 
-impl Weighter<Name, u64> for Length {
-    fn weight(&self, _: &Name, len: &u64) -> u64 {
+impl Weighter<BlockName, u64> for LengthWeighter {
+    fn weight(&self, _: &BlockName, len: &u64) -> u64 {
         *len
     }
 }
 
-/// Tells which files have to go.
+/// Collects the names of evicted files.
 #[derive(Clone)]
-struct Evicted;
+struct EvictionListener;
 
-impl Lifecycle<Name, u64> for Evicted {
-    type RequestState = Vec<Name>;
+impl Lifecycle<BlockName, u64> for EvictionListener {
+    type RequestState = Vec<BlockName>;
 
-    fn begin_request(&self) -> Vec<Name> {
+    fn begin_request(&self) -> Vec<BlockName> {
         Vec::new()
     }
 
-    fn on_evict(&self, gone: &mut Vec<Name>, name: Name, _: u64) {
+    fn on_evict(&self, gone: &mut Vec<BlockName>, name: BlockName, _: u64) {
         gone.push(name);
     }
 }
 
-/// A folder as a tier.
-pub struct Folder {
+pub struct FolderTier {
     files: Arc<dyn Files>,
     path: PathBuf,
-    index: Index,
+    index: FolderIndex,
     lanes: Vec<Lane>,
 }
 
-impl Folder {
-    /// Finds what an earlier process has left there. Files of other names are left alone.
+impl FolderTier {
+    /// Indexes the blocks left by an earlier process. Files with other names are ignored.
     pub async fn open(files: Arc<dyn Files>, path: PathBuf, bytes: u64) -> io::Result<Self> {
         let lanes: Vec<_> = (0..LANES).map(|at| files.lane(&format!("cache-{at}"))).collect();
-        let index = Cache::with((bytes / BLOCK) as usize, bytes, Length, DefaultHashBuilder::default(), Evicted);
+        let index = Cache::with(
+            (bytes / BLOCK) as usize,
+            bytes,
+            LengthWeighter,
+            DefaultHashBuilder::default(),
+            EvictionListener,
+        );
         let folder = Self { files, path, index, lanes };
         let (files, path) = (folder.files.clone(), folder.path.clone());
         let found = folder.lanes[0].run(move || {
@@ -70,23 +75,23 @@ impl Folder {
         Ok(folder)
     }
 
-    /// Notes that a file is there, and removes those that there is no more room for.
-    async fn enter(&self, name: Name, len: u64) {
-        // What was replaced counts as evicted, too.
+    /// Adds a file to the index and removes the files that it evicts.
+    async fn enter(&self, name: BlockName, len: u64) {
+        // A replaced entry is also reported as evicted.
         let gone =
             self.index.insert_with_lifecycle(name, len).into_iter().filter(|gone| !self.index.contains_key(gone));
         for gone in gone {
             let removed = self.at(gone, |files, path| files.remove_file(path)).await;
             if let Err(error) = removed.or_else(absent) {
-                tracing::warn!(path = %self.path.display(), %error, "a cached block cannot be removed");
+                tracing::warn!(path = %self.path.display(), %error, "failed to remove a cached block");
             }
         }
     }
 
-    /// Does something to a file, behind all that was begun before.
+    /// Runs `work` on a file, after all earlier operations on it.
     async fn at<T: Send + 'static>(
         &self,
-        name: Name,
+        name: BlockName,
         work: impl FnOnce(&dyn Files, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let (files, path) = (self.files.clone(), self.path.join(name.to_string()));
@@ -94,33 +99,33 @@ impl Folder {
     }
 }
 
-/// What was to go is gone.
+/// Treats removing a missing file as success.
 fn absent(error: io::Error) -> io::Result<()> {
     if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
 }
 
-fn name_of(text: &str) -> Option<Name> {
-    let mut name = Name([0; 32]);
+fn name_of(text: &str) -> Option<BlockName> {
+    let mut name = BlockName([0; 32]);
     hex::decode_to_slice(text, &mut name.0).ok()?;
     Some(name)
 }
 
 fn write(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let space = files.space(path.parent().unwrap_or(path))?;
-    if space.free < (space.total / 10).min(FREE_MOST) + bytes.len() as u64 {
+    if space.free < (space.total / 10).min(RESERVE_MAX) + bytes.len() as u64 {
         return Err(io::Error::new(io::ErrorKind::StorageFull, "the file system is nearly full"));
     }
     files.remove_file(path).or_else(absent)?;
-    files.open(path, Open::Create)?.write_all_at(bytes, 0)
+    files.open(path, OpenMode::Create)?.write_all_at(bytes, 0)
 }
 
 #[async_trait::async_trait]
-impl Tier for Folder {
+impl Tier for FolderTier {
     fn label(&self) -> &'static str {
         "folder"
     }
 
-    async fn get(&self, name: Name) -> Result<Option<Vec<u8>>, TierError> {
+    async fn get(&self, name: BlockName) -> Result<Option<Vec<u8>>, TierError> {
         if self.index.get(&name).is_none() {
             return Ok(None);
         }
@@ -131,7 +136,7 @@ impl Tier for Folder {
         read.map_err(|error| TierError(error.to_string()))
     }
 
-    async fn put(&self, name: Name, sealed: Vec<u8>) -> Result<(), TierError> {
+    async fn put(&self, name: BlockName, sealed: Vec<u8>) -> Result<(), TierError> {
         let len = sealed.len() as u64;
         self.at(name, move |files, path| write(files, path, &sealed))
             .await
@@ -147,8 +152,8 @@ mod tests {
 
     use super::*;
 
-    fn name(number: u8) -> Name {
-        Name([number; 32])
+    fn name(number: u8) -> BlockName {
+        BlockName([number; 32])
     }
 
     fn bytes(number: u8) -> Vec<u8> {
@@ -159,13 +164,13 @@ mod tests {
     async fn a_folder_keeps_what_fits_and_is_found_again() {
         let dir = tempfile::tempdir().unwrap();
         let (files, path): (Arc<dyn Files>, _) = (Arc::new(RealFiles), dir.path().join("a/b"));
-        let open = async || Folder::open(files.clone(), path.clone(), 16 * BLOCK).await.unwrap();
+        let open = async || FolderTier::open(files.clone(), path.clone(), 16 * BLOCK).await.unwrap();
         let folder = open().await;
         for number in 0..40 {
             folder.put(name(number), bytes(number)).await.unwrap();
         }
         let stranger = path.join("notes.txt");
-        files.open(&stranger, Open::Create).unwrap();
+        files.open(&stranger, OpenMode::Create).unwrap();
         let there = || files.read_dir(&path).unwrap().len() - 1;
         assert!((8..=16).contains(&there()), "{}", there());
         drop(folder);
@@ -178,14 +183,14 @@ mod tests {
             }
         }
         assert_eq!(found, there());
-        files.open(&stranger, Open::Read).expect("files of others are left alone");
+        files.open(&stranger, OpenMode::Read).expect("files of others are left alone");
     }
 
     #[tokio::test]
     async fn what_was_replaced_or_removed_is_not_given() {
         let dir = tempfile::tempdir().unwrap();
         let (files, path): (Arc<dyn Files>, _) = (Arc::new(RealFiles), dir.path().to_owned());
-        let folder = Folder::open(files.clone(), path.clone(), 64 * BLOCK).await.unwrap();
+        let folder = FolderTier::open(files.clone(), path.clone(), 64 * BLOCK).await.unwrap();
         folder.put(name(99), bytes(1)).await.unwrap();
         folder.put(name(99), bytes(2)).await.unwrap();
         assert!(folder.get(name(99)).await.unwrap() == Some(bytes(2)));

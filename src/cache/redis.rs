@@ -1,35 +1,34 @@
-//! Blocks in a Redis, which several gateways and clusters may share.
+//! A cache tier in Redis, which several gateways and clusters may share.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_gateway::cache::tier::{Name, Tier, TierError};
+use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
 use holdfast_replica::file::{Files, Lane};
 use parking_lot::Mutex;
 use redis::{Client, Connection, IntoConnectionInfo, RedisResult, cmd};
 
-/// Connections, each with a thread that waits for it.
+/// Number of connections, each served by its own thread.
 const LANES: usize = 4;
-const CONNECT_WITHIN: Duration = Duration::from_millis(50);
-/// For each piece of an answer.
-const ANSWER_WITHIN: Duration = Duration::from_millis(100);
-/// When Redis forgets a block that nobody has stored anew.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
+/// Timeout for each read or write on the socket.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
+/// Time to live of a block, in seconds.
 const DAY: u64 = 24 * 60 * 60;
 
-/// Whether two URLs lead to one server.
+/// Whether two URLs point to the same server.
 pub fn same_redis(one: &str, other: &str) -> bool {
     let server = |url: &str| url.into_connection_info().ok().map(|info| info.addr().to_string());
     server(one).is_some() && server(one) == server(other)
 }
 
-/// A Redis as a tier.
-pub struct Redis {
+pub struct RedisTier {
     client: Client,
     lanes: Vec<(Lane, Arc<Mutex<Option<Connection>>>)>,
 }
 
-impl Redis {
-    /// Connects when it is first asked.
+impl RedisTier {
+    /// Connects lazily, on first use.
     pub fn new(url: &str, files: &dyn Files) -> RedisResult<Self> {
         let lane = |at| (files.lane(&format!("cache-redis-{at}")), Arc::default());
         Ok(Self { client: Client::open(url)?, lanes: (0..LANES).map(lane).collect() })
@@ -37,7 +36,7 @@ impl Redis {
 
     async fn ask<T: Send + 'static>(
         &self,
-        name: Name,
+        name: BlockName,
         ask: impl FnOnce(&mut Connection, String) -> RedisResult<T> + Send + 'static,
     ) -> Result<T, TierError> {
         let (lane, connection) = &self.lanes[usize::from(name.0[0]) % LANES];
@@ -49,7 +48,7 @@ impl Redis {
                 None => connect(&client)?,
             };
             let answer = ask(&mut connection, format!("holdfast:cache:{name}"));
-            // An error that Redis itself has answered leaves the connection in step.
+            // An error reply from Redis leaves the connection usable.
             if answer.as_ref().map_or_else(|error| error.clone().into_server_errors().is_some(), |_| true) {
                 *slot = Some(connection);
             }
@@ -60,23 +59,23 @@ impl Redis {
 }
 
 fn connect(client: &Client) -> RedisResult<Connection> {
-    let connection = client.get_connection_with_timeout(CONNECT_WITHIN)?;
-    connection.set_read_timeout(Some(ANSWER_WITHIN))?;
-    connection.set_write_timeout(Some(ANSWER_WITHIN))?;
+    let connection = client.get_connection_with_timeout(CONNECT_TIMEOUT)?;
+    connection.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+    connection.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
     Ok(connection)
 }
 
 #[async_trait::async_trait]
-impl Tier for Redis {
+impl Tier for RedisTier {
     fn label(&self) -> &'static str {
         "redis"
     }
 
-    async fn get(&self, name: Name) -> Result<Option<Vec<u8>>, TierError> {
+    async fn get(&self, name: BlockName) -> Result<Option<Vec<u8>>, TierError> {
         self.ask(name, |connection, key| cmd("GET").arg(key).query(connection)).await
     }
 
-    async fn put(&self, name: Name, sealed: Vec<u8>) -> Result<(), TierError> {
+    async fn put(&self, name: BlockName, sealed: Vec<u8>) -> Result<(), TierError> {
         self.ask(name, move |connection, key| cmd("SET").arg(key).arg(sealed).arg("EX").arg(DAY).exec(connection)).await
     }
 }

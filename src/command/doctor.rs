@@ -9,15 +9,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_replica::file::{Files, Open, RealFiles};
-use holdfast_replica::index::engine::{Found, look};
+use holdfast_replica::file::{Files, OpenMode, RealFiles};
+use holdfast_replica::index::engine::{RedisInfo, probe};
 use holdfast_wire::seam::{Clock, Net, Seams};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
-use super::{Done, misused, on_one_thread, print};
+use super::{CommandResult, misused, on_one_thread, print};
 use crate::cli::Flags;
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 use crate::config::{Config, Secret};
 use crate::tls::Sources;
 use crate::{FAILED, settings};
@@ -29,12 +29,12 @@ const SYNC_SLOW: Duration = Duration::from_millis(10);
 /// A file system with less than this part free (1/N) is nearly full.
 const FREE_PART: u64 = 20;
 /// How long a peer may take to accept a connection.
-const REACH_WITHIN: Duration = Duration::from_secs(2);
+const REACH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Status {
+pub enum CheckStatus {
     /// As it should be.
     Ok,
     /// It will run, but not well.
@@ -50,17 +50,17 @@ pub struct Check {
     pub what: &'static str,
     /// How it is.
     #[serde(rename = "verdict")]
-    pub status: Status,
+    pub status: CheckStatus,
     /// What was found and, unless it is well, what to do.
     pub found: String,
 }
 
-fn check(what: &'static str, status: Status, found: impl Into<String>) -> Check {
+fn check(what: &'static str, status: CheckStatus, found: impl Into<String>) -> Check {
     Check { what, status, found: found.into() }
 }
 
 /// Looks, and prints what was found.
-pub fn run(role: Role, json: bool, flags: Flags) -> Done {
+pub fn run(role: CommandRole, json: bool, flags: Flags) -> CommandResult {
     let settings = settings(flags).map_err(misused)?;
     let config = Config::new(role, &settings, &crate::read).map_err(misused)?;
     let seams = Seams::real();
@@ -68,7 +68,7 @@ pub fn run(role: Role, json: bool, flags: Flags) -> Done {
         let found = examine(&config, Arc::new(RealFiles), &*seams.net, seams.clock.clone()).await;
         print(json, &found, |found| text(found));
         let worst = found.iter().map(|check| check.status).max();
-        Ok(if worst == Some(Status::Fail) { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+        Ok(if worst == Some(CheckStatus::Fail) { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
     })
 }
 
@@ -109,7 +109,7 @@ fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
     let Some(data) = there.into_iter().find(|path| files.read_dir(path).is_ok()) else {
         return vec![check(
             "disk",
-            Status::Fail,
+            CheckStatus::Fail,
             format!("{} cannot be made: nothing above it can be read", data.display()),
         )];
     };
@@ -118,25 +118,25 @@ fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
     match files.space(data) {
         Ok(space) if space.free < space.total / FREE_PART => {
             let text = format!("{shown} has {} of {} MiB free: nearly full", space.free >> 20, space.total >> 20);
-            found.push(check("disk", Status::Warn, text));
+            found.push(check("disk", CheckStatus::Warn, text));
         }
         Ok(space) => {
             let text = format!("{shown} has {} of {} MiB free", space.free >> 20, space.total >> 20);
-            found.push(check("disk", Status::Ok, text));
+            found.push(check("disk", CheckStatus::Ok, text));
         }
-        Err(error) => found.push(check("disk", Status::Fail, format!("{shown}: {error}"))),
+        Err(error) => found.push(check("disk", CheckStatus::Fail, format!("{shown}: {error}"))),
     }
     found.push(match syncs(files, data) {
         Ok((median, worst)) => {
             let text = format!("{SYNCS} syncs of 4 KiB: median {median:?}, slowest {worst:?}");
             match median > SYNC_SLOW {
                 true => {
-                    check("fsync", Status::Warn, format!("{text}; every write waits for one on a majority of nodes"))
+                    check("fsync", CheckStatus::Warn, format!("{text}; every write waits for one on a majority of nodes"))
                 }
-                false => check("fsync", Status::Ok, text),
+                false => check("fsync", CheckStatus::Ok, text),
             }
         }
-        Err(error) => check("fsync", Status::Fail, format!("{shown} cannot be written: {error}")),
+        Err(error) => check("fsync", CheckStatus::Fail, format!("{shown} cannot be written: {error}")),
     });
     found
 }
@@ -144,17 +144,17 @@ fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
 /// The Redis that keeps the index.
 fn redis(url: &Secret) -> Check {
     match look(url.reveal()) {
-        Err(error) => check("redis", Status::Fail, error.to_string()),
+        Err(error) => check("redis", CheckStatus::Fail, error.to_string()),
         Ok(found) => {
-            let Found { place, version, used, limit, policy, question } = found;
+            let RedisInfo { place, version, used, limit, policy, question } = found;
             let room = if limit == 0 { "no limit".to_owned() } else { format!("of {} MiB", limit >> 20) };
             let text =
                 format!("{place}: version {version}, {} MiB used, {room}, a question takes {question:?}", used >> 20);
             match policy == "noeviction" || limit == 0 {
-                true => check("redis", Status::Ok, text),
+                true => check("redis", CheckStatus::Ok, text),
                 false => {
                     let advice = "an index that it evicts has to be filled in again: set maxmemory-policy noeviction";
-                    check("redis", Status::Warn, format!("{text}, maxmemory-policy {policy}; {advice}"))
+                    check("redis", CheckStatus::Warn, format!("{text}, maxmemory-policy {policy}; {advice}"))
                 }
             }
         }
@@ -164,7 +164,7 @@ fn redis(url: &Secret) -> Check {
 /// Median and slowest.
 fn syncs(files: &dyn Files, data: &Path) -> std::io::Result<(Duration, Duration)> {
     let path = data.join(format!("doctor-{}", std::process::id()));
-    let file = files.open(&path, Open::Create)?;
+    let file = files.open(&path, OpenMode::Create)?;
     let measured = (0..SYNCS).map(|at| {
         let began = Instant::now();
         file.write_all_at(&[at as u8; 4096], 0)?;
@@ -181,15 +181,15 @@ fn syncs(files: &dyn Files, data: &Path) -> std::io::Result<(Duration, Duration)
 /// Signatures of requests are good for a quarter of an hour around the clock's time.
 fn time(clock: &dyn Clock) -> Check {
     if let Err(wrong) = crate::process::clock::check(clock) {
-        return check("clock", Status::Fail, wrong.to_string());
+        return check("clock", CheckStatus::Fail, wrong.to_string());
     }
     match kept_right() {
         Some(false) => {
             let text = "the kernel says that no time service keeps it right; clients whose clocks differ by 15 minutes are refused";
-            check("clock", Status::Warn, text)
+            check("clock", CheckStatus::Warn, text)
         }
-        Some(true) => check("clock", Status::Ok, "kept right by a time service"),
-        None => check("clock", Status::Ok, "set; the kernel does not say whether a time service keeps it right"),
+        Some(true) => check("clock", CheckStatus::Ok, "kept right by a time service"),
+        None => check("clock", CheckStatus::Ok, "set; the kernel does not say whether a time service keeps it right"),
     }
 }
 
@@ -204,33 +204,33 @@ fn kept_right() -> Option<bool> {
 }
 
 async fn name(address: &str) -> Check {
-    match timeout(REACH_WITHIN, tokio::net::lookup_host(address)).await {
+    match timeout(REACH_TIMEOUT, tokio::net::lookup_host(address)).await {
         Ok(Ok(mut found)) => match found.next() {
-            Some(first) => check("name", Status::Ok, format!("{address} is {}", first.ip())),
-            None => check("name", Status::Warn, format!("{address} has no address yet")),
+            Some(first) => check("name", CheckStatus::Ok, format!("{address} is {}", first.ip())),
+            None => check("name", CheckStatus::Warn, format!("{address} has no address yet")),
         },
-        Ok(Err(error)) => check("name", Status::Warn, format!("{address} does not resolve yet: {error}")),
-        Err(_) => check("name", Status::Warn, format!("{address}: no answer of the name service in {REACH_WITHIN:?}")),
+        Ok(Err(error)) => check("name", CheckStatus::Warn, format!("{address} does not resolve yet: {error}")),
+        Err(_) => check("name", CheckStatus::Warn, format!("{address}: no answer of the name service in {REACH_TIMEOUT:?}")),
     }
 }
 
 async fn reach(net: &dyn Net, address: &str) -> Check {
-    match timeout(REACH_WITHIN, net.connect(address)).await {
-        Ok(Ok(_)) => check("peer", Status::Ok, format!("{address} accepts connections")),
-        Ok(Err(error)) => check("peer", Status::Warn, format!("{address}: {error}; fine if it does not run yet")),
+    match timeout(REACH_TIMEOUT, net.connect(address)).await {
+        Ok(Ok(_)) => check("peer", CheckStatus::Ok, format!("{address} accepts connections")),
+        Ok(Err(error)) => check("peer", CheckStatus::Warn, format!("{address}: {error}; fine if it does not run yet")),
         Err(_) => {
-            check("peer", Status::Warn, format!("{address}: no answer in {REACH_WITHIN:?}; is a firewall between?"))
+            check("peer", CheckStatus::Warn, format!("{address}: no answer in {REACH_TIMEOUT:?}; is a firewall between?"))
         }
     }
 }
 
 async fn port(net: &dyn Net, address: &str) -> Check {
     match net.listen(address).await {
-        Ok(_) => check("port", Status::Ok, format!("{address} is free")),
+        Ok(_) => check("port", CheckStatus::Ok, format!("{address} is free")),
         Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
-            check("port", Status::Warn, format!("{address} is in use; fine if that is this node"))
+            check("port", CheckStatus::Warn, format!("{address} is in use; fine if that is this node"))
         }
-        Err(error) => check("port", Status::Fail, format!("{address}: {error}")),
+        Err(error) => check("port", CheckStatus::Fail, format!("{address}: {error}")),
     }
 }
 
@@ -238,9 +238,9 @@ async fn port(net: &dyn Net, address: &str) -> Check {
 pub fn text(checks: &[Check]) -> String {
     let line = |check: &Check| {
         let status = match check.status {
-            Status::Ok => "ok  ",
-            Status::Warn => "warn",
-            Status::Fail => "FAIL",
+            CheckStatus::Ok => "ok  ",
+            CheckStatus::Warn => "warn",
+            CheckStatus::Fail => "FAIL",
         };
         format!("{status}  {:7} {}\n", check.what, check.found)
     };
@@ -253,7 +253,7 @@ mod tests {
     use holdfast_wire::seam::{SystemClock, TcpNet};
 
     use super::*;
-    use crate::config::key::Role;
+    use crate::config::key::CommandRole;
 
     struct At(u64);
 
@@ -273,15 +273,15 @@ mod tests {
         flags.push(("ops-listen".to_owned(), "127.0.0.1:0".to_owned()));
         let read = |_: &Path| Ok(None);
         let settings = crate::config::settings(flags, [], &read).unwrap();
-        let config = Config::new(Role::Dev, &settings, &read).unwrap();
+        let config = Config::new(CommandRole::Dev, &settings, &read).unwrap();
         let found = examine(&config, Arc::new(RealFiles), &TcpNet, Arc::new(SystemClock)).await;
-        assert!(found.iter().all(|check| check.status < Status::Fail), "{}", text(&found));
+        assert!(found.iter().all(|check| check.status < CheckStatus::Fail), "{}", text(&found));
         assert!(text(&found).contains(&format!("warn  port    {taken} is in use")), "{}", text(&found));
         assert!(found.iter().any(|check| check.what == "fsync"));
         assert!(RealFiles.read_dir(dir.path()).unwrap().is_empty());
         let beneath = dir.path().join("not/there/yet");
         let found = disk(&RealFiles, &beneath);
-        assert!(found.iter().all(|check| check.status < Status::Fail), "{}", text(&found));
+        assert!(found.iter().all(|check| check.status < CheckStatus::Fail), "{}", text(&found));
         assert!(RealFiles.read_dir(dir.path()).unwrap().is_empty(), "nothing is made");
     }
 
@@ -304,18 +304,18 @@ mod tests {
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let read = |_: &Path| Ok(None);
         let settings = crate::config::settings(flags, environment, &read).unwrap();
-        let config = Config::new(Role::Server, &settings, &read).unwrap();
+        let config = Config::new(CommandRole::Server, &settings, &read).unwrap();
         let sources = Sources { files: Arc::new(RealFiles), clock: Arc::new(At(now_ms)) };
         text(&certificates::examine(&config, &sources))
     }
 
     #[test]
     fn certificates_are_judged_by_those_who_will_see_them() {
-        use crate::command::certs::{Action, run};
+        use crate::command::certs::{CertsAction, run};
         let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let sources = Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) };
         for (dir, subjects) in [(&dir, vec!["n1=localhost".to_owned()]), (&other, Vec::new())] {
-            run(&Action::Init { dir: dir.path().to_owned(), subjects, days: 90 }, &sources).unwrap();
+            run(&CertsAction::Init { dir: dir.path().to_owned(), subjects, days: 90 }, &sources).unwrap();
         }
         RealFiles.rename(&other.path().join("ca.crt"), &dir.path().join("other.crt")).unwrap();
         let now = SystemClock.unix_millis();
@@ -332,14 +332,14 @@ mod tests {
         let name = certs(dir.path(), "127.0.0.1:9003", "ca.crt", now);
         assert!(name.contains("peers will refuse it: its certificate is not for 127.0.0.1"), "{name}");
         let stranger = certs(dir.path(), "localhost:9003", "other.crt", now);
-        assert!(stranger.contains("from an authority that is not trusted here"), "{stranger}");
+        assert!(stranger.contains("issued by a CA that is not trusted"), "{stranger}");
         let nothing = certs(dir.path(), "localhost:9003", "n1.key", now);
         assert!(nothing.contains("no certificate in PEM form"), "{nothing}");
     }
 
     #[test]
     fn a_clock_that_was_never_set_is_found() {
-        assert_eq!(time(&At(0)).status, Status::Fail);
-        assert_ne!(time(&SystemClock).status, Status::Fail);
+        assert_eq!(time(&At(0)).status, CheckStatus::Fail);
+        assert_ne!(time(&SystemClock).status, CheckStatus::Fail);
     }
 }

@@ -1,4 +1,4 @@
-//! The setting `cache`: a row of tiers.
+//! The `cache` setting: a list of cache tiers.
 
 use std::path::PathBuf;
 
@@ -8,69 +8,63 @@ use super::Secret;
 use crate::cache::same_redis;
 use crate::text::size;
 
-/// The least that a tier takes.
-const LEAST: u64 = 16 << 20;
+/// Minimum size of a memory or directory tier, in bytes.
+const TIER_BYTES_MIN: u64 = 16 << 20;
 
-/// A place for cached bodies.
+/// A tier of the object body cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CacheTier {
-    /// So many bytes of this process's memory.
+    /// Process memory, with its size in bytes.
     Memory(u64),
-    /// So many bytes in a folder.
+    /// A directory, with its size in bytes.
     Folder(PathBuf, u64),
-    /// A Redis, by its URL.
     Redis(Secret),
 }
 
-/// Why a row is refused. What stands there may hold a password.
+/// An invalid `cache` setting. The messages never quote the value, which may contain a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadCache {
-    /// Something else.
-    #[error(
-        "expected memory:SIZE, FOLDER:SIZE with a path that begins with / or ., or redis://…, with commas between them"
-    )]
+pub enum CacheConfigError {
+    #[error("expected a comma-separated list of memory:SIZE, FOLDER:SIZE (a path starting with / or .) and redis://…")]
     Form,
-    /// Room for next to nothing.
-    #[error("memory and folders take 16MiB or more")]
+    #[error("memory and folder tiers must be at least 16MiB")]
     Small,
-    /// Two of a kind.
-    #[error("memory, a folder and a Redis can stand there once each")]
+    #[error("each kind of tier (memory, folder, Redis) may be listed only once")]
     Twice,
     /// An index must never be evicted.
-    #[error("this Redis has the node's index, which a cache would push out: take another one")]
+    #[error("this Redis holds the node's index, which cached blocks could evict; use a separate Redis")]
     OfIndex,
 }
 
-/// The tiers in `text`, none of which may be the Redis of `index`.
-pub fn parse(text: &str, index: Option<&Secret>) -> Result<Vec<CacheTier>, BadCache> {
+/// Parses the tiers in `text`. None of them may be the Redis server in `index`.
+pub fn parse(text: &str, index: Option<&Secret>) -> Result<Vec<CacheTier>, CacheConfigError> {
     let mut tiers: Vec<CacheTier> = Vec::new();
     for text in text.split(',').map(str::trim).filter(|text| !text.is_empty()) {
         let tier = tier(text)?;
         if matches!((&tier, index), (CacheTier::Redis(url), Some(index)) if same_redis(url.reveal(), index.reveal())) {
-            return Err(BadCache::OfIndex);
+            return Err(CacheConfigError::OfIndex);
         }
         let alike = |other: &CacheTier| std::mem::discriminant(other) == std::mem::discriminant(&tier);
         if tiers.iter().any(alike) {
-            return Err(BadCache::Twice);
+            return Err(CacheConfigError::Twice);
         }
         tiers.push(tier);
     }
     Ok(tiers)
 }
 
-fn tier(text: &str) -> Result<CacheTier, BadCache> {
+fn tier(text: &str) -> Result<CacheTier, CacheConfigError> {
     if text.starts_with("redis://") || text.starts_with("rediss://") {
-        check_url(text).map_err(|_| BadCache::Form)?;
+        check_url(text).map_err(|_| CacheConfigError::Form)?;
         return Ok(CacheTier::Redis(Secret::new(text)));
     }
-    let (place, bytes) = text.rsplit_once(':').ok_or(BadCache::Form)?;
-    let bytes = size::bytes(bytes.trim()).ok_or(BadCache::Form)?;
+    let (place, bytes) = text.rsplit_once(':').ok_or(CacheConfigError::Form)?;
+    let bytes = size::bytes(bytes.trim()).ok_or(CacheConfigError::Form)?;
     let tier = match place {
         "memory" => CacheTier::Memory(bytes),
         path if path.starts_with(['/', '.']) => CacheTier::Folder(PathBuf::from(path), bytes),
-        _ => return Err(BadCache::Form),
+        _ => return Err(CacheConfigError::Form),
     };
-    if bytes < LEAST { Err(BadCache::Small) } else { Ok(tier) }
+    if bytes < TIER_BYTES_MIN { Err(CacheConfigError::Small) } else { Ok(tier) }
 }
 
 #[cfg(test)]
@@ -86,15 +80,15 @@ mod tests {
         assert_eq!(parse(&row, None).unwrap(), expected);
         assert_eq!(parse("", None), Ok(vec![]));
         let index = |url| Some(Secret::new(url));
-        assert_eq!(parse(&row, index("redis://r:6379").as_ref()), Err(BadCache::OfIndex));
+        assert_eq!(parse(&row, index("redis://r:6379").as_ref()), Err(CacheConfigError::OfIndex));
         assert_eq!(parse(&row, index("redis://r:6380").as_ref()), Ok(expected.to_vec()));
         for (text, error) in [
-            ("memory", BadCache::Form),
-            ("memory:much", BadCache::Form),
-            ("memoir:1GiB", BadCache::Form),
-            ("http://r:6379", BadCache::Form),
-            ("memory:1MiB", BadCache::Small),
-            ("memory:1GiB,memory:1GiB", BadCache::Twice),
+            ("memory", CacheConfigError::Form),
+            ("memory:much", CacheConfigError::Form),
+            ("memoir:1GiB", CacheConfigError::Form),
+            ("http://r:6379", CacheConfigError::Form),
+            ("memory:1MiB", CacheConfigError::Small),
+            ("memory:1GiB,memory:1GiB", CacheConfigError::Twice),
         ] {
             assert_eq!(parse(text, None), Err(error), "{text}");
         }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::text::Read;
+use crate::text::ReadFile;
 
 /// Version 1 reports no limit as the largest multiple of the page size below 2^63.
 const UNLIMITED: u64 = 1 << 62;
@@ -18,7 +18,7 @@ pub struct MemoryLimit {
 
 impl MemoryLimit {
     /// Reads the limits; a file that cannot be read sets none.
-    pub fn read(read: Read<'_>) -> Self {
+    pub fn read(read: ReadFile<'_>) -> Self {
         let text = |path: &Path| String::from_utf8(read(path).ok()??).ok();
         let groups = text(Path::new("/proc/self/cgroup")).unwrap_or_default();
         let path_of = |controller: &str| {
@@ -30,7 +30,7 @@ impl MemoryLimit {
             (None, Some(group)) => ("/sys/fs/cgroup", "memory.max", group),
             (None, None) => return Self::default(),
         };
-        // A container without a cgroup namespace is told its path on the host, but has its own group at the mount point.
+        // A container without a cgroup namespace sees its path on the host, but has its own group mounted.
         let levels = Path::new(group.trim_start_matches('/')).ancestors();
         let found = levels.filter_map(|level| text(&Path::new(mount).join(level).join(file)));
         let limits: Vec<Option<u64>> =

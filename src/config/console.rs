@@ -1,22 +1,22 @@
-//! What the web console is told: where it listens, and the names under which browsers find it and S3.
+//! Settings of the web console: its listen address, and the public URLs of the console and of S3.
 
 use http::Uri;
 
-use super::key::Role;
+use super::key::CommandRole;
 use super::layer::is_default;
-use super::{ConfigError, Reader, Secret, oidc, peers, required};
+use super::{ConfigError, ConfigReader, Secret, oidc, peers, required};
 
-/// Where something is found from outside: `https://host[:port][/path/]`.
+/// A public URL: `https://host[:port][/path/]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WebAddress {
-    /// Scheme and host, and the port where it is not the scheme's own: what browsers send as `Origin`.
+    /// Scheme, host and non-default port, as browsers send them in `Origin`.
     pub origin: String,
     /// Begins and ends with a slash.
     pub path: String,
 }
 
 impl WebAddress {
-    /// Reads a URL of http or https.
+    /// Parses an HTTP or HTTPS URL.
     pub fn parse(text: &str) -> Option<Self> {
         let uri: Uri = text.parse().ok()?;
         let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);
@@ -35,7 +35,7 @@ impl WebAddress {
         Some(Self { origin: format!("{scheme}://{host}{port}"), path: format!("{path}/") })
     }
 
-    /// Host, and port where it is not the scheme's own: what browsers send as `Host`.
+    /// Host and non-default port, as browsers send them in `Host`.
     pub fn host(&self) -> &str {
         self.origin.split_once("://").map_or("", |(_, host)| host)
     }
@@ -52,34 +52,33 @@ impl std::fmt::Display for WebAddress {
     }
 }
 
-/// Whether a `Host` means this machine.
+/// Whether a `Host` header names a loopback address.
 pub fn is_local(host: &str) -> bool {
     peers::is_loopback(host) || peers::is_loopback(&format!("{host}:80"))
 }
 
-/// What the console is told.
+/// Settings of the web console.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConsoleConfig {
-    /// Where it listens; empty: nowhere.
+    /// Listen address; empty if the console is disabled.
     pub listen: String,
-    /// Whether somebody chose that address: then it must be free.
+    /// Whether the address was set explicitly. If so, failing to bind it is an error.
     pub chosen: bool,
-    /// Where browsers find it; `None`: under this machine's own names alone.
+    /// Public URL of the console. With `None`, only loopback host names are accepted.
     pub url: Option<WebAddress>,
-    /// Where others reach S3.
+    /// Public URL of the S3 endpoint.
     pub s3_url: Option<WebAddress>,
-    /// Its client at the identity provider.
+    /// OIDC client ID of the console.
     pub oidc_client: Option<String>,
-    /// That client's secret.
     pub oidc_client_secret: Option<Secret>,
-    /// The scopes that it requests; empty for the usual ones.
+    /// OIDC scopes to request; empty for the defaults.
     pub oidc_scopes: Vec<String>,
-    /// What a proxy proves itself by that names users.
+    /// Secret that authenticates a proxy which passes on user names.
     pub proxy_secret: Option<Secret>,
 }
 
-/// What the keys say.
-pub(super) fn config(from: &Reader<'_>, role: Role) -> Result<ConsoleConfig, ConfigError> {
+/// Reads and validates the console settings.
+pub(super) fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<ConsoleConfig, ConfigError> {
     if !role.has_gateway() {
         return Ok(ConsoleConfig::default());
     }
@@ -89,7 +88,7 @@ pub(super) fn config(from: &Reader<'_>, role: Role) -> Result<ConsoleConfig, Con
         WebAddress::parse(text).filter(fits).map(Some).ok_or_else(refused)
     };
     let fits = |url: &WebAddress| url.is_secure() || is_local(url.host());
-    let site = url("console-url", "an https URL, or an http one of this machine (http://localhost:9004)", fits)?;
+    let site = url("console-url", "an https URL, or an http URL on loopback (http://localhost:9004)", fits)?;
     let s3_url = url("s3-url", "a URL without a path, like https://s3.example.com", |url| url.path == "/")?;
     if let (Some(site), Some(s3)) = (&site, &s3_url)
         && site.origin == s3.origin
@@ -104,10 +103,10 @@ pub(super) fn config(from: &Reader<'_>, role: Role) -> Result<ConsoleConfig, Con
     let oidc_client = from.set("oidc-client").map(|(_, client)| client.to_owned());
     let oidc_client_secret = from.secret("oidc-client-secret", 1, 1024)?;
     if oidc_client.is_some() && from.set("oidc-issuer").is_none() {
-        return Err(required("oidc-issuer", "oidc-client names a client of that provider"));
+        return Err(required("oidc-issuer", "oidc-client is set and needs an identity provider"));
     }
     if oidc_client.is_none() && oidc_client_secret.is_some() {
-        return Err(required("oidc-client", "oidc-client-secret is that client's secret"));
+        return Err(required("oidc-client", "oidc-client-secret is set and needs a client ID"));
     }
     if oidc::providers(from)?
         .first()

@@ -1,227 +1,119 @@
-//! Why a configuration is refused.
+//! Configuration errors.
 
-use holdfast_gateway::seal::BadKeyRing;
-use holdfast_replica::index::engine::BadUrl;
-use holdfast_wire::id::NotABucketName;
+use holdfast_gateway::seal::KeyRingError;
+use holdfast_replica::index::engine::RedisUrlError;
+use holdfast_wire::id::BucketNameError;
 
-use super::peers::BadPeers;
-use super::{BadCache, SECRET_MIN};
-use crate::text::BadText;
+use super::peers::ParsePeersError;
+use super::{CacheConfigError, SECRET_MIN};
+use crate::text::TextFileError;
 
-/// Why a configuration is refused.
+/// An invalid configuration. `name` is always the setting as the user wrote it.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// A file that cannot be taken as it is.
+    /// A file named by a setting is unreadable or malformed.
     #[error("{name} = {error}")]
-    File {
-        /// The key that names it.
-        name: String,
-        /// Why.
-        error: BadText,
-    },
-    /// The same of the configuration file.
+    File { name: String, error: TextFileError },
+    /// The configuration file is unreadable or malformed.
     #[error("configuration file {0}")]
-    Settings(BadText),
-    /// A variable that does not exist.
+    Settings(TextFileError),
     #[error("unknown environment variable {variable}{} (`holdfast config keys` lists them)", like(.meant))]
     UnknownVariable {
-        /// The variable.
         variable: String,
-        /// The one that is nearly called so.
+        /// A known variable with a similar name.
         meant: Option<String>,
     },
-    /// A key set twice in one layer.
-    #[error("both {one} and {other} are set: set one")]
-    Twice {
-        /// The first.
-        one: String,
-        /// The second.
-        other: String,
-    },
-    /// Not the number that is asked for.
+    /// A setting appears twice in one layer.
+    #[error("both {one} and {other} are set; set only one of them")]
+    Twice { one: String, other: String },
     #[error("{name}: expected a whole number from {min} to {max}, found {found:?}")]
-    Number {
-        /// The key.
-        name: String,
-        /// Least.
-        min: u64,
-        /// Most.
-        max: u64,
-        /// What stands there.
-        found: String,
-    },
-    /// Not an address.
+    Number { name: String, min: u64, max: u64, found: String },
     #[error("{name}: expected HOST:PORT, found {found:?}")]
-    Address {
-        /// The key.
-        name: String,
-        /// What stands there.
-        found: String,
-    },
-    /// None of the possible values.
+    Address { name: String, found: String },
     #[error("{name}: expected {expected}, found {found:?}")]
-    Choice {
-        /// The key.
-        name: String,
-        /// What may stand there.
-        expected: &'static str,
-        /// What stands there.
-        found: String,
-    },
-    /// A bad list of peers.
+    Choice { name: String, expected: &'static str, found: String },
     #[error("{name}: {error}")]
-    Peers {
-        /// The key.
-        name: String,
-        /// Why.
-        error: BadPeers,
-    },
-    /// A bad bucket name.
+    Peers { name: String, error: ParsePeersError },
     #[error("{name}: {found:?}: {error}")]
-    Bucket {
-        /// The key.
-        name: String,
-        /// What stands there.
-        found: String,
-        /// Why.
-        error: NotABucketName,
-    },
-    /// Not a range of addresses.
+    Bucket { name: String, found: String, error: BucketNameError },
     #[error("{name}: expected ADDRESS or ADDRESS/BITS, found {found:?}")]
     Network {
-        /// The key.
         name: String,
         /// What stands there.
         found: String,
     },
-    /// Marks around the cluster's secret that may or may not belong to it.
+    /// The cluster secret is wrapped in characters that may or may not be part of it.
     #[error(
-        "{name}: quotation marks or a name stand around the secret: take them out of the file. To join a cluster that was \
-         founded with them, set HOLDFAST_CLUSTER_SECRET to the same text instead"
+        "{name}: the secret is wrapped in quotation marks or prefixed with NAME=; remove them from the file. To join \
+         a cluster that was bootstrapped with them, set HOLDFAST_CLUSTER_SECRET to the same text instead"
     )]
-    Surrounded {
-        /// The key.
-        name: String,
-    },
-    /// A secret of the wrong length.
+    Surrounded { name: String },
     #[error("{name}: must have {min} to {max} printable ASCII characters without spaces{odd}")]
     SecretForm {
-        /// The key.
         name: String,
-        /// Least.
         min: usize,
-        /// Most.
         max: usize,
-        /// Where another character stands.
+        /// Position of the first invalid character, as a suffix for the message.
         odd: String,
     },
-    /// Bad encryption keys.
     #[error("{name}: {error}")]
-    EncryptionKeys {
-        /// The key.
-        name: String,
-        /// Why.
-        error: BadKeyRing,
-    },
-    /// No place for an index. What stands there may hold a password.
+    EncryptionKeys { name: String, error: KeyRingError },
+    /// An invalid `index` setting. The value is not quoted, because it may contain a password.
     #[error("{name}: {error}, or `embedded`")]
-    Index {
-        /// The key.
-        name: String,
-        /// What is expected.
-        error: BadUrl,
-    },
-    /// No place for a cache.
+    Index { name: String, error: RedisUrlError },
     #[error("{name}: {error}")]
-    Cache {
-        /// The key.
-        name: String,
-        /// Why.
-        error: BadCache,
-    },
-    /// No budget that a process can keep to.
+    Cache { name: String, error: CacheConfigError },
+    /// The memory budget is malformed or too small.
     #[error("{name}: expected a size like 2GiB, at least {least_mib}MiB with the caches that are set; found {found:?}")]
     Memory {
-        /// The key.
         name: String,
-        /// Least.
         least_mib: u64,
         /// What stands there.
         found: String,
     },
-    /// A key that must be set.
     #[error("{field} is required: {why} (set --{flag} or {variable})")]
-    Required {
-        /// In the file.
-        field: String,
-        /// As a flag.
-        flag: String,
-        /// In the environment.
-        variable: String,
-        /// Why.
-        why: &'static str,
-    },
-    /// No secret although others can reach the peer port.
+    Required { field: String, flag: String, variable: String, why: &'static str },
+    /// The peer port is reachable from other machines, but no cluster secret is set.
     #[error(
         "HOLDFAST_CLUSTER_SECRET is required: {address} is not loopback (set it, or HOLDFAST_CLUSTER_SECRET_FILE, to \
          the same text of at least {SECRET_MIN} characters on every node)"
     )]
-    NoClusterSecret {
-        /// The address.
-        address: String,
-    },
-    /// An admin API that everybody could use.
+    NoClusterSecret { address: String },
+    /// The admin API is reachable from other machines, but no token is set.
     #[error(
         "HOLDFAST_ADMIN_TOKEN is required: {address} is not loopback (or keep the admin API on 127.0.0.1 with \
          --admin-listen)"
     )]
-    NoAdminToken {
-        /// The address.
-        address: String,
-    },
-    /// Not a URL that will do.
+    NoAdminToken { address: String },
     #[error("{name}: expected {expected}, found {found:?}")]
-    Url {
-        /// The key.
-        name: String,
-        /// What may stand there.
-        expected: &'static str,
-        /// What stands there.
-        found: String,
-    },
-    /// A console that others can reach, and nobody says how.
+    Url { name: String, expected: &'static str, found: String },
+    /// The console is reachable from other machines, but its public URL is not set.
     #[error(
-        "HOLDFAST_CONSOLE_URL is required: {address} is not loopback (set the https URL at which browsers find the console, or \
-         keep it on 127.0.0.1 with --console-listen)"
+        "HOLDFAST_CONSOLE_URL is required: {address} is not loopback (set it to the console's public https URL, or \
+         keep the console on 127.0.0.1 with --console-listen)"
     )]
-    NoConsoleUrl {
-        /// The address.
-        address: String,
-    },
-    /// Objects on the console's own origin.
+    NoConsoleUrl { address: String },
+    /// Objects would be served from the console's origin.
     #[error(
-        "s3-url and console-url have the same host: objects there could act for the console's users. Give the console one of its own"
+        "s3-url and console-url have the same host, so a stored web page could act as a console user; give the \
+         console its own host name"
     )]
     SameOrigin,
     /// The settings of identity providers contradict each other.
     #[error("{name}: {why}")]
-    Providers {
-        /// The key.
-        name: String,
-        /// What is wrong.
-        why: String,
-    },
+    Providers { name: String, why: String },
     /// STS applies trust policies that were written for programs, which the console does not.
     #[error(
-        "oidc-audience names oidc-client: people could take their tokens to STS and assume roles that are meant for programs. Give the console a client of its own"
+        "oidc-audience includes oidc-client, so console users could use their tokens with STS to assume roles meant \
+         for applications; give the console its own OIDC client"
     )]
     ClientIsAudience,
-    /// Raft's times out of order.
+    /// The Raft timeouts are inconsistent.
     #[error("election-min-ms must be at least twice heartbeat-ms, and election-max-ms greater than election-min-ms")]
     RaftTimes,
 }
 
-/// Asks whether something else was meant.
+/// Formats a "did you mean" suggestion.
 pub(super) fn like(meant: &Option<String>) -> String {
     meant.as_ref().map(|meant| format!("; did you mean {meant}?")).unwrap_or_default()
 }

@@ -1,24 +1,25 @@
-//! A configuration file that says everything and sets nothing, made of the table of keys.
+//! An example configuration file, generated from the table of settings, with every setting commented out.
 
 use std::fmt::Write;
 
-use super::key::{KEYS, Role};
+use super::key::{CommandRole, KEYS};
 
 const WIDTH: usize = 110;
 
 const HEAD: &str = "\
-# Configuration of Holdfast. Every key that a server knows stands here as a comment, with its default or the form of its
-# value. Variables of the environment (HOLDFAST_…) win over this file, and flags over both.
-# `holdfast config check --role server --config FILE` says what is wrong.
+# Holdfast configuration. Every server setting is listed as a comment, with its default or the format of its value.
+# Environment variables (HOLDFAST_…) override this file, and flags override both.
+# Validate it with `holdfast config check --role server --config FILE`.
 ";
 
-/// The file.
 pub fn example() -> String {
     let (mut file, mut rare) = (HEAD.to_owned(), false);
-    for key in KEYS.iter().filter(|key| key.name != "config" && key.roles.iter().any(|role| *role != Role::Client)) {
+    for key in
+        KEYS.iter().filter(|key| key.name != "config" && key.roles.iter().any(|role| *role != CommandRole::Client))
+    {
         if !key.usual && !rare {
             rare = true;
-            file.push_str("\n# Few installations need what follows.\n");
+            file.push_str("\n# Advanced settings. Most installations do not need these.\n");
         }
         file.push('\n');
         let (mut line, about) = ("#".to_owned(), key.about.replace('`', ""));
@@ -47,7 +48,7 @@ mod tests {
         let sets = |line: &&str| line.split_once(" = ").is_some_and(|(field, _)| !field.contains(' '));
         let lines: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# ")).filter(sets).collect();
         let layer = file(&lines.join("\n")).unwrap();
-        let running = KEYS.iter().filter(|key| key.name != "config" && key.roles != [Role::Client]);
+        let running = KEYS.iter().filter(|key| key.name != "config" && key.roles != [CommandRole::Client]);
         for key in running {
             let set = layer.get(key.name).unwrap_or_else(|| panic!("{} is missing", key.name));
             match defaults().get(key.name) {

@@ -1,10 +1,10 @@
-//! A configuration key, and the commands that know it.
+//! A configuration key, and the commands that accept it.
 
 pub use super::table::KEYS;
 
 /// Which command a key is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum CommandRole {
     /// `holdfast dev`
     Dev,
     /// `holdfast server`
@@ -17,11 +17,11 @@ pub enum Role {
     Client,
 }
 
-impl Role {
+impl CommandRole {
     /// Every role, in the order of the documentation.
-    pub const ALL: [Role; 5] = [Role::Dev, Role::Server, Role::Replica, Role::Gateway, Role::Client];
+    pub const ALL: [CommandRole; 5] =
+        [CommandRole::Dev, CommandRole::Server, CommandRole::Replica, CommandRole::Gateway, CommandRole::Client];
 
-    /// The command.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Dev => "dev",
@@ -32,12 +32,12 @@ impl Role {
         }
     }
 
-    /// Whether the process answers S3.
+    /// Whether the process serves S3.
     pub fn has_gateway(self) -> bool {
         matches!(self, Self::Dev | Self::Server | Self::Gateway)
     }
 
-    /// Whether the process keeps data.
+    /// Whether the process stores data.
     pub fn has_replica(self) -> bool {
         matches!(self, Self::Dev | Self::Server | Self::Replica)
     }
@@ -45,37 +45,37 @@ impl Role {
 
 /// One configuration key.
 #[derive(Debug)]
-pub struct Key {
-    /// As a flag, without the two dashes.
+pub struct ConfigKey {
+    /// The flag name, without the leading dashes.
     pub name: &'static str,
-    /// What a value looks like.
+    /// Placeholder for the value in help, such as `FILE`.
     pub value: &'static str,
-    /// The value if nobody sets one; empty: none.
+    /// Default value; empty if there is none.
     pub default: &'static str,
-    /// A secret has no flag (flags are visible to every user of the machine), is never printed, and may stand in a
-    /// file that the key with `-file` behind it names.
+    /// A secret has no flag (flags are visible to every user of the machine) and is never printed. It can be read from
+    /// a file, named by the same key with the suffix `-file`.
     pub secret: bool,
     /// Whether most installations set it, or should think about it.
     pub usual: bool,
-    /// The commands that know it.
-    pub roles: &'static [Role],
-    /// What it does: one sentence.
+    /// The commands that accept the key.
+    pub roles: &'static [CommandRole],
+    /// Description for help and documentation; ends with a period.
     pub about: &'static str,
 }
 
-impl Key {
-    /// The key of this flag name.
-    pub fn of(name: &str) -> Option<&'static Key> {
+impl ConfigKey {
+    /// Looks up a key by its flag name.
+    pub fn of(name: &str) -> Option<&'static ConfigKey> {
         KEYS.iter().find(|key| key.name == name)
     }
 
-    /// The key that is nearly called so.
-    pub fn nearest(name: &str) -> Option<&'static Key> {
-        let slips = |key: &&Key| strsim::osa_distance(name, key.name);
+    /// The key with the most similar name, for suggestions after a typo.
+    pub fn nearest(name: &str) -> Option<&'static ConfigKey> {
+        let slips = |key: &&ConfigKey| strsim::osa_distance(name, key.name);
         KEYS.iter().min_by_key(slips).filter(|key| slips(key) <= 2 && name.len() > 4)
     }
 
-    /// How it may stand in `holdfast.toml`.
+    /// An example line for `holdfast.toml`.
     pub fn example(&self) -> String {
         let field = self.field();
         if self.secret {

@@ -1,4 +1,4 @@
-//! Layers of settings: defaults < file < environment < flags. Unknown keys are refused where they stand.
+//! Layers of settings: defaults < file < environment < flags. Unknown keys are rejected in every layer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,38 +6,29 @@ use std::path::{Path, PathBuf};
 
 use super::ConfigError;
 use super::error::like;
-use super::key::{KEYS, Key};
-use crate::text::{self, Flaw};
+use super::key::{KEYS, ConfigKey};
+use crate::text::{self, TextProblem};
 
 /// Where a setting was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
-    /// In the table of keys.
+pub enum SettingSource {
     Default,
-    /// In the configuration file.
     File,
-    /// In the environment.
     Environment,
-    /// On the command line.
     Flag,
 }
 
-/// What was set.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Value {
-    /// The value itself.
     Text(String),
-    /// The file that has it (secrets only).
+    /// Path of a file that contains the value (secrets only).
     InFile(PathBuf),
 }
 
-/// One setting.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// What.
     pub value: Value,
-    /// Where.
-    pub source: Source,
+    pub source: SettingSource,
 }
 
 /// Settings by the names of their keys.
@@ -51,27 +42,27 @@ impl fmt::Debug for Setting {
 }
 
 impl Setting {
-    /// How the user wrote this key there.
-    pub fn name(&self, key: &Key) -> String {
+    /// The name of the key as the user wrote it in this setting's source.
+    pub fn name(&self, key: &ConfigKey) -> String {
         let file = matches!(self.value, Value::InFile(_));
         match self.source {
-            Source::Default => key.name.to_owned(),
-            Source::File => key.field() + if file { "_file" } else { "" },
-            Source::Environment => key.variable() + if file { "_FILE" } else { "" },
-            Source::Flag => format!("--{}{}", key.name, if file { "-file" } else { "" }),
+            SettingSource::Default => key.name.to_owned(),
+            SettingSource::File => key.field() + if file { "_file" } else { "" },
+            SettingSource::Environment => key.variable() + if file { "_FILE" } else { "" },
+            SettingSource::Flag => format!("--{}{}", key.name, if file { "-file" } else { "" }),
         }
     }
 }
 
-/// The defaults of the table.
 pub fn defaults() -> Layer {
     let with_default = KEYS.iter().filter(|key| !key.default.is_empty());
     with_default
-        .map(|key| (key.name, Setting { value: Value::Text(key.default.to_owned()), source: Source::Default }))
+        .map(|key| (key.name, Setting { value: Value::Text(key.default.to_owned()), source: SettingSource::Default }))
         .collect()
 }
 
-/// Variables of `docker-compose.yml` that say nothing to the program: whoever reads its `.env` into a shell has them there.
+/// Variables that only `docker-compose.yml` uses. They are ignored, because sourcing its `.env` file in a shell exports
+/// them.
 const OF_COMPOSE: [&str; 7] = [
     "HOLDFAST_CONSOLE_PORT",
     "HOLDFAST_GATEWAYS",
@@ -85,8 +76,8 @@ const OF_COMPOSE: [&str; 7] = [
 /// The environment's layer. Empty values count as not set.
 ///
 /// # Errors
-/// An unknown variable that begins with `HOLDFAST_`, unless it is one of the compose file's, or Kubernetes made it for a
-/// service called `holdfast…`.
+/// An unknown variable that begins with `HOLDFAST_`, unless it belongs to the Compose file or Kubernetes injected it
+/// for a Service named `holdfast…`.
 pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Result<Layer, ConfigError> {
     let mut layer = Layer::new();
     let mut variables: Vec<_> = variables.into_iter().collect();
@@ -96,12 +87,12 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Res
         match key_and_form(&name.to_lowercase().replace('_', "-")) {
             Some((key, in_file)) if variable == key.variable() + if in_file { "_FILE" } else { "" } => {
                 if !value.is_empty() {
-                    insert(&mut layer, key, in_file, value, Source::Environment)?;
+                    insert(&mut layer, key, in_file, value, SettingSource::Environment)?;
                 }
             }
             _ if OF_COMPOSE.contains(&&*variable) || is_service_link(&variable, &value) => {}
             _ => {
-                let meant = Key::nearest(&name.to_lowercase().replace('_', "-")).map(Key::variable);
+                let meant = ConfigKey::nearest(&name.to_lowercase().replace('_', "-")).map(ConfigKey::variable);
                 return Err(ConfigError::UnknownVariable { variable, meant });
             }
         }
@@ -109,15 +100,15 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Res
     Ok(layer)
 }
 
-/// The layer of the text of the configuration file at `path`.
+/// Parses the text of the configuration file at `path` into a layer.
 ///
 /// # Errors
-/// Text that is not TOML, an unknown key, a value that is neither text, number, truth nor a list of these
-/// (`peers` may also be a table of names to addresses).
+/// Invalid TOML, an unknown key, or a value that is not a string, number, boolean or list of strings (`peers` may also
+/// be a table of names to addresses).
 pub fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     let table: toml::Table = text.parse().map_err(|error| ConfigError::Settings(text::toml(path, text, &error)))?;
     let wrong = |field: &str, what: String| {
-        ConfigError::Settings(text::flawed(path, text, text::toml_key(text, field), Flaw::Syntax(what)))
+        ConfigError::Settings(text::flawed(path, text, text::toml_key(text, field), TextProblem::Syntax(what)))
     };
     let mut layer = Layer::new();
     for (field, value) in table {
@@ -125,31 +116,31 @@ pub fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
             field == key.field() + if *in_file { "_file" } else { "" } && key.name != "config"
         });
         let Some((key, in_file)) = known else {
-            let meant = Key::nearest(&field.replace('_', "-")).map(|key| format!("`{}`", key.field()));
+            let meant = ConfigKey::nearest(&field.replace('_', "-")).map(|key| format!("`{}`", key.field()));
             let what = format!("unknown key `{field}`{} (`holdfast config keys` lists them)", like(&meant));
             return Err(wrong(&field, what));
         };
-        let unfit =
-            || wrong(&field, format!("`{field}` takes text, a number or a list of texts, like {}", key.example()));
+        let unfit = || {
+            wrong(&field, format!("`{field}` must be a string, a number or a list of strings, like {}", key.example()))
+        };
         let value = plain(key, &value).ok_or_else(unfit)?;
-        insert(&mut layer, key, in_file, value, Source::File)?;
+        insert(&mut layer, key, in_file, value, SettingSource::File)?;
     }
     Ok(layer)
 }
 
-/// The layer of given flags.
 pub fn flags(given: impl IntoIterator<Item = (String, String)>) -> Result<Layer, ConfigError> {
     let mut layer = Layer::new();
     for (flag, value) in given {
         let Some((key, in_file)) = key_and_form(&flag) else { continue };
-        insert(&mut layer, key, in_file, value, Source::Flag)?;
+        insert(&mut layer, key, in_file, value, SettingSource::Flag)?;
     }
     Ok(layer)
 }
 
-/// Whether nobody has set this key.
+/// Whether the user left this key unset.
 pub fn is_default(layer: &Layer, key: &str) -> bool {
-    layer.get(key).is_none_or(|setting| setting.source == Source::Default)
+    layer.get(key).is_none_or(|setting| setting.source == SettingSource::Default)
 }
 
 /// Later layers win.
@@ -159,10 +150,10 @@ pub fn merge(layers: impl IntoIterator<Item = Layer>) -> Layer {
 
 fn insert(
     layer: &mut Layer,
-    key: &'static Key,
+    key: &'static ConfigKey,
     in_file: bool,
     value: String,
-    source: Source,
+    source: SettingSource,
 ) -> Result<(), ConfigError> {
     let value = if in_file { Value::InFile(value.into()) } else { Value::Text(value) };
     let setting = Setting { value, source };
@@ -173,14 +164,14 @@ fn insert(
     }
 }
 
-/// The key of a name, and whether the name is that of a file with its value.
-fn key_and_form(name: &str) -> Option<(&'static Key, bool)> {
-    Key::of(name)
+/// Looks up a key by name, and reports whether the name is its `-file` variant.
+fn key_and_form(name: &str) -> Option<(&'static ConfigKey, bool)> {
+    ConfigKey::of(name)
         .map(|key| (key, false))
-        .or_else(|| Some((name.strip_suffix("-file").and_then(Key::of).filter(|key| key.secret)?, true)))
+        .or_else(|| Some((name.strip_suffix("-file").and_then(ConfigKey::of).filter(|key| key.secret)?, true)))
 }
 
-fn plain(key: &Key, value: &toml::Value) -> Option<String> {
+fn plain(key: &ConfigKey, value: &toml::Value) -> Option<String> {
     match value {
         toml::Value::String(text) => Some(text.clone()),
         toml::Value::Integer(number) => Some(number.to_string()),
@@ -199,8 +190,9 @@ fn plain(key: &Key, value: &toml::Value) -> Option<String> {
     }
 }
 
-/// Kubernetes puts the services of a namespace into the environment of its pods: a service called `holdfast` would
-/// otherwise keep the pods of Holdfast from starting. Kubernetes documentation, "Service", "Environment variables".
+/// Kubernetes injects variables for each Service in a namespace into its pods. Without this exception, a Service named
+/// `holdfast` would prevent the Holdfast pods from starting. See "Service", "Environment variables" in the Kubernetes
+/// documentation.
 fn is_service_link(variable: &str, value: &str) -> bool {
     if variable.ends_with("_SERVICE_HOST") {
         return value.parse::<std::net::IpAddr>().is_ok();
@@ -249,7 +241,7 @@ mod tests {
         assert_eq!(of("shards"), "2", "file over default");
         assert_eq!(of("region"), "env", "environment over file");
         assert_eq!(of("log"), "trace", "flag over environment");
-        assert_eq!(merged["log"].name(Key::of("log").unwrap()), "--log");
+        assert_eq!(merged["log"].name(ConfigKey::of("log").unwrap()), "--log");
     }
 
     #[test]
@@ -282,7 +274,8 @@ mod tests {
         assert!(said.contains("did you mean HOLDFAST_ADMIN_TOKEN?"), "{said}");
         let said = unknown(file("shards = 2.5"));
         assert!(
-            said.contains("line 1, character 1: `shards` takes text, a number") && said.ends_with("like shards = 4"),
+            said.contains("line 1, character 1: `shards` must be a string, a number")
+                && said.ends_with("like shards = 4"),
             "{said}"
         );
         assert!(unknown(file("[s3]\nlisten = 'x'")).contains("`s3`"));

@@ -1,26 +1,25 @@
-//! What logging is told.
+//! Logging settings.
 
-use super::key::Key;
+use super::key::ConfigKey;
 use super::layer::Layer;
 use super::{ConfigError, text};
 
 /// What log lines look like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// Text on a terminal, JSON elsewhere.
+    /// Text on a terminal, JSON otherwise.
     Auto,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable lines.
     Text,
 }
 
-/// What logging is told: needed before anything else can fail.
+/// Logging settings. They are read first, so that later failures can be logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
     /// A level or filters.
     pub filter: String,
-    /// The format.
     pub format: LogFormat,
 }
 
@@ -33,7 +32,7 @@ impl LogConfig {
             "json" => LogFormat::Json,
             "text" => LogFormat::Text,
             found => {
-                let key = Key::of("log-format").expect("a key of the table");
+                let key = ConfigKey::of("log-format").expect("a key of the table");
                 let name = layer[key.name].name(key);
                 return Err(ConfigError::Choice { name, expected: "json, text or auto", found: found.to_owned() });
             }

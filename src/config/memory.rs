@@ -1,4 +1,4 @@
-//! The setting `memory`: one number for the process, of which caches and buffers take their shares.
+//! The `memory` setting: one budget for the process, divided among caches and buffers.
 
 use std::time::Duration;
 
@@ -8,41 +8,42 @@ use holdfast_replica::log::LogOptions;
 
 use super::cgroup::MemoryLimit;
 use super::layer::is_default;
-use super::reader::Reader;
+use super::reader::ConfigReader;
 use super::{CacheTier, ConfigError};
 use crate::text::size;
 
-/// The budget that the defaults of all parts are made for.
-const USUAL: u64 = 1 << 30;
-/// What does not follow the budget: the program, threads, the buffers of connections.
+/// The budget for which the defaults of all components are sized.
+const DEFAULT_BUDGET: u64 = 1 << 30;
+/// Memory that does not scale with the budget: the binary, threads and connection buffers.
 const FIXED: u64 = 128 << 20;
-/// The least budget, beside caches whose size is set.
-const LEAST: u64 = 256 << 20;
+/// The minimum budget, excluding caches whose size is set.
+const BUDGET_MIN: u64 = 256 << 20;
 /// A larger write buffer would take long to flush, and a split waits for that.
 const BUFFER_MAX: u64 = 32 << 20;
 
-/// What the parts of a process may hold, bytes.
+/// Memory limits of the components of a process, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Memory {
-    /// All of it.
+pub struct MemoryBudget {
+    /// The total budget.
     pub budget: u64,
-    /// Of the index: its block cache, and a write buffer.
+    /// Block cache and write buffer of the index.
     pub index: LsmOptions,
-    /// The newest entries of the log.
+    /// Cache of the newest log entries.
     pub log: u64,
-    /// Bodies of requests under way. A long one counts as a window, and takes about as much again for each of its copies.
+    /// Bodies of requests in flight. A large body counts as one window, and uses about as much again for each copy.
     bodies: u64,
 }
 
-impl Memory {
-    /// Caches whose size is set come off a budget that is set, and on top of the usual one.
+impl MemoryBudget {
+    /// Caches with an explicit size are subtracted from an explicit budget, but added to the default budget.
     fn new(budget: Option<u64>, index_cache: Option<u64>, body_cache: u64) -> Result<Self, u64> {
         let caches = body_cache.saturating_add(index_cache.unwrap_or(0));
-        let rest = budget.map_or(USUAL, |budget| budget.saturating_sub(caches));
-        if rest < LEAST {
-            return Err(LEAST.saturating_add(caches));
+        let rest = budget.map_or(DEFAULT_BUDGET, |budget| budget.saturating_sub(caches));
+        if rest < BUDGET_MIN {
+            return Err(BUDGET_MIN.saturating_add(caches));
         }
-        let share = |usual: u64| (u128::from(usual) * u128::from(rest - FIXED) / u128::from(USUAL - FIXED)) as u64;
+        let share =
+            |usual: u64| (u128::from(usual) * u128::from(rest - FIXED) / u128::from(DEFAULT_BUDGET - FIXED)) as u64;
         let index = LsmOptions::default();
         Ok(Self {
             budget: rest.saturating_add(caches),
@@ -55,15 +56,16 @@ impl Memory {
         })
     }
 
-    /// The budget that a cgroup sets. A limit that is shared with other processes only lowers the usual budget. One that is too
-    /// low does not prevent a start; `holdfast doctor` warns of it.
+    /// The budget derived from the cgroup limit. A limit shared with other processes can only lower the default budget.
+    /// A limit that is too low does not prevent startup; `holdfast doctor` warns about it.
     fn default_budget(limit: MemoryLimit, caches: u64) -> Option<u64> {
-        let lowest = limit.lowest.filter(|lowest| limit.own.is_some() || *lowest < USUAL.saturating_add(caches))?;
-        Some(lowest.max(LEAST.saturating_add(caches)))
+        let lowest =
+            limit.lowest.filter(|lowest| limit.own.is_some() || *lowest < DEFAULT_BUDGET.saturating_add(caches))?;
+        Some(lowest.max(BUDGET_MIN.saturating_add(caches)))
     }
 
-    /// What a gateway takes on, by this budget and the timeout settings.
-    pub(super) fn limits(&self, from: &Reader<'_>) -> Result<Limits, ConfigError> {
+    /// The gateway's limits, from this budget and the timeout settings.
+    pub(super) fn limits(&self, from: &ConfigReader<'_>) -> Result<Limits, ConfigError> {
         let seconds = |key| from.number(key, 1, 86_400).map(Duration::from_secs);
         Ok(Limits {
             max_in_flight_bytes: self.bodies,
@@ -75,7 +77,7 @@ impl Memory {
         })
     }
 
-    pub(super) fn read(from: &Reader<'_>, cache: &[CacheTier]) -> Result<Self, ConfigError> {
+    pub(super) fn read(from: &ConfigReader<'_>, cache: &[CacheTier]) -> Result<Self, ConfigError> {
         let index_cache = match from.set("cache-bytes") {
             Some(_) => Some(from.number("cache-bytes", 1 << 20, 1 << 40)?),
             None => None,
@@ -83,7 +85,7 @@ impl Memory {
         let body_cache: u64 =
             cache.iter().map(|tier| if let CacheTier::Memory(bytes) = tier { *bytes } else { 0 }).sum();
         let (name, found) = from.set("memory").unwrap_or_default();
-        // As Kubernetes writes it, too.
+        // Also accept Kubernetes quantities such as `2Gi`.
         let bytes = size::bytes(found).or_else(|| size::bytes(&format!("{found}B")));
         let budget = match is_default(from.layer, "memory") {
             true => {
@@ -105,15 +107,15 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn mib(memory: Memory) -> [u64; 5] {
-        let Memory { budget, index, log, bodies } = memory;
+    fn mib(memory: MemoryBudget) -> [u64; 5] {
+        let MemoryBudget { budget, index, log, bodies } = memory;
         [budget, index.cache_bytes, index.buffer_bytes, log, bodies].map(|bytes| bytes / MIB)
     }
 
     #[test]
     fn shares_follow_the_budget() {
         for shares in [[256, 4, 1, 4, 36], [1024, 32, 8, 32, 256], [8192, 288, 32, 288, 2304]] {
-            assert_eq!(Memory::new(Some(shares[0] * MIB), None, 0).map(mib), Ok(shares));
+            assert_eq!(MemoryBudget::new(Some(shares[0] * MIB), None, 0).map(mib), Ok(shares));
         }
     }
 
@@ -121,7 +123,7 @@ mod tests {
     fn the_default_budget_follows_the_cgroup() {
         let budget = |own: Option<u64>, lowest: Option<u64>| {
             let limit = MemoryLimit { own: own.map(|mib| mib * MIB), lowest: lowest.map(|mib| mib * MIB) };
-            Memory::default_budget(limit, 0).map(|bytes| bytes / MIB)
+            MemoryBudget::default_budget(limit, 0).map(|bytes| bytes / MIB)
         };
         assert_eq!([budget(Some(4096), Some(4096)), budget(Some(128), Some(128))], [Some(4096), Some(256)]);
         assert_eq!([budget(None, None), budget(None, Some(4096)), budget(None, Some(512))], [None, None, Some(512)]);
@@ -129,7 +131,8 @@ mod tests {
 
     #[test]
     fn caches_of_a_set_size_must_fit_only_into_a_budget_that_is_set() {
-        let with = |budget: Option<u64>| Memory::new(budget.map(|mib| mib * MIB), Some(100 * MIB), 2000 * MIB).map(mib);
+        let with =
+            |budget: Option<u64>| MemoryBudget::new(budget.map(|mib| mib * MIB), Some(100 * MIB), 2000 * MIB).map(mib);
         assert_eq!(with(None), Ok([3124, 100, 8, 32, 256]));
         assert_eq!(with(Some(3124)), with(None));
         assert_eq!(with(Some(2355)), Err(2356 * MIB));

@@ -1,5 +1,5 @@
-//! The configuration: read in layers, checked whole, never looked up again. Every refusal is one line that names the
-//! key as the user wrote it.
+//! The configuration is read in layers and validated once at startup. Every error is one line that names the key as the
+//! user wrote it.
 
 mod cache;
 pub mod cgroup;
@@ -26,36 +26,35 @@ use std::time::Duration;
 use holdfast_gateway::access_log::AccessLog;
 use holdfast_gateway::limits::Limits;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::policy::value::Network;
+use holdfast_gateway::policy::value::IpNetwork;
 use holdfast_gateway::sampling::Sampling;
 use holdfast_gateway::seal::KeyRing;
 use holdfast_gateway::sts::oidc::OidcConfig;
 use holdfast_replica::node::Bootstrap;
 use holdfast_wire::id::BucketName;
 
-pub use cache::{BadCache, CacheTier};
+pub use cache::{CacheConfigError, CacheTier};
 pub use client::{ClientConfig, ImportConfig, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use error::ConfigError;
 pub use example::example;
-use key::{Key, Role};
+use key::{ConfigKey, CommandRole};
 use layer::{Layer, Setting, Value};
 pub use log::{LogConfig, LogFormat};
-pub use memory::Memory;
-pub use peers::Peer;
-use reader::Reader;
-pub use secret::{RootKey, Secret};
+pub use memory::MemoryBudget;
+pub use peers::ConfiguredPeer;
+use reader::ConfigReader;
+pub use secret::{RootCredentials, Secret};
 
 use crate::release::Release;
-use crate::text::{self, Markup, Read};
+use crate::text::{self, Markup, ReadFile};
 use crate::tls::TlsConfig;
 
 const SECRET_MIN: usize = 16;
 
-/// Raft's times, in milliseconds.
+/// Raft timeouts, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimes {
-    /// Between heartbeats.
     pub heartbeat_ms: u64,
     /// Shortest election timeout.
     pub election_min_ms: u64,
@@ -63,106 +62,94 @@ pub struct RaftTimes {
     pub election_max_ms: u64,
 }
 
-/// Everything that a process is told.
+/// The validated configuration of a process.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Which release of the software this is.
     pub release: Release,
     /// Which requests are traced; by the standard `OTEL_…` variables.
     pub sampling: Sampling,
-    /// The command.
-    pub role: Role,
+    pub role: CommandRole,
     /// This node's name; empty for a gateway.
     pub name: String,
-    /// The data directory.
     pub data: PathBuf,
-    /// The first nodes.
-    pub peers: Vec<Peer>,
+    /// The initial nodes of the cluster.
+    pub peers: Vec<ConfiguredPeer>,
     /// Whether this node may create a new cluster.
     pub bootstrap: Bootstrap,
-    /// How long it listens for an existing cluster before that.
+    /// How long to wait for an existing cluster before bootstrapping a new one.
     pub bootstrap_wait: Duration,
-    /// Where other nodes reach this one.
+    /// Listen address of the peer port.
     pub peer_listen: String,
-    /// What they dial.
+    /// Address advertised to other nodes.
     pub peer_address: String,
-    /// Where S3 is served.
     pub s3_listen: String,
-    /// Where the admin API is served.
     pub admin_listen: String,
-    /// Where metrics and health are served.
     pub ops_listen: String,
-    /// The web console.
     pub console: ConsoleConfig,
     /// Shards of a new cluster.
     pub shards: u32,
-    /// Copies of each shard.
+    /// Replication factor: copies of each shard.
     pub replicas: u8,
-    /// What fails together with this node.
+    /// Failure domain of this node.
     pub zone: String,
-    /// Its share compared with the others', percent.
+    /// Capacity relative to other nodes, in percent.
     pub weight: u32,
-    /// Seconds between two moves of a shard.
+    /// Cooldown between two moves of a shard, in seconds.
     pub rebalance_rest: u64,
     /// A shard with more rows splits.
     pub split_rows: u64,
     /// The cluster's secret; empty if every address is loopback and none is set.
     pub cluster_secret: Secret,
-    /// Believed, too, while the cluster's is changed.
+    /// A second secret that is accepted during rotation of the cluster secret.
     pub other_cluster_secret: Option<Secret>,
-    /// The root user; `None` only for `replica`, and for `dev` when it is to make one.
-    pub root: Option<RootKey>,
+    /// The root user; `None` for `replica`, and for `dev` when it generates the key.
+    pub root: Option<RootCredentials>,
     /// Token of the admin API.
     pub admin_token: Option<Secret>,
-    /// The keys that wrap those of encrypted objects.
+    /// Master keys that wrap the data keys of encrypted objects.
     pub encryption_keys: Option<Arc<KeyRing>>,
-    /// Whether customers may send keys of their own over plain HTTP.
+    /// Whether SSE-C keys are accepted over plain HTTP.
     pub customer_keys_over_http: bool,
     /// Buckets to create at start.
     pub default_buckets: Vec<BucketName>,
-    /// The region.
     pub region: String,
     /// Domains of virtual-host addressing.
     pub s3_domains: Vec<String>,
-    /// The identity provider.
     pub oidc: Vec<OidcConfig>,
-    /// Who vouches for it where it speaks https; `None`: the system's authorities.
+    /// CA bundle for verifying identity providers; `None` uses the system's trust store.
     pub oidc_ca: Option<PathBuf>,
-    /// What to apply at start.
+    /// Provisioning file to apply at startup.
     pub provision: Option<PathBuf>,
-    /// Where the audit log goes; `None`: into the process's log.
+    /// Audit log file; `None` writes the records to the process log.
     pub audit_log: Option<PathBuf>,
-    /// Proxies whose word about clients is believed.
-    pub trusted_proxies: Vec<Network>,
+    /// Proxies whose forwarding headers are trusted.
+    pub trusted_proxies: Vec<IpNetwork>,
     /// Largest body inside a log entry, bytes.
     pub inline_max: u64,
-    /// Milliseconds of a lifecycle rule's day.
+    /// Length of a day in lifecycle rules, in milliseconds.
     pub lifecycle_day_ms: u64,
-    /// The object ownership of a new bucket whose maker does not say.
+    /// Object ownership of a new bucket, if the request does not specify it.
     pub default_ownership: Ownership,
-    /// The Redis that keeps the index; `None`: the embedded engine.
+    /// URL of the Redis that holds the index; `None` for the embedded engine.
     pub index: Option<Secret>,
-    /// Where large bodies are cached, the nearest first.
+    /// Cache tiers for large bodies, in lookup order.
     pub cache: Vec<CacheTier>,
-    /// What caches and buffers may hold.
-    pub memory: Memory,
-    /// Raft's times.
+    pub memory: MemoryBudget,
     pub raft: RaftTimes,
-    /// Certificates.
     pub tls: TlsConfig,
-    /// How long S3 is served on after SIGTERM.
+    /// How long to keep serving S3 after SIGTERM.
     pub linger: Duration,
-    /// Threads that run requests; `None`: as the machine has.
+    /// Worker threads; `None` for one per CPU.
     pub threads: Option<usize>,
-    /// What the gateway takes on, and how long it waits for clients.
+    /// Concurrency limits and client timeouts of the gateway.
     pub limits: Limits,
-    /// Minutes for which objects that are gone can be brought back.
+    /// Minutes for which deleted or overwritten objects can be restored.
     pub undelete_minutes: u64,
     /// Hours between scrubs.
     pub scrub_hours: u64,
-    /// Bytes a second that a scrub reads.
+    /// Read rate of a scrub, in bytes per second.
     pub scrub_bytes: u64,
-    /// Whether the fault API's orders are taken.
+    /// Whether the fault injection API is enabled.
     pub enable_faults: bool,
     /// Whether profiles are served.
     pub profiles: bool,
@@ -174,11 +161,11 @@ pub struct Config {
 pub fn settings(
     flags: impl IntoIterator<Item = (String, String)>,
     environment: impl IntoIterator<Item = (String, String)>,
-    read: Read<'_>,
+    read: ReadFile<'_>,
 ) -> Result<Layer, ConfigError> {
     let flags = layer::flags(flags)?;
     let environment = layer::environment(environment)?;
-    let config = Key::of("config").expect("a key of the table");
+    let config = ConfigKey::of("config").expect("a key of the table");
     let named = flags.get("config").or(environment.get("config"));
     let path = named.map_or_else(|| PathBuf::from("holdfast.toml"), |setting| PathBuf::from(text(setting)));
     let file = match text::markup(&path, Markup::Toml, read) {
@@ -194,7 +181,7 @@ pub fn settings(
     Ok(layer::merge([layer::defaults(), file, environment, flags]))
 }
 
-/// What a setting says; nothing where it is in a file of its own.
+/// The value of a setting; empty if the value is in a file.
 pub fn text(setting: &Setting) -> &str {
     match &setting.value {
         Value::Text(text) => text,
@@ -203,18 +190,18 @@ pub fn text(setting: &Setting) -> &str {
 }
 
 fn required(flag: &str, why: &'static str) -> ConfigError {
-    let key = Key::of(flag).expect("a key of the table");
+    let key = ConfigKey::of(flag).expect("a key of the table");
     let suffix = if key.secret { "-file" } else { "" };
     ConfigError::Required { field: key.field(), flag: format!("{flag}{suffix}"), variable: key.variable(), why }
 }
 
 impl Config {
     /// The configuration of a process of this role.
-    pub fn new(role: Role, layer: &Layer, read: Read<'_>) -> Result<Config, ConfigError> {
-        let from = Reader { layer, read };
+    pub fn new(role: CommandRole, layer: &Layer, read: ReadFile<'_>) -> Result<Config, ConfigError> {
+        let from = ConfigReader { layer, read };
         let (name, peers, peer_listen, peer_address) = from.place(role)?;
         let listen = |key: &str, in_dev: &str| {
-            if role == Role::Dev && layer::is_default(layer, key) {
+            if role == CommandRole::Dev && layer::is_default(layer, key) {
                 return Ok(in_dev.to_owned());
             }
             Ok(from.address(key)?.unwrap_or_default())
@@ -226,7 +213,10 @@ impl Config {
         }
         let profiles = from.switch("profiles")?;
         if profiles && admin_token.is_none() {
-            return Err(required("admin-token", "profiles are for those who have it"));
+            return Err(required(
+                "admin-token",
+                "profiles is enabled, and the profile endpoints are protected by the admin token",
+            ));
         }
         let cluster_secret = from.shared_secret("cluster-secret", role)?;
         let exposed = {
@@ -252,9 +242,9 @@ impl Config {
         }
         let index = from.index()?;
         let cache = if role.has_gateway() { from.cache(index.as_ref())? } else { Vec::new() };
-        let memory = Memory::read(&from, &cache)?;
+        let memory = MemoryBudget::read(&from, &cache)?;
         let threads = from.set("threads").is_some();
-        let balanced = role != Role::Dev && role.has_gateway();
+        let balanced = role != CommandRole::Dev && role.has_gateway();
         let linger = if balanced { from.number("linger-seconds", 0, 3600)? } else { 0 };
         Ok(Config {
             release: Release::CURRENT,

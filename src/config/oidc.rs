@@ -1,25 +1,25 @@
-//! The settings of identity providers. `oidc-issuer` lists them; an entry of `oidc-jwks` or `oidc-audience` that has the form
-//! `ISSUER=VALUE` is about that issuer alone.
+//! Settings of identity providers. `oidc-issuer` lists them; an entry of `oidc-jwks` or `oidc-audience` of the form
+//! `ISSUER=VALUE` applies only to that issuer.
 
 use std::path::{Path, PathBuf};
 
 use holdfast_gateway::sts::jwt::KeySet;
 use holdfast_gateway::sts::oidc::{Jwks, OidcConfig};
 
-use super::{ConfigError, Reader};
-use crate::text::{self, BadText, Flaw, Markup, Read};
+use super::{ConfigError, ConfigReader};
+use crate::text::{self, TextFileError, TextProblem, Markup, ReadFile};
 
 const DEFAULT_AUDIENCE: &str = "sts.amazonaws.com";
 
-/// All providers, in the order of `oidc-issuer`. The console signs people in at the first.
-pub(super) fn providers(from: &Reader<'_>) -> Result<Vec<OidcConfig>, ConfigError> {
+/// All providers, in the order of `oidc-issuer`. The console uses the first for sign-in.
+pub(super) fn providers(from: &ConfigReader<'_>) -> Result<Vec<OidcConfig>, ConfigError> {
     let issuers = from.list("oidc-issuer");
-    let audiences = Entries::of(from, "oidc-audience", from.list("oidc-audience"), &issuers)?;
+    let audiences = OidcEntries::of(from, "oidc-audience", from.list("oidc-audience"), &issuers)?;
     // A single URL or path may contain commas.
     let whole = from.text("oidc-jwks");
     let single = issuers.len() == 1 && !whole.is_empty() && !whole.starts_with(&format!("{}=", issuers[0]));
     let locations =
-        Entries::of(from, "oidc-jwks", if single { vec![whole] } else { from.list("oidc-jwks") }, &issuers)?;
+        OidcEntries::of(from, "oidc-jwks", if single { vec![whole] } else { from.list("oidc-jwks") }, &issuers)?;
     if issuers.len() > 1 && !locations.general.is_empty() {
         return Err(invalid(from, "oidc-jwks", "with several issuers, write each entry as ISSUER=URL or ISSUER=FILE"));
     }
@@ -46,23 +46,23 @@ pub(super) fn providers(from: &Reader<'_>) -> Result<Vec<OidcConfig>, ConfigErro
 }
 
 /// Reads a JSON Web Key Set.
-pub fn key_file(path: &Path, read: Read<'_>) -> Result<KeySet, BadText> {
+pub fn key_file(path: &Path, read: ReadFile<'_>) -> Result<KeySet, TextFileError> {
     let text = text::markup(path, Markup::Json, read)?;
     text::json(path, &text)?;
-    let no_keys = r#"this is no JSON Web Key Set: expected {"keys": [{"kty": …}]}"#;
-    KeySet::parse(text.as_bytes()).ok_or_else(|| text::flawed(path, &text, 0, Flaw::Syntax(no_keys.to_owned())))
+    let no_keys = r#"not a JSON Web Key Set: expected {"keys": [{"kty": …}]}"#;
+    KeySet::parse(text.as_bytes()).ok_or_else(|| text::flawed(path, &text, 0, TextProblem::Syntax(no_keys.to_owned())))
 }
 
 /// The entries of a setting.
 #[derive(Default)]
-struct Entries {
+struct OidcEntries {
     general: Vec<String>,
     /// Issuer and value.
     specific: Vec<(String, String)>,
 }
 
-impl Entries {
-    fn of(from: &Reader<'_>, key: &str, entries: Vec<String>, issuers: &[String]) -> Result<Self, ConfigError> {
+impl OidcEntries {
+    fn of(from: &ConfigReader<'_>, key: &str, entries: Vec<String>, issuers: &[String]) -> Result<Self, ConfigError> {
         let mut found = Self::default();
         for entry in entries {
             match entry.split_once('=') {
@@ -90,6 +90,6 @@ fn is_url(text: &str) -> bool {
     text.starts_with("http://") || text.starts_with("https://")
 }
 
-fn invalid(from: &Reader<'_>, key: &str, why: &str) -> ConfigError {
+fn invalid(from: &ConfigReader<'_>, key: &str, why: &str) -> ConfigError {
     ConfigError::Providers { name: from.set(key).map_or(key.to_owned(), |(name, _)| name), why: why.to_owned() }
 }

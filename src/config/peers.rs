@@ -4,56 +4,52 @@ use std::net::IpAddr;
 
 /// A node as the configuration names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// Its name.
+pub struct ConfiguredPeer {
     pub name: String,
     /// `host:port`
     pub address: String,
 }
 
-/// Why a text is no list of peers.
+/// An invalid list of peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadPeers {
+pub enum ParsePeersError {
     /// An entry without `=`.
     #[error("expected NAME=HOST:PORT,… but found {0:?}")]
     Entry(String),
-    /// An entry with a bad name.
-    #[error("{0:?} is no node name (1 to 63 letters, digits, '-', '_' and '.')")]
+    #[error("{0:?} is not a valid node name (1 to 63 letters, digits, '-', '_' and '.')")]
     Name(String),
-    /// An entry with a bad address.
-    #[error("{0:?} is no address (HOST:PORT)")]
+    #[error("{0:?} is not a valid address (HOST:PORT)")]
     Address(String),
-    /// A name or an address that stands twice.
-    #[error("{0:?} stands twice")]
+    #[error("{0:?} is listed twice")]
     Twice(String),
 }
 
 /// `name=host:port,…`
-pub fn parse(text: &str) -> Result<Vec<Peer>, BadPeers> {
-    let mut peers: Vec<Peer> = Vec::new();
+pub fn parse(text: &str) -> Result<Vec<ConfiguredPeer>, ParsePeersError> {
+    let mut peers: Vec<ConfiguredPeer> = Vec::new();
     for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let (name, address) = entry.split_once('=').ok_or_else(|| BadPeers::Entry(entry.to_owned()))?;
+        let (name, address) = entry.split_once('=').ok_or_else(|| ParsePeersError::Entry(entry.to_owned()))?;
         let (name, address) = (name.trim(), address.trim());
         if !is_name(name) {
-            return Err(BadPeers::Name(name.to_owned()));
+            return Err(ParsePeersError::Name(name.to_owned()));
         }
         if !is_address(address) {
-            return Err(BadPeers::Address(address.to_owned()));
+            return Err(ParsePeersError::Address(address.to_owned()));
         }
         for taken in &peers {
             if taken.name == name {
-                return Err(BadPeers::Twice(name.to_owned()));
+                return Err(ParsePeersError::Twice(name.to_owned()));
             }
             if taken.address == address {
-                return Err(BadPeers::Twice(address.to_owned()));
+                return Err(ParsePeersError::Twice(address.to_owned()));
             }
         }
-        peers.push(Peer { name: name.to_owned(), address: address.to_owned() });
+        peers.push(ConfiguredPeer { name: name.to_owned(), address: address.to_owned() });
     }
     Ok(peers)
 }
 
-/// Whether a text can be a node's name.
+/// Whether `text` is a valid node name.
 pub fn is_name(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.'))
 }
@@ -100,7 +96,7 @@ mod tests {
         assert_eq!(peers.len(), 3);
         assert_eq!(
             peers[1],
-            Peer { name: "holdfast-1".to_owned(), address: "holdfast-1.holdfast.svc:9003".to_owned() }
+            ConfiguredPeer { name: "holdfast-1".to_owned(), address: "holdfast-1.holdfast.svc:9003".to_owned() }
         );
         assert_eq!(parse("").unwrap(), []);
     }
@@ -108,17 +104,17 @@ mod tests {
     #[test]
     fn bad_peers_are_refused_with_the_part_that_is_bad() {
         for (text, error) in [
-            ("n1", BadPeers::Entry("n1".to_owned())),
-            ("=h:1", BadPeers::Name(String::new())),
-            ("a b=h:1", BadPeers::Name("a b".to_owned())),
-            ("n1=h", BadPeers::Address("h".to_owned())),
-            ("n1=:1", BadPeers::Address(":1".to_owned())),
-            ("n1=h:99999", BadPeers::Address("h:99999".to_owned())),
-            ("n1=h:+1", BadPeers::Address("h:+1".to_owned())),
-            ("n1=::1:9003", BadPeers::Address("::1:9003".to_owned())),
-            ("n1=http://h:1", BadPeers::Address("http://h:1".to_owned())),
-            ("n1=h:1,n1=h:2", BadPeers::Twice("n1".to_owned())),
-            ("n1=h:1,n2=h:1", BadPeers::Twice("h:1".to_owned())),
+            ("n1", ParsePeersError::Entry("n1".to_owned())),
+            ("=h:1", ParsePeersError::Name(String::new())),
+            ("a b=h:1", ParsePeersError::Name("a b".to_owned())),
+            ("n1=h", ParsePeersError::Address("h".to_owned())),
+            ("n1=:1", ParsePeersError::Address(":1".to_owned())),
+            ("n1=h:99999", ParsePeersError::Address("h:99999".to_owned())),
+            ("n1=h:+1", ParsePeersError::Address("h:+1".to_owned())),
+            ("n1=::1:9003", ParsePeersError::Address("::1:9003".to_owned())),
+            ("n1=http://h:1", ParsePeersError::Address("http://h:1".to_owned())),
+            ("n1=h:1,n1=h:2", ParsePeersError::Twice("n1".to_owned())),
+            ("n1=h:1,n2=h:1", ParsePeersError::Twice("h:1".to_owned())),
         ] {
             assert_eq!(parse(text), Err(error), "{text}");
         }

@@ -1,32 +1,33 @@
-//! Settings being turned into a configuration, key by key.
+//! Typed access to settings, with validation.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_gateway::access_log::AccessLog;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::policy::Place;
-use holdfast_gateway::policy::value::Network;
+use holdfast_gateway::policy::TextPosition;
+use holdfast_gateway::policy::value::IpNetwork;
 use holdfast_gateway::seal::KeyRing;
 use holdfast_replica::index::engine::check_url;
 use holdfast_replica::node::Bootstrap;
 
-use super::key::{Key, Role};
+use super::key::{CommandRole, ConfigKey};
 use super::layer::{Layer, Value};
-use super::peers::BadPeers;
-use super::{CacheTier, ConfigError, Peer, RootKey, SECRET_MIN, Secret, cache, peers, required, text};
-use crate::text::{self as texts, Read, secret};
+use super::peers::ParsePeersError;
+use super::{
+    CacheTier, ConfigError, ConfiguredPeer, RootCredentials, SECRET_MIN, Secret, cache, peers, required, text,
+};
+use crate::text::{self as texts, ReadFile, secret};
 
-/// Settings being turned into a configuration.
-pub(super) struct Reader<'a> {
+pub(super) struct ConfigReader<'a> {
     pub(super) layer: &'a Layer,
-    pub(super) read: Read<'a>,
+    pub(super) read: ReadFile<'a>,
 }
 
-impl Reader<'_> {
+impl ConfigReader<'_> {
     pub(super) fn set(&self, key: &str) -> Option<(String, &str)> {
         let setting = self.layer.get(key)?;
-        Some((setting.name(Key::of(key)?), text(setting)))
+        Some((setting.name(ConfigKey::of(key)?), text(setting)))
     }
 
     pub(super) fn text(&self, key: &str) -> String {
@@ -68,10 +69,10 @@ impl Reader<'_> {
         self.text(key).split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect()
     }
 
-    pub(super) fn networks(&self, key: &str) -> Result<Vec<Network>, ConfigError> {
+    pub(super) fn networks(&self, key: &str) -> Result<Vec<IpNetwork>, ConfigError> {
         let name = self.set(key).map_or(String::new(), |(name, _)| name);
         let parsed =
-            |found: String| Network::parse(&found).ok_or_else(|| ConfigError::Network { name: name.clone(), found });
+            |found: String| IpNetwork::parse(&found).ok_or_else(|| ConfigError::Network { name: name.clone(), found });
         self.list(key).into_iter().map(parsed).collect()
     }
 
@@ -80,9 +81,9 @@ impl Reader<'_> {
         secret_of(name, text, min, max).map(Some)
     }
 
-    /// A secret that nodes share. What a cluster was founded with counts on, whatever surrounds it in the file: it opens what
-    /// the nodes keep. New ones are not let in with anything that is doubtful.
-    pub(super) fn shared_secret(&self, key: &str, role: Role) -> Result<Option<Secret>, ConfigError> {
+    /// Reads a secret that nodes share. An existing node keeps using the literal file content, including quotes or a
+    /// `NAME=` prefix, because its stored data is encrypted with it. A new node rejects such ambiguous content.
+    pub(super) fn shared_secret(&self, key: &str, role: CommandRole) -> Result<Option<Secret>, ConfigError> {
         let meant = self.secret(key, SECRET_MIN, 1024);
         let Some(Value::InFile(path)) = self.layer.get(key).map(|setting| &setting.value) else { return meant };
         let Ok(text) = texts::read(path, self.read) else { return meant };
@@ -90,7 +91,8 @@ impl Reader<'_> {
         match secret_of(name.clone(), literal.to_owned(), SECRET_MIN, 1024) {
             Ok(secret) if !matches!(&meant, Ok(Some(meant)) if *meant == secret) => {
                 let identity = PathBuf::from(self.text("data")).join("identity");
-                let fresh = matches!(role, Role::Server | Role::Replica) && matches!((self.read)(&identity), Ok(None));
+                let fresh = matches!(role, CommandRole::Server | CommandRole::Replica)
+                    && matches!((self.read)(&identity), Ok(None));
                 if fresh { Err(ConfigError::Surrounded { name }) } else { Ok(Some(secret)) }
             }
             _ => meant,
@@ -117,7 +119,6 @@ impl Reader<'_> {
         Ok(Some(Arc::new(ring)))
     }
 
-    /// Whether customers' keys are taken over plain HTTP.
     pub(super) fn default_ownership(&self) -> Result<Ownership, ConfigError> {
         let expected = "BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter";
         let Some((name, found)) = self.set("default-object-ownership") else { return Ok(Ownership::Enforced) };
@@ -132,9 +133,9 @@ impl Reader<'_> {
         }
     }
 
-    /// A secret as it stands there, and what sets it.
+    /// The name of a secret setting as the user wrote it, and its unvalidated value.
     pub(super) fn secret_text(&self, key: &str) -> Result<Option<(String, String)>, ConfigError> {
-        let (Some(setting), Some(key)) = (self.layer.get(key), Key::of(key)) else { return Ok(None) };
+        let (Some(setting), Some(key)) = (self.layer.get(key), ConfigKey::of(key)) else { return Ok(None) };
         let name = setting.name(key);
         let text = match &setting.value {
             Value::Text(text) => text.clone(),
@@ -163,22 +164,25 @@ impl Reader<'_> {
         found.parse().map_err(choice)
     }
 
-    pub(super) fn root(&self, role: Role) -> Result<Option<RootKey>, ConfigError> {
+    pub(super) fn root(&self, role: CommandRole) -> Result<Option<RootCredentials>, ConfigError> {
         if !role.has_gateway() {
             return Ok(None);
         }
         let access = self.secret("root-access-key", 3, 128)?;
         let secret = self.secret("root-secret-key", 8, 128)?;
         match (access, secret) {
-            (Some(access), Some(secret)) => Ok(Some(RootKey { access: access.reveal().to_owned(), secret })),
-            (None, None) if role == Role::Dev => Ok(None),
+            (Some(access), Some(secret)) => Ok(Some(RootCredentials { access: access.reveal().to_owned(), secret })),
+            (None, None) if role == CommandRole::Dev => Ok(None),
             (None, _) => Err(required("root-access-key", "there are no default credentials")),
             (_, None) => Err(required("root-secret-key", "there are no default credentials")),
         }
     }
 
-    /// Name, peers, where this node listens for peers, and what they dial.
-    pub(super) fn place(&self, role: Role) -> Result<(String, Vec<Peer>, String, String), ConfigError> {
+    /// The node's name, its peers, its peer listen address and its advertised address.
+    pub(super) fn place(
+        &self,
+        role: CommandRole,
+    ) -> Result<(String, Vec<ConfiguredPeer>, String, String), ConfigError> {
         let list = self.set("peers");
         let peers = match &list {
             Some((name, text)) => {
@@ -187,19 +191,23 @@ impl Reader<'_> {
             None => Vec::new(),
         };
         match role {
-            Role::Dev | Role::Client => return Ok((String::new(), Vec::new(), String::new(), String::new())),
-            Role::Gateway if peers.is_empty() => return Err(required("peers", "a gateway keeps no data itself")),
-            Role::Gateway => return Ok((String::new(), peers, String::new(), String::new())),
-            Role::Server | Role::Replica => {}
+            CommandRole::Dev | CommandRole::Client => {
+                return Ok((String::new(), Vec::new(), String::new(), String::new()));
+            }
+            CommandRole::Gateway if peers.is_empty() => {
+                return Err(required("peers", "a gateway stores no data and needs the addresses of the storage nodes"));
+            }
+            CommandRole::Gateway => return Ok((String::new(), peers, String::new(), String::new())),
+            CommandRole::Server | CommandRole::Replica => {}
         }
         let name = match self.set("name") {
             Some((_, text)) if peers::is_name(text) => text.to_owned(),
             Some((name, text)) => {
-                let error = BadPeers::Name(text.to_owned());
+                let error = ParsePeersError::Name(text.to_owned());
                 return Err(ConfigError::Peers { name, error });
             }
             None if peers.is_empty() => "n1".to_owned(),
-            None => return Err(required("name", "this node must know which of the peers it is")),
+            None => return Err(required("name", "it identifies this node in the list of peers")),
         };
         let own = peers.iter().find(|peer| peer.name == name).map(|peer| peer.address.clone());
         let listen = self.address("peer-listen")?;
@@ -207,24 +215,29 @@ impl Reader<'_> {
             (Some(address), _, _) | (None, Some(address), _) => address,
             (None, None, Some(listen)) if peers.is_empty() && peers::is_loopback(listen) => listen.clone(),
             (None, None, _) if peers.is_empty() => "127.0.0.1:9003".to_owned(),
-            (None, None, _) => return Err(required("peer-address", "this node's name is not among the peers")),
+            (None, None, _) => return Err(required("peer-address", "this node's name is not in the list of peers")),
         };
         let listen = listen.unwrap_or_else(|| {
             let port = peers::port(&address).unwrap_or_default();
             if peers::is_loopback(&address) { address.clone() } else { format!("[::]:{port}") }
         });
-        let peers = if peers.is_empty() { vec![Peer { name: name.clone(), address: address.clone() }] } else { peers };
+        let peers = if peers.is_empty() {
+            vec![ConfiguredPeer { name: name.clone(), address: address.clone() }]
+        } else {
+            peers
+        };
         Ok((name, peers, listen, address))
     }
 }
 
-/// The secret of this form that `text` is.
+/// Validates the length and characters of a secret.
 fn secret_of(name: String, text: String, min: usize, max: usize) -> Result<Secret, ConfigError> {
     let odd = text.char_indices().find(|(_, c)| !c.is_ascii_graphic());
     if odd.is_none() && (min..=max).contains(&text.len()) {
         return Ok(Secret::new(text));
     }
-    let odd =
-        odd.map(|(at, c)| format!("; U+{:04X} stands at {}", u32::from(c), Place::of(&text, at))).unwrap_or_default();
+    let odd = odd
+        .map(|(at, c)| format!("; found U+{:04X} at {}", u32::from(c), TextPosition::of(&text, at)))
+        .unwrap_or_default();
     Err(ConfigError::SecretForm { name, min, max, odd })
 }

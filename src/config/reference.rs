@@ -2,19 +2,19 @@
 
 use std::fmt::Write;
 
-use super::key::{KEYS, Role};
+use super::key::{KEYS, CommandRole};
 
 /// The table of `docs/configuration.md`.
 pub fn markdown() -> String {
     let mut table =
-        String::from("| key | environment | flag | default | commands | what it does |\n|---|---|---|---|---|---|\n");
+        String::from("| key | environment | flag | default | commands | description |\n|---|---|---|---|---|---|\n");
     for key in KEYS {
         let (field, variable) = (key.field(), key.variable());
         let flag =
             if key.secret { format!("`--{}-file FILE`", key.name) } else { format!("`--{} {}`", key.name, key.value) };
         let default = if key.default.is_empty() { "–".to_owned() } else { format!("`{}`", key.default) };
         let roles: Vec<_> = key.roles.iter().map(|role| role.as_str()).collect();
-        let roles = if roles.len() == Role::ALL.len() { "all".to_owned() } else { roles.join(", ") };
+        let roles = if roles.len() == CommandRole::ALL.len() { "all".to_owned() } else { roles.join(", ") };
         let about = key.about;
         let (field, variable) = match (key.name, key.secret) {
             ("config", _) => ("–".to_owned(), format!("`{variable}`")),

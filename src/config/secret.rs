@@ -4,31 +4,28 @@ use std::fmt;
 
 use sha2::{Digest, Sha256};
 
-/// A secret. Its `Debug` form shows only that it is there.
+/// A secret whose `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 /// The root user's key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RootKey {
-    /// Access key id.
+pub struct RootCredentials {
     pub access: String,
-    /// Secret key.
     pub secret: Secret,
 }
 
 impl Secret {
-    /// Takes the text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for those who need it.
+    /// Exposes the secret. Never log the result.
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Whether `given` is the secret. Takes time that does not depend on where the two differ: hashes are compared.
+    /// Whether `given` is the secret. Hashes are compared, so the timing does not reveal where the two differ.
     pub fn is(&self, given: &[u8]) -> bool {
         Sha256::digest(self.0.as_bytes()) == Sha256::digest(given)
     }

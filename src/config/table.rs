@@ -1,61 +1,62 @@
 //! The one table of configuration keys. Flags, environment variables, the keys of `holdfast.toml` and
 //! `docs/configuration.md` all come from it.
 
-use super::key::{Key, Role};
+use super::key::{CommandRole, ConfigKey};
 
-const ALL: &[Role] = &Role::ALL;
-const RUNNING: &[Role] = &[Role::Dev, Role::Server, Role::Replica, Role::Gateway];
-const MEMBER: &[Role] = &[Role::Server, Role::Replica, Role::Gateway];
-const REPLICA: &[Role] = &[Role::Dev, Role::Server, Role::Replica];
-const NAMED: &[Role] = &[Role::Server, Role::Replica];
-const GATEWAY: &[Role] = &[Role::Dev, Role::Server, Role::Gateway];
-const BALANCED: &[Role] = &[Role::Server, Role::Gateway];
-const CLIENT: &[Role] = &[Role::Client];
+const ALL: &[CommandRole] = &CommandRole::ALL;
+const RUNNING: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Replica, CommandRole::Gateway];
+const MEMBER: &[CommandRole] = &[CommandRole::Server, CommandRole::Replica, CommandRole::Gateway];
+const REPLICA: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Replica];
+const NAMED: &[CommandRole] = &[CommandRole::Server, CommandRole::Replica];
+const GATEWAY: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Gateway];
+const BALANCED: &[CommandRole] = &[CommandRole::Server, CommandRole::Gateway];
+const CLIENT: &[CommandRole] = &[CommandRole::Client];
 
 macro_rules! key {
     (usual secret $name:literal, $roles:ident, $about:literal) => {
-        Key { usual: true, ..key!(secret $name, $roles, $about) }
+        ConfigKey { usual: true, ..key!(secret $name, $roles, $about) }
     };
     (usual $name:literal, $value:literal, $default:literal, $roles:ident, $about:literal) => {
-        Key { usual: true, ..key!($name, $value, $default, $roles, $about) }
+        ConfigKey { usual: true, ..key!($name, $value, $default, $roles, $about) }
     };
     ($name:literal, $value:literal, $default:literal, $roles:ident, $about:literal) => {
-        Key { name: $name, value: $value, default: $default, secret: false, usual: false, roles: $roles, about: $about }
+        ConfigKey { name: $name, value: $value, default: $default, secret: false, usual: false, roles: $roles, about: $about }
     };
     (secret $name:literal, $roles:ident, $about:literal) => {
-        Key { name: $name, value: "TEXT", default: "", secret: true, usual: false, roles: $roles, about: $about }
+        ConfigKey { name: $name, value: "TEXT", default: "", secret: true, usual: false, roles: $roles, about: $about }
     };
 }
 
-/// Every key; first those that most installations set.
-pub const KEYS: &[Key] = &[
-    key!(usual "config", "FILE", "", ALL, "Configuration file; without it `./holdfast.toml` is read if it exists."),
-    key!(usual "name", "NAME", "", NAMED, "This node's name, unique in the cluster. `n1` for a cluster of one."),
-    key!(usual "data", "DIR", "holdfast-data", REPLICA, "Where this node keeps its data."),
+/// All keys; those that most installations set come first.
+pub const KEYS: &[ConfigKey] = &[
+    key!(usual "config", "FILE", "", ALL, "Configuration file. Default: `./holdfast.toml`, if it exists."),
+    key!(usual "name", "NAME", "", NAMED, "Node name, unique in the cluster. Default for a single node: `n1`."),
+    key!(usual "data", "DIR", "holdfast-data", REPLICA, "Data directory of this node."),
     key!(
         usual "peers",
         "NAME=HOST:PORT,…",
         "",
         MEMBER,
-        "The cluster's first nodes, the same list on every node. Names that do not resolve yet are tried again."
+        "Initial nodes of the cluster; use the same list on every node. DNS names that do not resolve yet are retried."
     ),
     key!(
         usual secret "cluster-secret",
         MEMBER,
-        "What the cluster's processes prove to one another that they know, at least 16 characters. Required unless \
-         every peer address is loopback."
+        "Shared secret that authenticates nodes and gateways, at least 16 characters. Required unless every peer \
+         address is loopback."
     ),
     key!(
         usual secret "root-access-key",
         GATEWAY,
-        "Access key id of the root user, 3 to 128 characters. Required for `server` and `gateway`; `dev` makes one."
+        "Access key ID of the root user, 3 to 128 characters. Required for `server` and `gateway`; `dev` generates \
+         one."
     ),
     key!(usual secret "root-secret-key", GATEWAY, "Secret key of the root user, 8 to 128 characters."),
     key!(
         usual secret "encryption-keys",
         GATEWAY,
-        "Keys that wrap those of encrypted objects, the same on every gateway: lines `NAME:KEY` (32 bytes in base64), \
-         newest first. Without them SSE-S3 is refused; `dev` makes one."
+        "Master keys for server-side encryption (SSE-S3), the same on every gateway: lines of `NAME:KEY` (32 bytes in \
+         base64), newest first. Without them SSE-S3 requests are rejected; `dev` generates one."
     ),
     key!(usual secret "admin-token", ALL, "Bearer token of the admin API, at least 16 characters."),
     key!(
@@ -63,8 +64,8 @@ pub const KEYS: &[Key] = &[
         "FILE",
         "",
         RUNNING,
-        "Certificate chain (PEM) of the S3, console, admin and ops listeners, with `tls-key`; without it they are plain. Rotated \
-         files are taken over within seconds."
+        "TLS certificate chain (PEM) for the S3, console, admin and ops listeners; requires `tls-key`. Without it \
+         they serve plain HTTP. Rotated files are reloaded within seconds."
     ),
     key!(usual "tls-key", "FILE", "", RUNNING, "Private key (PEM) of `tls-cert`."),
     key!(
@@ -72,176 +73,184 @@ pub const KEYS: &[Key] = &[
         "URL",
         "",
         GATEWAY,
-        "Where clients reach S3 from outside, without a path: the console shares links to it. Another host than that of `console-url`."
+        "Public URL of the S3 endpoint, without a path, for the console's share links. Its host must differ from that \
+         of `console-url`."
     ),
     key!(
         usual "console-url",
         "URL",
         "",
         GATEWAY,
-        "Where browsers find the web console: an https URL, perhaps with a path. Needed as soon as others than this machine reach \
-         `console-listen`."
+        "Public HTTPS URL of the web console, optionally with a path. Required unless `console-listen` is loopback."
     ),
-    key!(usual "default-buckets", "NAME,…", "", GATEWAY, "Buckets that are created at start if they do not exist."),
-    key!(usual "region", "NAME", "us-east-1", GATEWAY, "The region that clients sign for."),
-    key!(usual "s3-domains", "DOMAIN,…", "", GATEWAY, "Domains under which `BUCKET.DOMAIN` names a bucket."),
+    key!(usual "default-buckets", "NAME,…", "", GATEWAY, "Buckets to create at startup if they do not exist."),
+    key!(usual "region", "NAME", "us-east-1", GATEWAY, "Region that clients use in request signatures."),
+    key!(usual "s3-domains", "DOMAIN,…", "", GATEWAY, "Domains for virtual-hosted-style requests (`BUCKET.DOMAIN`)."),
     key!(
         usual "provision",
         "FILE",
         "",
         RUNNING,
-        "File with users, keys, policies and buckets (docs/access.md) that is applied at start."
+        "Provisioning file with users, keys, policies and buckets, applied at startup (docs/access.md)."
     ),
     key!(
         usual "audit-log",
         "FILE",
         "",
         RUNNING,
-        "File that gets a line of JSON for every administrative change and refusal. Default: the process's log."
+        "Audit log file: one JSON line for each administrative change and denied request. Default: the process log."
     ),
     key!(
         usual "log",
         "LEVEL",
         "info",
         RUNNING,
-        "`error`, `warn`, `info`, `debug`, `trace`, or filters like `info,holdfast_replica=debug`."
+        "Log level: `error`, `warn`, `info`, `debug`, `trace`, or filters like `info,holdfast_replica=debug`."
     ),
     key!(
         "peer-listen",
         "ADDR",
         "",
         NAMED,
-        "Where other nodes reach this one. Default: the node's own entry in `peers` if that is loopback, otherwise its \
-         port on every interface."
+        "Listen address for traffic between nodes. Default: this node's entry in `peers` if that is loopback, \
+         otherwise its port on all interfaces."
     ),
     key!(
         "peer-address",
         "HOST:PORT",
         "",
         NAMED,
-        "What other nodes dial to reach this one. Default: the node's own entry in `peers`."
+        "Address advertised to other nodes. Default: this node's entry in `peers`."
     ),
     key!(
         "s3-listen",
         "ADDR",
         "[::]:9000",
         GATEWAY,
-        "Where S3 is served (`dev`: 127.0.0.1:9000, unless it is the first process of a container)."
+        "Listen address of the S3 API (`dev`: 127.0.0.1:9000, unless it runs as PID 1 in a container)."
     ),
     key!(
         "admin-listen",
         "ADDR",
         "127.0.0.1:9001",
         RUNNING,
-        "Where the admin API is served; only on loopback unless `admin-token` is set."
+        "Listen address of the admin API. Must be loopback unless `admin-token` is set."
     ),
     key!(
         "ops-listen",
         "ADDR",
         "[::]:9002",
         RUNNING,
-        "Where metrics and health are served, without authentication (`dev`: 127.0.0.1:9002)."
+        "Listen address for metrics and health checks, without authentication (`dev`: 127.0.0.1:9002)."
     ),
     key!(
         "console-listen",
         "ADDR",
         "127.0.0.1:9004",
         GATEWAY,
-        "Where the web console is served (docs/console.md). If nobody sets it and the port is taken, there is none."
+        "Listen address of the web console (docs/console.md). If it is unset and the default port is in use, the \
+         console is disabled."
     ),
     key!(
         "tls-plain",
         "LISTENER,…",
         "",
         RUNNING,
-        "Listeners that stay plain although there is a certificate: any of `s3`, `admin`, `ops`, `console`."
+        "Listeners that serve plain HTTP even when `tls-cert` is set: any of `s3`, `admin`, `ops`, `console`."
     ),
     key!(
         "peer-cert",
         "FILE",
         "",
         MEMBER,
-        "Certificate chain (PEM) that this process shows to nodes; with `peer-key` and `peer-ca` everything between \
-         nodes is encrypted, and both sides must show a certificate. The same on every process of the cluster."
+        "Certificate chain (PEM) for mutual TLS (mTLS) between nodes and gateways; requires `peer-key` and `peer-ca`. \
+         Enable it on every process of the cluster."
     ),
     key!("peer-key", "FILE", "", MEMBER, "Private key (PEM) of `peer-cert`."),
-    key!("peer-ca", "FILE", "", MEMBER, "Authorities (PEM) of which every node must show a certificate."),
+    key!("peer-ca", "FILE", "", MEMBER, "CA bundle (PEM) for verifying the certificates of nodes and gateways."),
     key!(
         "bootstrap",
         "WHEN",
         "auto",
         NAMED,
-        "Whether a node with an empty data directory may create a new cluster: `auto` (if all `peers` are empty and no member of an \
-         existing cluster calls) or `never`. Set `never` once the cluster exists."
+        "Whether a node with an empty data directory may bootstrap a new cluster: `auto` (if all `peers` are empty \
+         and no member of an existing cluster connects) or `never`. Set `never` once the cluster exists."
     ),
     key!(
         "bootstrap-wait-seconds",
         "SECONDS",
         "3",
         NAMED,
-        "How long to listen for members of an existing cluster before creating a new one. 0 is safe only on the very first start."
+        "How long to wait for members of an existing cluster before bootstrapping a new one. 0 is safe only on the \
+         very first start."
     ),
-    key!("shards", "COUNT", "4", REPLICA, "How many shards a new cluster starts with (1 to 256)."),
-    key!("replicas", "COUNT", "3", NAMED, "How many nodes keep each shard (1 to 7)."),
+    key!("shards", "COUNT", "4", REPLICA, "Initial number of shards of a new cluster (1 to 256)."),
+    key!("replicas", "COUNT", "3", NAMED, "Replication factor: copies of each shard (1 to 7)."),
     key!(
         "zone",
         "NAME",
         "",
         NAMED,
-        "What fails together with this node: a rack, a room, a provider's zone. Copies of a shard go to different zones. \
-         Default: each node is one of its own."
+        "Failure domain of this node, such as a rack or availability zone. Copies of a shard are placed in different \
+         zones. Default: each node is its own zone."
     ),
-    key!("weight", "PERCENT", "100", NAMED, "How much this node is given, compared with the others (1 to 1000)."),
+    key!(
+        "weight",
+        "PERCENT",
+        "100",
+        NAMED,
+        "Share of the data placed on this node, relative to other nodes (1 to 1000)."
+    ),
     key!(
         "rebalance-rest-seconds",
         "SECONDS",
         "600",
         NAMED,
-        "How long a shard stays where it is after a copy of it was moved to even out the cluster; a tenth of that after \
-         its leader has changed."
+        "Cooldown for a shard after rebalancing has moved one of its copies. A tenth of it applies after a leader \
+         change."
     ),
     key!(
         "split-rows",
         "COUNT",
         "4000000",
         NAMED,
-        "A shard with more objects and versions than this becomes two by itself, as do large ones where nodes have few. 0: \
-         only by `holdfast cluster split`."
+        "Split a shard automatically above this many objects and versions; large shards also split when nodes hold \
+         few shards. 0 allows only `holdfast cluster split`."
     ),
     key!(
         secret "other-cluster-secret",
         MEMBER,
-        "A second secret that is believed, too, while `cluster-secret` is changed (docs/operations.md)."
+        "Second secret that is also accepted while `cluster-secret` is being rotated (docs/operations.md)."
     ),
     key!(
         "customer-keys-over",
         "WHAT",
         "https",
         GATEWAY,
-        "Connections over which clients may send encryption keys of their own (SSE-C): `https`, or `any`."
+        "Connections on which customer-provided encryption keys (SSE-C) are accepted: `https` or `any`."
     ),
-    key!("admin", "URL", "http://127.0.0.1:9001", CLIENT, "Admin API that `holdfast cluster` talks to, http or https."),
-    key!("ca", "FILE", "", CLIENT, "Authorities (PEM) that an admin API with https is believed by."),
+    key!("admin", "URL", "http://127.0.0.1:9001", CLIENT, "URL of the admin API, HTTP or HTTPS."),
+    key!("ca", "FILE", "", CLIENT, "CA bundle (PEM) for verifying the cluster's HTTPS endpoints."),
     key!(
         "oidc-issuer",
         "URL,…",
         "",
         GATEWAY,
-        "Issuers (`iss`) whose tokens STS accepts. The console signs people in at the first."
+        "OIDC issuers (`iss`) whose tokens STS accepts. The console uses the first for sign-in."
     ),
     key!(
         "oidc-audience",
         "NAME,…",
         "sts.amazonaws.com",
         GATEWAY,
-        "Accepted audiences (`aud`). `ISSUER=NAME` sets those of one issuer."
+        "Accepted token audiences (`aud`). `ISSUER=NAME` applies to one issuer only."
     ),
     key!(
         "oidc-client",
         "ID",
         "",
         GATEWAY,
-        "The web console's client at the first `oidc-issuer`. Enables single sign-on."
+        "Client ID of the web console at the first `oidc-issuer`. Enables single sign-on (SSO)."
     ),
     key!(
         "oidc-scopes",
@@ -250,40 +259,41 @@ pub const KEYS: &[Key] = &[
         GATEWAY,
         "Scopes that the console requests. Default: `profile`, `email` and `groups`, if offered."
     ),
-    key!(secret "oidc-client-secret", GATEWAY, "That client's secret. A public client has none."),
+    key!(secret "oidc-client-secret", GATEWAY, "Secret of `oidc-client`. Leave it unset for a public client."),
     key!(
         secret "console-proxy-secret",
         GATEWAY,
-        "What an oauth-proxy before the console sends as password with the user's name, at least 16 characters."
+        "Password that an oauth-proxy in front of the console sends with the user name, at least 16 characters."
     ),
     key!(
         "oidc-jwks",
         "URL or FILE",
         "",
         GATEWAY,
-        "Signing keys, by default from the discovery document. A file is reloaded. With several issuers: `ISSUER=URL,ISSUER=FILE`."
+        "Token signing keys (JWKS). Default: from the discovery document. A file is reloaded automatically. With \
+         several issuers: `ISSUER=URL,ISSUER=FILE`."
     ),
     key!(
         "oidc-ca",
         "FILE",
         "",
         GATEWAY,
-        "Authorities (PEM) that a provider with https is believed by. Default: those of the system."
+        "CA bundle (PEM) for verifying identity providers. Default: the system's trust store."
     ),
     key!(
         "trusted-proxies",
         "CIDR,…",
         "",
         GATEWAY,
-        "Proxies whose `X-Forwarded-*`, `Forwarded` and `X-Real-IP` headers count: what policies and the audit log see as \
-         the client's address."
+        "Proxies whose `X-Forwarded-*`, `Forwarded` and `X-Real-IP` headers are trusted to give the client address \
+         for policies and the audit log."
     ),
     key!(
         "default-object-ownership",
         "OWNERSHIP",
         "BucketOwnerEnforced",
         RUNNING,
-        "What a bucket made through this process gets when its maker does not say: `BucketOwnerEnforced` (access control lists count for nothing), \
+        "Default object ownership of buckets created through this process: `BucketOwnerEnforced` (ACLs disabled), \
          `BucketOwnerPreferred` or `ObjectWriter`."
     ),
     key!(
@@ -291,99 +301,100 @@ pub const KEYS: &[Key] = &[
         "SECONDS",
         "86400",
         GATEWAY,
-        "How long a day is in lifecycle rules put through this gateway: shorter only to try rules out."
+        "Length of a day in lifecycle rules set through this gateway. Shorten it only to test rules."
     ),
-    key!("inline-max", "BYTES", "65536", GATEWAY, "The largest body that travels inside a log entry (0 to 1048576)."),
+    key!(
+        "inline-max",
+        "BYTES",
+        "65536",
+        GATEWAY,
+        "Largest object body stored inline in a Raft log entry (0 to 1048576)."
+    ),
     key!(
         secret "index",
         REPLICA,
-        "Where the node keeps its index: `embedded` (in its data directory; the default), or a Redis, \
-         `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` or `rediss://` with TLS (docs/redis.md)."
+        "Storage for the metadata index: `embedded` (in the data directory; the default) or Redis, as \
+         `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` or `rediss://` for TLS (docs/redis.md)."
     ),
     key!(
         secret "cache",
         GATEWAY,
-        "Where large bodies are cached, a row of `memory:SIZE`, `FOLDER:SIZE` and `redis://…`, like \
-         `memory:256MiB,/var/cache/holdfast:20GiB` (docs/cache.md). Default: nowhere."
+        "Read cache for large objects: a list of `memory:SIZE`, `FOLDER:SIZE` and `redis://…`, like \
+         `memory:256MiB,/var/cache/holdfast:20GiB` (docs/cache.md). Default: no cache."
     ),
     key!(
         "memory",
         "SIZE",
         "",
         RUNNING,
-        "Memory budget of the process, at least 256MiB; caches, buffers and concurrent uploads get shares of it. Default: the \
-         limit of its container or systemd unit, otherwise 1GiB plus the caches whose size is set."
+        "Memory budget of the process, at least 256MiB, shared by caches, buffers and concurrent uploads. Default: \
+         the limit of its container or systemd unit, otherwise 1GiB plus the caches whose size is set."
     ),
     key!(
         "cache-bytes",
         "BYTES",
         "",
         REPLICA,
-        "Memory of one node for the index's block cache. Default: 32 MiB of a `memory` of 1GiB."
+        "Size of the index block cache on each node. Default: 32 MiB when `memory` is 1GiB."
     ),
-    key!("heartbeat-ms", "MS", "100", REPLICA, "Interval of a leader's Raft heartbeats."),
-    key!("election-min-ms", "MS", "300", REPLICA, "Shortest silence after which a follower stands for election."),
-    key!("election-max-ms", "MS", "500", REPLICA, "Longest such silence; also the wait before a node starts."),
+    key!("heartbeat-ms", "MS", "100", REPLICA, "Raft heartbeat interval."),
+    key!("election-min-ms", "MS", "300", REPLICA, "Minimum Raft election timeout."),
+    key!(
+        "election-max-ms",
+        "MS",
+        "500",
+        REPLICA,
+        "Maximum Raft election timeout; also the delay before a node starts."
+    ),
     key!(
         "undelete-minutes",
         "MINUTES",
         "60",
         REPLICA,
-        "How long objects without versions that were deleted or overwritten can be brought back (`holdfast undelete`); \
-         their space is free 5 minutes later, or at once where a disk is nearly full. The same on every node."
+        "How long deleted or overwritten unversioned objects can be restored with `holdfast undelete`. Their space is \
+         freed 5 minutes later, or immediately if a disk is nearly full. Use the same value on every node."
     ),
     key!(
         "scrub-hours",
         "HOURS",
         "168",
         REPLICA,
-        "Time from the end of a scrub, in which a node reads all its blobs again, to the next."
+        "Interval between the end of one scrub (a node verifying all its blobs) and the start of the next."
     ),
-    key!("scrub-bytes", "BYTES", "20971520", REPLICA, "How much of its disk a scrub reads in a second."),
+    key!("scrub-bytes", "BYTES", "20971520", REPLICA, "Read rate limit of a scrub, in bytes per second."),
     key!(
         "enable-faults",
         "BOOL",
         "false",
         REPLICA,
-        "Take orders of the fault API (`holdfast fault`), with which whoever may use the admin API can crash, cut off \
-         and slow down this node. For tests alone."
+        "Enable fault injection (`holdfast fault`): anyone with access to the admin API can crash, isolate or slow \
+         down this node. For testing only."
     ),
     key!(
         "profiles",
         "BOOL",
         "false",
         RUNNING,
-        "Serve CPU and heap profiles under `/debug/pprof/` of the ops listener, to whoever has the `admin-token`."
+        "Serve CPU and heap profiles under `/debug/pprof/` on the ops listener. Requires `admin-token`."
     ),
     key!(
         "linger-seconds",
         "SECONDS",
         "5",
         BALANCED,
-        "How long S3 is served on after SIGTERM, while health says that the process is leaving: until every balancer has \
-         turned away from it. Ctrl-C waits for nothing."
+        "Graceful shutdown delay: how long to keep serving S3 after SIGTERM while reporting not ready, so that load \
+         balancers can drain the process. Ctrl-C skips it."
     ),
-    key!("threads", "COUNT", "", RUNNING, "Threads that run requests. Default: the CPUs that the process may use."),
-    key!(
-        "header-timeout-seconds",
-        "SECONDS",
-        "10",
-        GATEWAY,
-        "Time in which a client must send the headers of a request."
-    ),
-    key!(
-        "idle-timeout-seconds",
-        "SECONDS",
-        "60",
-        GATEWAY,
-        "Time after which a connection without a request is closed."
-    ),
+    key!("threads", "COUNT", "", RUNNING, "Number of worker threads. Default: the CPUs available to the process."),
+    key!("header-timeout-seconds", "SECONDS", "10", GATEWAY, "Timeout for receiving the headers of a request."),
+    key!("idle-timeout-seconds", "SECONDS", "60", GATEWAY, "Timeout after which an idle connection is closed."),
     key!(
         "upload-timeout-seconds",
         "SECONDS",
         "90",
         RUNNING,
-        "An upload is cut off if it averages less than 512 bytes a second over this time. Set the same on gateways and nodes."
+        "Abort an upload that averages less than 512 bytes per second over this period. Use the same value on \
+         gateways and nodes."
     ),
     key!("download-timeout-seconds", "SECONDS", "360", GATEWAY, "How long a client may pause a download."),
     key!(
@@ -391,13 +402,13 @@ pub const KEYS: &[Key] = &[
         "WHICH",
         "failures",
         GATEWAY,
-        "Which S3 requests are logged when they end: `off`, `failures` (answered with 500 and above) or `all`."
+        "Which S3 requests to log on completion: `off`, `failures` (status 500 and above) or `all`."
     ),
     key!(
         "log-format",
         "FORMAT",
         "auto",
         RUNNING,
-        "`json`, `text`, or `auto`: text on a terminal, JSON lines elsewhere."
+        "Log format: `json`, `text`, or `auto` (text on a terminal, JSON otherwise)."
     ),
 ];

@@ -1,4 +1,4 @@
-//! Whole configurations: what is filled in, and what is refused.
+//! Tests of whole configurations: defaults and validation errors.
 
 use std::io;
 use std::path::Path;
@@ -25,13 +25,13 @@ fn files(path: &Path) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-fn configure(role: Role, flags: &[(&str, &str)], variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
+fn configure(role: CommandRole, flags: &[(&str, &str)], variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
     let variables = if role.has_gateway() { [&ROOT, variables].concat() } else { variables.to_vec() };
     let layer = settings(owned(flags), owned(&variables), &files)?;
     Config::new(role, &layer, &files)
 }
 
-fn refusal(role: Role, flags: &[(&str, &str)], variables: &[(&str, &str)]) -> String {
+fn refusal(role: CommandRole, flags: &[(&str, &str)], variables: &[(&str, &str)]) -> String {
     let refusal = configure(role, flags, variables).unwrap_err().to_string();
     assert!(!refusal.contains('\n'), "one line: {refusal}");
     refusal
@@ -39,7 +39,7 @@ fn refusal(role: Role, flags: &[(&str, &str)], variables: &[(&str, &str)]) -> St
 
 #[test]
 fn a_server_on_loopback_needs_only_its_name_and_peers() {
-    let config = configure(Role::Server, &[("name", "n2"), ("peers", LOCAL)], &[]).unwrap();
+    let config = configure(CommandRole::Server, &[("name", "n2"), ("peers", LOCAL)], &[]).unwrap();
     assert_eq!(config.peer_listen, "127.0.0.1:7002");
     assert_eq!(config.peer_address, "127.0.0.1:7002");
     assert_eq!(config.s3_listen, "[::]:9000");
@@ -49,37 +49,37 @@ fn a_server_on_loopback_needs_only_its_name_and_peers() {
 
 #[test]
 fn a_server_without_peers_is_a_cluster_of_one() {
-    let config = configure(Role::Server, &[], &[]).unwrap();
+    let config = configure(CommandRole::Server, &[], &[]).unwrap();
     assert_eq!(config.name, "n1");
-    assert_eq!(config.peers, [Peer { name: "n1".to_owned(), address: "127.0.0.1:9003".to_owned() }]);
-    let config = configure(Role::Replica, &[("peer-listen", "127.0.0.1:7009")], &[]).unwrap();
+    assert_eq!(config.peers, [ConfiguredPeer { name: "n1".to_owned(), address: "127.0.0.1:9003".to_owned() }]);
+    let config = configure(CommandRole::Replica, &[("peer-listen", "127.0.0.1:7009")], &[]).unwrap();
     assert_eq!(config.peer_address, "127.0.0.1:7009");
 }
 
 #[test]
 fn an_address_that_others_can_reach_needs_a_secret() {
     let flags = [("name", "n1"), ("peers", THREE)];
-    assert!(refusal(Role::Server, &flags, &[]).contains("HOLDFAST_CLUSTER_SECRET"));
-    assert!(refusal(Role::Gateway, &flags[1..], &[]).contains("n1.hf:9003"));
+    assert!(refusal(CommandRole::Server, &flags, &[]).contains("HOLDFAST_CLUSTER_SECRET"));
+    assert!(refusal(CommandRole::Gateway, &flags[1..], &[]).contains("n1.hf:9003"));
     let local = [("name", "n1"), ("peers", LOCAL), ("peer-listen", "0.0.0.0:7001")];
-    assert!(refusal(Role::Replica, &local, &[]).contains("0.0.0.0:7001"));
+    assert!(refusal(CommandRole::Replica, &local, &[]).contains("0.0.0.0:7001"));
     let local = [("name", "n1"), ("peers", LOCAL), ("peer-address", "10.0.0.1:7001")];
-    assert!(refusal(Role::Replica, &local, &[]).contains("10.0.0.1:7001"));
+    assert!(refusal(CommandRole::Replica, &local, &[]).contains("10.0.0.1:7001"));
 
-    let config = configure(Role::Server, &flags, &[("HOLDFAST_CLUSTER_SECRET", "sixteen-letters!")]).unwrap();
+    let config = configure(CommandRole::Server, &flags, &[("HOLDFAST_CLUSTER_SECRET", "sixteen-letters!")]).unwrap();
     assert_eq!(config.peer_listen, "[::]:9003");
     assert_eq!(config.peer_address, "n1.hf:9003");
-    let config = configure(Role::Server, &flags, &[("HOLDFAST_CLUSTER_SECRET_FILE", "/run/secret")]).unwrap();
+    let config = configure(CommandRole::Server, &flags, &[("HOLDFAST_CLUSTER_SECRET_FILE", "/run/secret")]).unwrap();
     assert_eq!(config.cluster_secret.reveal(), "a-secret-from-a-file", "without the line's end");
     let flags = [&flags[..], &[("cluster-secret-file", "/run/secret")]].concat();
-    configure(Role::Replica, &flags, &[]).unwrap();
-    let over = configure(Role::Replica, &flags, &[("HOLDFAST_CLUSTER_SECRET", "from-the-environment")]).unwrap();
+    configure(CommandRole::Replica, &flags, &[]).unwrap();
+    let over = configure(CommandRole::Replica, &flags, &[("HOLDFAST_CLUSTER_SECRET", "from-the-environment")]).unwrap();
     assert_eq!(over.cluster_secret.reveal(), "a-secret-from-a-file", "a flag wins over the environment");
 }
 
 #[test]
 fn secrets_are_checked_where_they_are_read() {
-    let with = |variable, value| refusal(Role::Replica, &[], &[(variable, value)]);
+    let with = |variable, value| refusal(CommandRole::Replica, &[], &[(variable, value)]);
     assert!(with("HOLDFAST_CLUSTER_SECRET", "short").contains("HOLDFAST_CLUSTER_SECRET: must have 16"));
     assert!(with("HOLDFAST_CLUSTER_SECRET_FILE", "/run/short").contains("HOLDFAST_CLUSTER_SECRET_FILE: must have 16"));
     assert!(with("HOLDFAST_CLUSTER_SECRET_FILE", "/none").contains("/none"));
@@ -91,12 +91,12 @@ fn secrets_are_checked_where_they_are_read() {
 fn what_surrounds_a_secret_in_its_file_does_not_count_but_for_clusters_founded_with_it() {
     let with = |name: &str, data: &str| {
         let flags = [("data", data)];
-        configure(Role::Replica, &flags, &[(name, "/run/quoted")])
+        configure(CommandRole::Replica, &flags, &[(name, "/run/quoted")])
     };
     let token = with("HOLDFAST_ADMIN_TOKEN_FILE", "/new").unwrap().admin_token.unwrap();
     assert_eq!(token.reveal(), "a-secret-from-a-file");
     let refused = with("HOLDFAST_CLUSTER_SECRET_FILE", "/new").unwrap_err().to_string();
-    assert!(refused.contains("stand around the secret"), "{refused}");
+    assert!(refused.contains("wrapped in quotation marks"), "{refused}");
     let kept = with("HOLDFAST_CLUSTER_SECRET_FILE", "/old").unwrap().cluster_secret;
     assert_eq!(kept.reveal(), "HOLDFAST_CLUSTER_SECRET='a-secret-from-a-file'", "it opens what the cluster keeps");
 }
@@ -104,59 +104,60 @@ fn what_surrounds_a_secret_in_its_file_does_not_count_but_for_clusters_founded_w
 #[test]
 fn there_are_no_default_credentials() {
     let layer = settings([], [], &files).unwrap();
-    for role in [Role::Server, Role::Gateway] {
+    for role in [CommandRole::Server, CommandRole::Gateway] {
         let layer =
             layer::merge([layer.clone(), layer::flags(owned(&[("peers", "n1=127.0.0.1:1"), ("name", "n1")])).unwrap()]);
         let refusal = Config::new(role, &layer, &files).unwrap_err().to_string();
         assert!(refusal.contains("HOLDFAST_ROOT_ACCESS_KEY"), "{refusal}");
     }
-    assert_eq!(Config::new(Role::Dev, &layer, &files).unwrap().root, None, "dev makes its own");
-    assert_eq!(Config::new(Role::Replica, &layer, &files).unwrap().root, None, "a replica speaks no S3");
+    assert_eq!(Config::new(CommandRole::Dev, &layer, &files).unwrap().root, None, "dev makes its own");
+    assert_eq!(Config::new(CommandRole::Replica, &layer, &files).unwrap().root, None, "a replica speaks no S3");
     let half = settings([], owned(&ROOT[..1]), &files).unwrap();
-    assert!(Config::new(Role::Dev, &half, &files).unwrap_err().to_string().contains("HOLDFAST_ROOT_SECRET_KEY"));
+    assert!(Config::new(CommandRole::Dev, &half, &files).unwrap_err().to_string().contains("HOLDFAST_ROOT_SECRET_KEY"));
 }
 
 #[test]
 fn an_admin_api_that_others_can_reach_needs_a_token() {
     let open = [("admin-listen", "0.0.0.0:9001")];
-    assert!(refusal(Role::Server, &open, &[]).contains("HOLDFAST_ADMIN_TOKEN"));
-    configure(Role::Server, &open, &[("HOLDFAST_ADMIN_TOKEN", "sixteen-letters!")]).unwrap();
+    assert!(refusal(CommandRole::Server, &open, &[]).contains("HOLDFAST_ADMIN_TOKEN"));
+    configure(CommandRole::Server, &open, &[("HOLDFAST_ADMIN_TOKEN", "sixteen-letters!")]).unwrap();
 }
 
 #[test]
 fn a_console_that_others_can_reach_needs_the_url_of_browsers() {
     let open = ("console-listen", "0.0.0.0:9004");
-    assert!(refusal(Role::Server, &[open], &[]).contains("HOLDFAST_CONSOLE_URL"));
+    assert!(refusal(CommandRole::Server, &[open], &[]).contains("HOLDFAST_CONSOLE_URL"));
     for url in ["http://console.example", "console.example", "https://a.example/?x"] {
         assert!(
-            refusal(Role::Server, &[open, ("console-url", url)], &[]).contains("--console-url: expected an https URL")
+            refusal(CommandRole::Server, &[open, ("console-url", url)], &[])
+                .contains("--console-url: expected an https URL")
         );
     }
-    let config = configure(Role::Server, &[open, ("console-url", "https://a.example/console")], &[]).unwrap();
+    let config = configure(CommandRole::Server, &[open, ("console-url", "https://a.example/console")], &[]).unwrap();
     assert_eq!(config.console.url.unwrap().to_string(), "https://a.example/console/");
-    configure(Role::Server, &[open, ("console-url", "http://localhost:9004")], &[]).unwrap();
+    configure(CommandRole::Server, &[open, ("console-url", "http://localhost:9004")], &[]).unwrap();
     let same = [("console-url", "https://a.example/console"), ("s3-url", "https://a.example")];
-    assert!(refusal(Role::Server, &same, &[]).contains("the same host"));
-    assert!(refusal(Role::Server, &[("s3-url", "https://s3.example/path")], &[]).contains("--s3-url"));
-    assert_eq!(configure(Role::Replica, &[], &[]).unwrap().console, ConsoleConfig::default());
+    assert!(refusal(CommandRole::Server, &same, &[]).contains("the same host"));
+    assert!(refusal(CommandRole::Server, &[("s3-url", "https://s3.example/path")], &[]).contains("--s3-url"));
+    assert_eq!(configure(CommandRole::Replica, &[], &[]).unwrap().console, ConsoleConfig::default());
 }
 
 #[test]
 fn dev_listens_on_loopback_unless_told() {
-    let config = configure(Role::Dev, &[], &[]).unwrap();
+    let config = configure(CommandRole::Dev, &[], &[]).unwrap();
     assert_eq!((config.s3_listen.as_str(), config.ops_listen.as_str()), ("127.0.0.1:9000", "127.0.0.1:9002"));
-    let config = configure(Role::Dev, &[("ops-listen", "0.0.0.0:1234")], &[]).unwrap();
+    let config = configure(CommandRole::Dev, &[("ops-listen", "0.0.0.0:1234")], &[]).unwrap();
     assert_eq!(config.ops_listen, "0.0.0.0:1234");
 }
 
 #[test]
 fn a_node_must_know_who_it_is() {
-    assert!(refusal(Role::Server, &[("peers", LOCAL)], &[]).contains("--name"));
-    assert!(refusal(Role::Server, &[("peers", LOCAL), ("name", "n4")], &[]).contains("--peer-address"));
-    assert!(refusal(Role::Server, &[("name", "a b")], &[]).contains("\"a b\""));
-    assert!(refusal(Role::Gateway, &[], &[]).contains("--peers"));
+    assert!(refusal(CommandRole::Server, &[("peers", LOCAL)], &[]).contains("--name"));
+    assert!(refusal(CommandRole::Server, &[("peers", LOCAL), ("name", "n4")], &[]).contains("--peer-address"));
+    assert!(refusal(CommandRole::Server, &[("name", "a b")], &[]).contains("\"a b\""));
+    assert!(refusal(CommandRole::Gateway, &[], &[]).contains("--peers"));
     let joining = [("peers", LOCAL), ("name", "n4"), ("peer-address", "127.0.0.1:7004")];
-    let config = configure(Role::Server, &joining, &[]).unwrap();
+    let config = configure(CommandRole::Server, &joining, &[]).unwrap();
     assert_eq!((config.peers.len(), config.peer_listen.as_str()), (3, "127.0.0.1:7004"));
 }
 
@@ -171,23 +172,24 @@ fn bad_values_are_named_with_their_key_and_bounds() {
         ("election-max-ms", "300", "election-min-ms"),
         ("config", "/none.toml", "/none.toml"),
     ] {
-        let refusal = refusal(Role::Server, &[(flag, value)], &[]);
+        let refusal = refusal(CommandRole::Server, &[(flag, value)], &[]);
         assert!(refusal.contains(told), "{refusal}");
     }
-    assert!(refusal(Role::Server, &[], &[("HOLDFAST_SHARDS", "x")]).starts_with("HOLDFAST_SHARDS:"));
+    assert!(refusal(CommandRole::Server, &[], &[("HOLDFAST_SHARDS", "x")]).starts_with("HOLDFAST_SHARDS:"));
 }
 
 #[test]
 fn a_named_file_is_read() {
-    let config = configure(Role::Server, &[("config", "/etc/holdfast.toml")], &[]).unwrap();
+    let config = configure(CommandRole::Server, &[("config", "/etc/holdfast.toml")], &[]).unwrap();
     assert_eq!(config.shards, 9);
-    let config = configure(Role::Server, &[("shards", "5")], &[("HOLDFAST_CONFIG", "/etc/holdfast.toml")]).unwrap();
+    let config =
+        configure(CommandRole::Server, &[("shards", "5")], &[("HOLDFAST_CONFIG", "/etc/holdfast.toml")]).unwrap();
     assert_eq!(config.shards, 5);
 }
 
 #[test]
 fn debug_output_shows_no_secret() {
     let variables = [("HOLDFAST_CLUSTER_SECRET", "sixteen-letters!"), ("HOLDFAST_ADMIN_TOKEN", "sixteen-letters!")];
-    let shown = format!("{:?}", configure(Role::Server, &[], &variables).unwrap());
+    let shown = format!("{:?}", configure(CommandRole::Server, &[], &variables).unwrap());
     assert!(!shown.contains("sixteen-letters!") && !shown.contains("correct-horse"), "{shown}");
 }

@@ -1,13 +1,12 @@
-//! The keys about certificates: which belong together. The files themselves are read at start (`crate::tls`).
+//! Validates the combination of TLS settings. The files themselves are read at startup (`crate::tls`).
 
 use std::path::PathBuf;
 
-use super::key::Role;
-use super::{ConfigError, Reader, required};
-use crate::tls::{Pair, PeerTls, Port, TlsConfig};
+use super::key::CommandRole;
+use super::{ConfigError, ConfigReader, required};
+use crate::tls::{CertKeyPair, PeerTls, Port, TlsConfig};
 
-/// What the keys say.
-pub fn config(from: &Reader<'_>, role: Role) -> Result<TlsConfig, ConfigError> {
+pub fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<TlsConfig, ConfigError> {
     let all = |keys: &[&'static str], why| -> Result<Option<Vec<PathBuf>>, ConfigError> {
         let found: Vec<_> = keys.iter().filter_map(|key| from.path(key)).collect();
         match keys.iter().find(|key| from.path(key).is_none()) {
@@ -16,10 +15,10 @@ pub fn config(from: &Reader<'_>, role: Role) -> Result<TlsConfig, ConfigError> {
             Some(missing) => Err(required(missing, why)),
         }
     };
-    let server = all(&["tls-cert", "tls-key"], "certificate and key come together")?;
+    let server = all(&["tls-cert", "tls-key"], "tls-cert and tls-key must be set together")?;
     let peers = match role {
-        Role::Dev | Role::Client => None,
-        _ => all(&["peer-cert", "peer-key", "peer-ca"], "certificate, key and authority of peers come together")?,
+        CommandRole::Dev | CommandRole::Client => None,
+        _ => all(&["peer-cert", "peer-key", "peer-ca"], "peer-cert, peer-key and peer-ca must be set together")?,
     };
     let mut plain = Vec::new();
     for word in from.list("tls-plain") {
@@ -28,7 +27,7 @@ pub fn config(from: &Reader<'_>, role: Role) -> Result<TlsConfig, ConfigError> {
         let (_, port) = port.ok_or(ConfigError::Choice { name, expected: "s3, admin, ops or console", found: word })?;
         plain.push(port);
     }
-    let pair = |cert: &PathBuf, key: &PathBuf| Pair { cert: cert.clone(), key: key.clone() };
+    let pair = |cert: &PathBuf, key: &PathBuf| CertKeyPair { cert: cert.clone(), key: key.clone() };
     Ok(TlsConfig {
         server: server.and_then(|files| Some(pair(files.first()?, files.get(1)?))),
         plain,

@@ -1,5 +1,6 @@
-//! The page: its files are part of the program. They stand in a folder that is named by their hash, so that browsers may keep them for
-//! ever; during an upgrade two versions answer behind one address, and a page whose folder is missing begins anew.
+//! The console's static files, embedded in the binary. They are served from a folder named after their hash, so
+//! browsers can cache them forever. During a rolling upgrade two versions share one address, and a page whose folder is
+//! missing reloads itself.
 
 use std::fmt::Write;
 
@@ -7,11 +8,11 @@ use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
 use sha2::{Digest, Sha256};
 
-use crate::http::Content;
+use crate::http::HttpBody;
 
 macro_rules! files {
     ($($name:literal)*) => {
-        /// Every file but the first page, by its name.
+        /// Every file except `index.html`, by name.
         const FILES: &[(&str, &[u8])] = &[$(($name, include_bytes!(concat!("../../console/", $name)))),*];
     };
 }
@@ -53,14 +54,15 @@ files! {
 
 const INDEX: &str = include_str!("../../console/index.html");
 
-/// The page may load what is its own, and nothing else.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; media-src 'self'; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+/// Content security policy: the page may load only its own resources.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+                      media-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+                      frame-ancestors 'none'; require-trusted-types-for 'script'";
 
-/// What a page does whose own files are gone: another version answers by now.
-const ANEW: &str = "setTimeout(() => location.reload(), 1000);\n";
+/// Served in place of another version's `boot.js`, so that the page reloads.
+const RELOAD_SCRIPT: &str = "setTimeout(() => location.reload(), 1000);\n";
 
-/// The page, ready to be sent.
+/// The static files, ready to be served.
 pub struct Assets {
     folder: String,
     index: Bytes,
@@ -68,7 +70,7 @@ pub struct Assets {
 }
 
 impl Assets {
-    /// Names the folder.
+    /// Computes the folder name from the content of the files.
     pub fn new() -> Self {
         let hash = FILES.iter().fold(Sha256::new(), |hash, (name, bytes)| {
             hash.chain_update(name.as_bytes())
@@ -77,7 +79,7 @@ impl Assets {
                 .chain_update(bytes)
         });
         let folder = hex::encode(&hash.chain_update(INDEX).finalize()[..8]);
-        // All at once, instead of each after the one that names it.
+        // Preload all modules in parallel instead of following imports one by one.
         let mut modules = String::new();
         for (name, _) in FILES.iter().filter(|(name, _)| name.ends_with(".js") && *name != "boot.js") {
             writeln!(modules, "<link rel=\"modulepreload\" href=\"{folder}/{name}\">").expect("writing to a string");
@@ -87,26 +89,26 @@ impl Assets {
         Self { folder, index: index.into(), files: files.collect() }
     }
 
-    /// The first page.
-    pub fn index(&self) -> Response<Content> {
+    /// Serves `index.html`.
+    pub fn index(&self) -> Response<HttpBody> {
         let mut response = file("text/html; charset=utf-8", self.index.clone(), "no-cache");
         response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
         response
     }
 
-    /// A file of the page; `None`: the path names none.
-    pub fn file(&self, path: &str) -> Option<Response<Content>> {
+    /// Serves a static file; `None` if `path` does not name one.
+    pub fn file(&self, path: &str) -> Option<Response<HttpBody>> {
         let (folder, name) = path.split_once('/')?;
         if folder != self.folder {
             let other = folder.len() == 16 && folder.bytes().all(|byte| byte.is_ascii_hexdigit());
-            return (other && name == "boot.js").then(|| file(kind(name), ANEW.into(), "no-store"));
+            return (other && name == "boot.js").then(|| file(kind(name), RELOAD_SCRIPT.into(), "no-store"));
         }
         let (name, bytes) = self.files.iter().find(|(known, _)| *known == name)?;
         Some(file(kind(name), bytes.clone(), "public, max-age=31536000, immutable"))
     }
 }
 
-/// Types are for the checker: browsers are not sent them. Lines keep their numbers.
+/// Strips JSDoc comments, which only the type checker needs. Line numbers are preserved.
 fn without_jsdoc(mut source: &str) -> String {
     let mut sent = String::new();
     while let Some((code, rest)) = source.split_once("/** ")
@@ -128,8 +130,8 @@ fn kind(name: &str) -> &'static str {
     }
 }
 
-fn file(kind: &'static str, bytes: Bytes, caching: &'static str) -> Response<Content> {
-    let mut response = Response::new(Content::Whole(bytes));
+fn file(kind: &'static str, bytes: Bytes, caching: &'static str) -> Response<HttpBody> {
+    let mut response = Response::new(HttpBody::Whole(bytes));
     *response.status_mut() = StatusCode::OK;
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static(caching));
@@ -145,7 +147,7 @@ mod tests {
 
     use super::*;
 
-    /// What a browser is sent, bytes.
+    /// Size limit for all files served to a browser, in bytes.
     const MOST: usize = 150_000;
 
     #[test]

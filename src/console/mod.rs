@@ -1,14 +1,15 @@
-//! The web console: the page, who has signed in, and what they ask for, which goes on as far as their rights go.
+//! The web console: serves the page, manages sessions, and forwards requests with the signed-in user's permissions.
 //!
 //! ```text
 //! browser ─▶ site: our name? our page? ─▶ page files
 //!                                      ─▶ session: whose call? ─▶ s3?bucket=B&key=K ─▶ signed with the user's key ─▶ S3
 //!                                                              ─▶ v1/…  ─▶ rights ─▶ the admin API
 //! ```
-//! Read [`site`], [`session`] and [`reply`] first: they are what keeps it safe.
+//! Read [`site`], [`session`] and [`reply`] first: they contain the security checks.
 
 mod assets;
 mod buckets;
+mod denials;
 mod object;
 mod reply;
 mod rights;
@@ -17,7 +18,6 @@ mod share;
 mod sign_in;
 mod site;
 mod ticket;
-mod why;
 mod zip;
 
 use std::sync::Arc;
@@ -26,11 +26,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use holdfast_gateway::audit::{AuditSink, Record};
+use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
-use holdfast_gateway::auth::{Asker, Buckets, Keyring, Rights, Signer};
-use holdfast_gateway::call::{Origin, Who};
-use holdfast_gateway::http::{Answer, Front, Way};
+use holdfast_gateway::auth::{BucketSource, Keyring, KeyringSigner, Requester, Rights};
+use holdfast_gateway::call::{CallerIdentity, ClientOrigin};
+use holdfast_gateway::http::{Frontend, FrontendBody, S3Channel};
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seal::Seal;
@@ -44,59 +44,53 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::assets::Assets;
-use self::reply::{Refused, harden, reply};
-use self::session::{Session, Sessions, Via, cookie_name};
+use self::reply::{ConsoleError, harden, reply};
+use self::session::{ConsoleSessions, Session, SignInMethod, cookie_name};
 use self::site::Site;
 use self::ticket::{TICKET, Ticket};
-use crate::access::activity::Activity;
-use crate::admin::{self, Api, route::Ask};
+use crate::access::activity::AuditExchange;
+use crate::admin::{self, Api, route::RouteRequest};
 use crate::config::{ConsoleConfig, WebAddress};
-use crate::http::{Content, json};
+use crate::http::{HttpBody, json};
 
-/// The longest document of the page's, bytes.
+/// Maximum size of a request body that is buffered, in bytes.
 const DOCUMENT_MAX: usize = 1 << 20;
-/// How long one may take to arrive.
-const DOCUMENT_WITHIN: Duration = Duration::from_secs(30);
+/// Timeout for receiving such a body.
+const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the console is made of.
-pub struct Parted {
-    /// Its settings.
+/// The dependencies of the console.
+pub struct ConsoleParts {
     pub config: ConsoleConfig,
-    /// Where this process serves S3, and whether over TLS.
+    /// The S3 listen address of this process, and whether it uses TLS.
     pub s3_listen: (String, bool),
-    /// The region.
     pub region: String,
-    /// The version of the software.
     pub version: &'static str,
-    /// Everybody's keys.
     pub keyring: Arc<Keyring>,
-    /// The buckets.
-    pub buckets: Arc<dyn Buckets>,
-    /// The admin API.
+    pub buckets: Arc<dyn BucketSource>,
     pub api: Api,
     /// The audit records of all gateways.
-    pub activity: Arc<Activity>,
-    /// The identity provider that people sign in at.
+    pub activity: Arc<AuditExchange>,
+    /// The identity provider for single sign-on.
     pub oidc: Option<RelyingParty>,
-    /// The cluster's secret; `None`: everybody can derive it.
+    /// The cluster secret; `None` if none is configured.
     pub secret: Option<ClusterSecret>,
-    /// Ends streams.
+    /// Cancels streaming responses.
     pub stop: CancellationToken,
 }
 
-/// Answers browsers. Cheap to clone.
+/// Handles requests from browsers. Cheap to clone.
 #[derive(Clone)]
-pub struct Console(Arc<Inner>);
+pub struct Console(Arc<ConsoleInner>);
 
-struct Inner {
+struct ConsoleInner {
     site: Site,
     assets: Assets,
-    sessions: Sessions,
+    sessions: ConsoleSessions,
     rights: Rights,
-    signer: Signer,
-    buckets: Arc<dyn Buckets>,
+    signer: KeyringSigner,
+    buckets: Arc<dyn BucketSource>,
     api: Api,
-    activity: Arc<Activity>,
+    activity: Arc<AuditExchange>,
     oidc: Option<RelyingParty>,
     s3_url: Option<WebAddress>,
     s3_listen: (String, bool),
@@ -105,33 +99,32 @@ struct Inner {
     stop: CancellationToken,
 }
 
-/// Somebody's call.
-struct Call<'a> {
-    way: &'a Way,
+struct ConsoleCall<'a> {
+    way: &'a S3Channel,
     parts: &'a Parts,
-    /// The name by which the browser came.
+    /// The host name that the browser used.
     host: &'a str,
-    origin: Origin,
+    origin: ClientOrigin,
 }
 
 impl Console {
-    /// Made of `parts`.
-    pub fn new(parts: Parted) -> Self {
-        let Parted { config, s3_listen, region, version, keyring, buckets, api, activity, oidc, secret, stop } = parts;
+    pub fn new(parts: ConsoleParts) -> Self {
+        let ConsoleParts { config, s3_listen, region, version, keyring, buckets, api, activity, oidc, secret, stop } =
+            parts;
         let random = api.access().seams().random.clone();
-        // What nobody else knows, where everybody knows the cluster's: cookies then end with the process.
+        // Without a cluster secret, use a random key. Sessions then end when the process does.
         let drawn = || {
             let mut bytes = [0; 32];
             random.fill(&mut bytes);
             ClusterSecret::new(bytes)
         };
         let seal = Seal::new(&secret.unwrap_or_else(drawn), "console");
-        Self(Arc::new(Inner {
+        Self(Arc::new(ConsoleInner {
             site: Site::new(config.url),
             assets: Assets::new(),
-            sessions: Sessions::new(keyring.clone(), seal, random, config.proxy_secret),
+            sessions: ConsoleSessions::new(keyring.clone(), seal, random, config.proxy_secret),
             rights: Rights::new(keyring.clone(), buckets.clone(), region.clone()),
-            signer: Signer::new(keyring, region.clone()),
+            signer: KeyringSigner::new(keyring, region.clone()),
             buckets,
             api,
             activity,
@@ -145,8 +138,8 @@ impl Console {
     }
 }
 
-impl Front for Console {
-    fn answer(&self, way: Way, request: Request<Incoming>) -> BoxFuture<'static, Response<Answer>> {
+impl Frontend for Console {
+    fn answer(&self, way: S3Channel, request: Request<Incoming>) -> BoxFuture<'static, Response<FrontendBody>> {
         let console = self.0.clone();
         async move {
             let (parts, body) = request.into_parts();
@@ -165,16 +158,16 @@ impl Front for Console {
     }
 }
 
-impl Inner {
+impl ConsoleInner {
     async fn route(
         self: &Arc<Self>,
-        way: &Way,
+        way: &S3Channel,
         parts: &Parts,
         body: &mut Option<Incoming>,
-    ) -> Result<Response<Answer>, Refused> {
+    ) -> Result<Response<FrontendBody>, ConsoleError> {
         let (host, path) = self.site.admit(parts)?;
-        let call = Call { way, parts, host, origin: way.origin(&parts.headers) };
-        let own = |response: Response<Content>| Ok(reply(response, &self.stop));
+        let call = ConsoleCall { way, parts, host, origin: way.origin(&parts.headers) };
+        let own = |response: Response<HttpBody>| Ok(reply(response, &self.stop));
         let method = &parts.method;
         if matches!(*method, Method::GET | Method::HEAD) {
             if path.is_empty() {
@@ -201,77 +194,88 @@ impl Inner {
             (&Method::POST, "sign-out") => own(self.sign_out_everywhere(&call, &session, read(body).await?).await?),
             (&Method::GET, "buckets") => own(buckets::list(&self.api, &self.rights, call.asker(&session.who)).await?),
             (&Method::GET, "activity") => {
-                let ask = Ask::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
-                own(why::activity(&self.activity, &self.rights, call.asker(&session.who), &ask).await)
+                let ask = RouteRequest::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
+                own(denials::activity(&self.activity, &self.rights, call.asker(&session.who), &ask).await)
             }
             (&Method::POST, "explain") => {
                 let limit = self.sessions.of_role(session.with()).and_then(|claims| claims.policy);
-                own(why::explain(&self.api, &self.rights, call.asker(&session.who), limit, read(body).await?).await?)
+                own(denials::explain(&self.api, &self.rights, call.asker(&session.who), limit, read(body).await?)
+                    .await?)
             }
             (&Method::POST, "ticket") => {
                 let ticket = Ticket::new(session.proof, self.sessions.now_ms(), read(body).await?);
                 own(json(StatusCode::OK, &object!({ "ticket": self.sessions.sealed(TICKET, &ticket) })))
             }
             (&Method::POST, "share") => {
-                let endpoint = self.endpoint(host).ok_or_else(|| Refused::forbidden(share::NO_URL))?;
+                let endpoint = self.endpoint(host).ok_or_else(|| ConsoleError::forbidden(share::NO_URL))?;
                 own(share::link(&self.signer, &self.sessions, &endpoint, &session, read(body).await?).await?)
             }
             (_, path) if path.starts_with("v1/") => {
                 let body = bytes(body).await?;
                 own(self.administer(&call, &session, path, body).await?)
             }
-            _ => Err(Refused(StatusCode::NOT_FOUND, "there is no such resource".to_owned())),
+            _ => Err(ConsoleError(StatusCode::NOT_FOUND, "not found".to_owned())),
         }
     }
 
-    /// Hands a request on to S3, signed with the user's key.
+    /// Forwards a request to S3, signed with the user's key.
     async fn s3(
         &self,
-        call: &Call<'_>,
+        call: &ConsoleCall<'_>,
         session: &Session,
         body: &mut Option<Incoming>,
-    ) -> Result<Response<Answer>, Refused> {
+    ) -> Result<Response<FrontendBody>, ConsoleError> {
         let named = object::named(call.parts.uri.query().unwrap_or_default());
         let mut parts = object::request(call.parts.method.clone(), &named, &call.parts.headers)?;
         parts.version = call.parts.version;
-        self.signer.sign(&mut parts, session.with()).await.map_err(|_| Refused::busy())?;
+        self.signer.sign(&mut parts, session.with()).await.map_err(|_| ConsoleError::busy())?;
         Ok(object::answer(call.way.s3(Request::from_parts(parts, body.take())).await))
     }
 
-    /// Reads the object or the folder of a ticket.
-    async fn follow(self: &Arc<Self>, call: &Call<'_>) -> Result<Response<Answer>, Refused> {
+    /// Serves the object or folder that a ticket names.
+    async fn follow(self: &Arc<Self>, call: &ConsoleCall<'_>) -> Result<Response<FrontendBody>, ConsoleError> {
         let text = call.parts.uri.query().and_then(|query| query.strip_prefix("ticket=")).unwrap_or_default();
-        let ticket: Ticket = self.sessions.opened(TICKET, text).ok_or_else(Refused::nobody)?;
+        let ticket: Ticket = self.sessions.opened(TICKET, text).ok_or_else(ConsoleError::nobody)?;
         if self.sessions.now_ms() >= ticket.until_ms {
-            return Err(Refused(StatusCode::GONE, "This link was good for an hour: ask for a new one".to_owned()));
+            return Err(ConsoleError(
+                StatusCode::GONE,
+                "This link expired after one hour. Start the download again".to_owned(),
+            ));
         }
         let name = cookie_name(call.host);
         let session = self.sessions.following(&call.parts.headers, &name, ticket.proof).await?;
         if ticket.zip {
-            let source = zip::Source::new(self.clone(), call, session, ticket.bucket.clone());
+            let source = zip::ZipSource::new(self.clone(), call, session, ticket.bucket.clone());
             return zip::answer(source, &ticket.bucket, ticket.key, self.sessions.now_ms()).await;
         }
-        let named = object::Named::version(&ticket.bucket, &ticket.key, ticket.version.as_deref());
+        let named = object::ObjectQuery::version(&ticket.bucket, &ticket.key, ticket.version.as_deref());
         let mut parts = object::request(call.parts.method.clone(), &named, &call.parts.headers)?;
         parts.version = call.parts.version;
-        self.signer.sign(&mut parts, session.with()).await.map_err(|_| Refused::busy())?;
+        self.signer.sign(&mut parts, session.with()).await.map_err(|_| ConsoleError::busy())?;
         let response = call.way.s3(Request::from_parts(parts, None)).await;
         match response.status() {
             status if status.is_client_error() || status.is_server_error() => {
-                Err(Refused(status, format!("S3 did not give this object out: {status}")))
+                Err(ConsoleError(status, format!("Failed to read the object: {status}")))
             }
             _ => Ok(ticket::answer(&ticket, response)),
         }
     }
 
-    /// Writes down what the console itself has done or refused.
-    fn audit(&self, call: &Call<'_>, who: Option<&Who>, what: &str, resource: &str, refused: Option<&Refused>) {
+    /// Records an action or denial of the console itself in the audit log.
+    fn audit(
+        &self,
+        call: &ConsoleCall<'_>,
+        who: Option<&CallerIdentity>,
+        what: &str,
+        resource: &str,
+        refused: Option<&ConsoleError>,
+    ) {
         let status = refused.map_or(StatusCode::OK, |refused| refused.0);
-        self.api.access().audit().record(&Record {
+        self.api.access().audit().record(&AuditRecord {
             time_ms: self.sessions.now_ms(),
             interface: "console",
-            who: &who.map_or_else(|| "unknown".to_owned(), Who::arn),
-            access_key: who.and_then(Who::access_key),
+            who: &who.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
+            access_key: who.and_then(CallerIdentity::access_key),
             what,
             resource,
             result: holdfast_gateway::audit::result(status),
@@ -284,7 +288,7 @@ impl Inner {
         });
     }
 
-    /// Where S3 is for whoever has this page: where the settings say, or on this machine.
+    /// The S3 endpoint for this browser: the configured `s3-url`, or the local listener if the browser is on loopback.
     fn endpoint(&self, host: &str) -> Option<String> {
         if let Some(url) = &self.s3_url {
             return Some(url.origin.clone());
@@ -296,17 +300,17 @@ impl Inner {
         crate::config::console::is_local(host).then(|| format!("{scheme}://{name}:{port}"))
     }
 
-    fn told(&self, call: &Call<'_>, session: &Session) -> serde_json::Value {
+    fn told(&self, call: &ConsoleCall<'_>, session: &Session) -> serde_json::Value {
         let (kind, name) = match &session.who {
-            Who::Anonymous => ("nobody", String::new()),
-            Who::Root { .. } => ("root", "root".to_owned()),
-            Who::User { name, .. } => ("user", name.to_string()),
-            Who::Session { role, session, .. } => ("role", format!("{role}/{session}")),
+            CallerIdentity::Anonymous => ("nobody", String::new()),
+            CallerIdentity::Root { .. } => ("root", "root".to_owned()),
+            CallerIdentity::User { name, .. } => ("user", name.to_string()),
+            CallerIdentity::Session { role, session, .. } => ("role", format!("{role}/{session}")),
         };
         let (via, person) = match &session.via {
-            Via::Key => ("key", None),
-            Via::Provider(name) => ("provider", Some(name)),
-            Via::Proxy(name) => ("proxy", Some(name)),
+            SignInMethod::Key => ("key", None),
+            SignInMethod::Provider(name) => ("provider", Some(name)),
+            SignInMethod::Proxy(name) => ("proxy", Some(name)),
         };
         let asker = call.asker(&session.who);
         let may = |action| self.rights.may_administer(asker, action);
@@ -325,9 +329,9 @@ impl Inner {
         })
     }
 
-    /// Says who has signed in; with `bucket` and `prefix`: what they may do there.
-    async fn tell(&self, call: &Call<'_>, session: &Session) -> Result<Response<Content>, Refused> {
-        let ask = Ask::new(Vec::new(), call.parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
+    /// Describes the session or, given `bucket` and `prefix`, the user's permissions there.
+    async fn tell(&self, call: &ConsoleCall<'_>, session: &Session) -> Result<Response<HttpBody>, ConsoleError> {
+        let ask = RouteRequest::new(Vec::new(), call.parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
         let Some(bucket) = ask.query("bucket") else { return Ok(json(StatusCode::OK, &self.told(call, session))) };
         let prefix = ask.query("prefix").unwrap_or_default();
         let may = rights::folder(&self.rights, call.asker(&session.who), &bucket, &prefix).await?;
@@ -337,29 +341,29 @@ impl Inner {
 
     async fn administer(
         &self,
-        call: &Call<'_>,
+        call: &ConsoleCall<'_>,
         session: &Session,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<Content>, Refused> {
+    ) -> Result<Response<HttpBody>, ConsoleError> {
         let (route, parameters) = match admin::find(&call.parts.method, &format!("/{path}")) {
             Ok(found) => found,
             Err(refusal) => return Ok(*refusal),
         };
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
-        let ask = Ask::new(parameters, query, body);
+        let ask = RouteRequest::new(parameters, query, body);
         if let Err(refused) = rights::admit(&self.rights, call.asker(&session.who), route.right, &ask).await {
             self.audit(call, Some(&session.who), route.command, ask.parameter(0), Some(&refused));
             return Err(refused);
         }
-        let asker = admin::Asker {
+        let asker = admin::AdminCaller {
             who: session.who.arn(),
             access_key: session.who.access_key().map(str::to_owned),
             source: Some(call.origin.address),
             id: format!("{:016X}", self.api.access().seams().random.next_u64()),
         };
         let mut response = self.api.answer(route, ask, asker).await;
-        // A trace is one gateway's, and a balancer has chosen which.
+        // A trace covers one gateway only, and the load balancer chose which.
         if let Ok(name) = HeaderValue::try_from(self.activity.name()) {
             response.headers_mut().insert("x-holdfast-gateway", name);
         }
@@ -367,22 +371,24 @@ impl Inner {
     }
 }
 
-impl Call<'_> {
-    fn asker<'a>(&'a self, who: &'a Who) -> Asker<'a> {
-        Asker { who, origin: self.origin, headers: &self.parts.headers }
+impl ConsoleCall<'_> {
+    fn asker<'a>(&'a self, who: &'a CallerIdentity) -> Requester<'a> {
+        Requester { who, origin: self.origin, headers: &self.parts.headers }
     }
 }
 
-/// A request's body, which must be small and come soon.
-async fn bytes(body: &mut Option<Incoming>) -> Result<Bytes, Refused> {
+/// Reads a request body, with a size limit and a timeout.
+async fn bytes(body: &mut Option<Incoming>) -> Result<Bytes, ConsoleError> {
     let Some(body) = body.take() else { return Ok(Bytes::new()) };
-    match timeout(DOCUMENT_WITHIN, Limited::new(body, DOCUMENT_MAX).collect()).await {
+    match timeout(DOCUMENT_TIMEOUT, Limited::new(body, DOCUMENT_MAX).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(_)) => Err(Refused(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or broke off".to_owned())),
-        Err(_) => Err(Refused(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time".to_owned())),
+        Ok(Err(_)) => {
+            Err(ConsoleError(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete".to_owned()))
+        }
+        Err(_) => Err(ConsoleError(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body".to_owned())),
     }
 }
 
-async fn read<T: DeserializeOwned>(body: &mut Option<Incoming>) -> Result<T, Refused> {
-    serde_json::from_slice(&bytes(body).await?).map_err(|problem| Refused::bad(problem.to_string()))
+async fn read<T: DeserializeOwned>(body: &mut Option<Incoming>) -> Result<T, ConsoleError> {
+    serde_json::from_slice(&bytes(body).await?).map_err(|problem| ConsoleError::bad(problem.to_string()))
 }

@@ -1,21 +1,21 @@
-//! Requests of the page, as S3 gets them: signed with the user's own key, and without what browsers add.
+//! Converts the page's requests into S3 requests, without the headers that browsers add.
 
 use holdfast_gateway::auth::sign::{parameters, path};
 use holdfast_gateway::guard::query;
-use holdfast_gateway::http::Answer;
+use holdfast_gateway::http::FrontendBody;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, header};
 
-use super::reply::Refused;
+use super::reply::ConsoleError;
 
-/// Under no name that could carry a bucket.
+/// A host that cannot be mistaken for a virtual-hosted bucket.
 const HOST: HeaderValue = HeaderValue::from_static("127.0.0.1");
 const BYTES: HeaderValue = HeaderValue::from_static("application/octet-stream");
-/// What S3 says an object is.
+/// Carries the object's real content type.
 const KIND: HeaderName = HeaderName::from_static("x-holdfast-content-type");
 
-/// Headers that go on to S3, besides those that begin with `x-amz-`.
-const ASKED: [HeaderName; 16] = [
+/// Request headers forwarded to S3, besides those that begin with `x-amz-`.
+const REQUEST_HEADERS: [HeaderName; 16] = [
     header::CONTENT_TYPE,
     header::CONTENT_LENGTH,
     header::TRANSFER_ENCODING,
@@ -34,8 +34,8 @@ const ASKED: [HeaderName; 16] = [
     HeaderName::from_static("x-forwarded-proto"),
 ];
 
-/// Headers that go back to the browser, besides those that begin with `x-amz-`.
-const ANSWERED: [HeaderName; 9] = [
+/// Response headers returned to the browser, besides those that begin with `x-amz-`.
+const RESPONSE_HEADERS: [HeaderName; 9] = [
     header::ACCEPT_RANGES,
     header::CONNECTION,
     header::CONTENT_ENCODING,
@@ -51,16 +51,15 @@ fn is_s3(name: &HeaderName) -> bool {
     name.as_str().starts_with("x-amz-")
 }
 
-/// What a query names: bucket, key, and the parameters that are S3's.
-pub struct Named {
-    /// The bucket.
+/// The bucket, key and S3 parameters of a query.
+pub struct ObjectQuery {
     pub bucket: String,
-    /// The key; empty: the bucket itself.
+    /// Empty for a request on the bucket itself.
     pub key: String,
     rest: Vec<(String, String)>,
 }
 
-impl Named {
+impl ObjectQuery {
     /// A page of all keys below a prefix.
     pub fn listing(bucket: &str, prefix: &str, token: Option<&str>) -> Self {
         let rest = [("list-type", "2"), ("encoding-type", "url"), ("prefix", prefix)];
@@ -76,15 +75,15 @@ impl Named {
     }
 }
 
-/// Reads `bucket=…&key=…`: a path would be resolved by browsers, and there are keys like `a/../b`.
-pub fn named(text: &str) -> Named {
-    let mut named = Named { bucket: String::new(), key: String::new(), rest: Vec::new() };
+/// Parses `bucket=…&key=…`. A path cannot be used, because browsers would normalize keys like `a/../b`.
+pub fn named(text: &str) -> ObjectQuery {
+    let mut named = ObjectQuery { bucket: String::new(), key: String::new(), rest: Vec::new() };
     for pair in query::pairs(text) {
         let (name, value) = (pair.name.into_owned(), pair.value.into_owned());
         match name.as_str() {
             "bucket" => named.bucket = value,
             "key" => named.key = value,
-            // A signature is added here, and the type of an answer is not the page's to choose.
+            // The console adds the signature, and the page must not override response headers.
             other if other.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("x-amz-")) => {}
             other if other.get(..9).is_some_and(|start| start.eq_ignore_ascii_case("response-")) => {}
             _ => named.rest.push((name, value)),
@@ -94,35 +93,35 @@ pub fn named(text: &str) -> Named {
 }
 
 /// The request as it goes to S3, unsigned.
-pub fn request(method: Method, named: &Named, asked: &HeaderMap) -> Result<Parts, Refused> {
-    // Nothing but the list of buckets is asked for without one: the token service answers there, too, and hands out secrets.
+pub fn request(method: Method, named: &ObjectQuery, asked: &HeaderMap) -> Result<Parts, ConsoleError> {
+    // Only `ListBuckets` may omit the bucket: STS is served on the same path and returns secrets.
     let list = named.bucket.is_empty() && named.key.is_empty() && method == Method::GET;
     if !list && (named.bucket.is_empty() || named.bucket.contains('/')) {
-        return Err(Refused::bad("which bucket?"));
+        return Err(ConsoleError::bad("a valid bucket name is required"));
     }
     let known = matches!(method, Method::GET | Method::HEAD | Method::PUT | Method::POST | Method::DELETE);
     if !known {
-        return Err(Refused::bad("S3 has no such method"));
+        return Err(ConsoleError::bad("unsupported HTTP method"));
     }
     let pairs = named.rest.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let target = match parameters(pairs) {
         none if none.is_empty() => path(&named.bucket, &named.key),
         query => format!("{}?{query}", path(&named.bucket, &named.key)),
     };
-    let uri: Uri = target.parse().map_err(|_| Refused::bad("that is too long"))?;
+    let uri: Uri = target.parse().map_err(|_| ConsoleError::bad("the request URI is too long"))?;
     let (mut parts, ()) = Request::new(()).into_parts();
     (parts.method, parts.uri) = (method, uri);
-    let wanted = asked.iter().filter(|(name, _)| is_s3(name) || ASKED.contains(name));
+    let wanted = asked.iter().filter(|(name, _)| is_s3(name) || REQUEST_HEADERS.contains(name));
     parts.headers.extend(wanted.map(|(name, value)| (name.clone(), value.clone())));
     parts.headers.insert(header::HOST, HOST);
     Ok(parts)
 }
 
-/// What goes back to the browser: bytes, whatever S3 calls them.
-pub fn answer(mut response: Response<Answer>) -> Response<Answer> {
+/// Converts an S3 response for the browser: always an opaque download, whatever the object's content type.
+pub fn answer(mut response: Response<FrontendBody>) -> Response<FrontendBody> {
     let headers = std::mem::take(response.headers_mut());
     let kind = headers.get(header::CONTENT_TYPE).cloned();
-    let kept = headers.iter().filter(|(name, _)| is_s3(name) || ANSWERED.contains(name));
+    let kept = headers.iter().filter(|(name, _)| is_s3(name) || RESPONSE_HEADERS.contains(name));
     response.headers_mut().extend(kept.map(|(name, value)| (name.clone(), value.clone())));
     response.headers_mut().insert(header::CONTENT_TYPE, BYTES);
     response.headers_mut().insert(header::CONTENT_DISPOSITION, HeaderValue::from_static("attachment"));
@@ -130,7 +129,7 @@ pub fn answer(mut response: Response<Answer>) -> Response<Answer> {
     response
 }
 
-/// The type that S3 gave to what [`answer`] answers.
+/// The original content type of a response converted by [`answer`].
 pub fn kind(headers: &HeaderMap) -> &str {
     headers.get(KIND).and_then(|kind| kind.to_str().ok()).unwrap_or_default()
 }
@@ -139,7 +138,7 @@ pub fn kind(headers: &HeaderMap) -> &str {
 mod tests {
     use super::*;
 
-    fn made(method: Method, query: &str, headers: &[(&'static str, &'static str)]) -> Result<Parts, Refused> {
+    fn made(method: Method, query: &str, headers: &[(&'static str, &'static str)]) -> Result<Parts, ConsoleError> {
         let headers =
             headers.iter().map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         request(method, &named(query), &headers.collect())

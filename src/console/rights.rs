@@ -1,33 +1,41 @@
-//! What somebody may do by the console: routes of the admin API by the right that they name, and what a folder's buttons go by.
+//! Authorization in the console: admin API routes by the permission that they declare, and the permissions that enable
+//! a folder's buttons.
 
-use holdfast_gateway::auth::required::Place;
+use holdfast_gateway::auth::required::ResourceRef;
 use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
-use holdfast_gateway::auth::{Asker, Rights};
+use holdfast_gateway::auth::{Requester, Rights};
 use serde::Serialize;
 
-use super::reply::Refused;
-use crate::access::undelete::UndeleteWish;
-use crate::admin::route::{Ask, Right};
+use super::reply::ConsoleError;
+use crate::access::undelete::UndeleteRequest;
+use crate::admin::route::{Right, RouteRequest};
 
-/// Lets a request to a route through, or says which right is missing.
-pub async fn admit(rights: &Rights, asker: Asker<'_>, right: Right, ask: &Ask) -> Result<(), Refused> {
-    let missing = |name: &str| Refused::forbidden(format!("you would need {name}"));
-    let bucket = Place { bucket: ask.parameter(0), ..Place::default() };
+/// Authorizes a request to a route; the error names the missing permission.
+pub async fn admit(
+    rights: &Rights,
+    asker: Requester<'_>,
+    right: Right,
+    ask: &RouteRequest,
+) -> Result<(), ConsoleError> {
+    let missing = |name: &str| ConsoleError::forbidden(format!("missing permission {name}"));
+    let bucket = ResourceRef { bucket: ask.parameter(0), ..ResourceRef::default() };
     match right {
         Right::Read if rights.may_administer(asker, ADMIN_READ) => Ok(()),
         Right::Read => Err(missing(ADMIN_READ)),
         Right::Write if rights.may_administer(asker, ADMIN_WRITE) => Ok(()),
         Right::Write => Err(missing(ADMIN_WRITE)),
-        Right::Nobody => Err(Refused::forbidden("this is not done by the console")),
+        Right::Nobody => Err(ConsoleError::forbidden("this operation is not available in the console")),
         Right::Bucket(actions) => all(rights, asker, actions, bucket, None).await,
         Right::Prefix(actions) => all(rights, asker, actions, bucket, ask.query("prefix").as_deref()).await,
         Right::Keys(actions) => {
-            let wish: UndeleteWish = ask.body().map_err(Refused::bad)?;
+            let wish: UndeleteRequest = ask.body().map_err(ConsoleError::bad)?;
             if wish.prefix.is_some() {
-                return Err(Refused::bad("name the keys: rights are looked at one by one"));
+                return Err(ConsoleError::bad(
+                    "list the keys instead of a prefix: permissions are checked for each key",
+                ));
             }
             for key in &wish.keys {
-                let place = Place { bucket: ask.parameter(0), key, version: None };
+                let place = ResourceRef { bucket: ask.parameter(0), key, version: None };
                 all(rights, asker, actions, place, None).await?;
             }
             Ok(())
@@ -37,22 +45,22 @@ pub async fn admit(rights: &Rights, asker: Asker<'_>, right: Right, ask: &Ask) -
 
 async fn all(
     rights: &Rights,
-    asker: Asker<'_>,
+    asker: Requester<'_>,
     actions: &'static [&'static str],
-    place: Place<'_>,
+    place: ResourceRef<'_>,
     prefix: Option<&str>,
-) -> Result<(), Refused> {
+) -> Result<(), ConsoleError> {
     for action in actions {
-        if !rights.may(asker, action, place, prefix).await.map_err(|_| Refused::busy())? {
-            return Err(Refused::forbidden(format!("you would need {action} on {}", place.arn())));
+        if !rights.may(asker, action, place, prefix).await.map_err(|_| ConsoleError::busy())? {
+            return Err(ConsoleError::forbidden(format!("missing permission {action} on {}", place.arn())));
         }
     }
     Ok(())
 }
 
-/// What somebody may do in a folder, as far as that can be said before there is a request.
+/// A user's permissions in a folder, as far as they can be evaluated without an actual request.
 #[derive(Debug, Default, Serialize)]
-pub struct Folder {
+pub struct FolderPermissions {
     list: bool,
     versions: bool,
     read: bool,
@@ -64,15 +72,20 @@ pub struct Folder {
     configure: bool,
 }
 
-/// Looks at a folder of a bucket.
-pub async fn folder(rights: &Rights, asker: Asker<'_>, bucket: &str, prefix: &str) -> Result<Folder, Refused> {
-    // Any key there: policies speak of folders.
+/// Evaluates the user's permissions under `prefix`.
+pub async fn folder(
+    rights: &Rights,
+    asker: Requester<'_>,
+    bucket: &str,
+    prefix: &str,
+) -> Result<FolderPermissions, ConsoleError> {
+    // Any key under the prefix will do, because policies usually grant access by prefix.
     let key = format!("{prefix}any");
     let may = async |action, key: &str| {
-        let place = Place { bucket, key, version: None };
-        rights.may(asker, action, place, Some(prefix)).await.map_err(|_| Refused::busy())
+        let place = ResourceRef { bucket, key, version: None };
+        rights.may(asker, action, place, Some(prefix)).await.map_err(|_| ConsoleError::busy())
     };
-    Ok(Folder {
+    Ok(FolderPermissions {
         list: may("s3:ListBucket", "").await?,
         versions: may("s3:ListBucketVersions", "").await?,
         uploads: may("s3:ListBucketMultipartUploads", "").await?,

@@ -1,50 +1,50 @@
-//! Links that let anybody read one object for a while.
+//! Share links: presigned URLs for reading one object.
 
-use holdfast_gateway::auth::Signer;
+use holdfast_gateway::auth::KeyringSigner;
 use http::{Response, StatusCode};
 use serde::Deserialize;
 use serde_json::json as object;
 
-use super::reply::Refused;
-use super::session::{Session, Sessions};
-use crate::http::{Content, json};
+use super::reply::ConsoleError;
+use super::session::{Session, ConsoleSessions};
+use crate::http::{HttpBody, json};
 
-/// Why there are no links.
-pub const NO_URL: &str = "Nobody has told the console where others reach S3: an operator sets HOLDFAST_S3_URL";
-/// The longest that a signature holds, seconds.
+/// The error when no public S3 URL is known.
+pub const NO_URL: &str = "Share links are not available: an administrator must set HOLDFAST_S3_URL";
+/// Maximum lifetime of a presigned URL, in seconds.
 const LONGEST: u32 = 7 * 24 * 3600;
 
-/// What is to be shared.
+/// A request for a share link.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Shared {
+pub struct ShareRequest {
     bucket: String,
     key: String,
     #[serde(default)]
     version: Option<String>,
-    /// For how long.
+    /// Lifetime of the link.
     seconds: u32,
 }
 
-/// Makes a link, and says when it ends: with the key that signs it at the latest.
+/// Creates a link and reports its expiry, which is never later than that of the signing key.
 pub async fn link(
-    signer: &Signer,
-    sessions: &Sessions,
+    signer: &KeyringSigner,
+    sessions: &ConsoleSessions,
     endpoint: &str,
     session: &Session,
-    wanted: Shared,
-) -> Result<Response<Content>, Refused> {
-    let Shared { bucket, key, version, seconds } = wanted;
+    wanted: ShareRequest,
+) -> Result<Response<HttpBody>, ConsoleError> {
+    let ShareRequest { bucket, key, version, seconds } = wanted;
     if bucket.is_empty() || key.is_empty() || !(1..=LONGEST).contains(&seconds) {
-        return Err(Refused::bad("a link is for one object, and for seven days at most"));
+        return Err(ConsoleError::bad("a share link needs a bucket, a key and a lifetime of at most seven days"));
     }
     if key.split('/').any(|part| matches!(part, "." | "..")) {
-        return Err(Refused::bad(
-            "browsers change names with . or .. between slashes: this object cannot be shared by a link",
+        return Err(ConsoleError::bad(
+            "this object cannot be shared by link, because browsers normalize the . or .. segments in its key",
         ));
     }
     let named = (&*bucket, &*key, version.as_deref());
-    let url = signer.link(endpoint, named, seconds, session.with()).await.map_err(|_| Refused::busy())?;
+    let url = signer.link(endpoint, named, seconds, session.with()).await.map_err(|_| ConsoleError::busy())?;
     let (wished_ms, key_ends_ms) =
         (sessions.now_ms() + u64::from(seconds) * 1000, sessions.key_ends_ms(session.with()));
     let told = object!({ "url": url, "until_ms": wished_ms.min(key_ends_ms), "shortened": key_ends_ms < wished_ms });

@@ -1,19 +1,19 @@
-//! Under which names browsers may come, and from which pages. A page elsewhere can have its own name resolve to this machine, and then
-//! read whatever answers to that name: so nothing here does.
+//! Checks the `Host` and `Origin` headers. Unknown host names are rejected to prevent DNS rebinding, and foreign
+//! origins to prevent cross-site requests.
 
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
 
-use super::reply::Refused;
+use super::reply::ConsoleError;
 use crate::config::console::{WebAddress, is_local};
 
-/// The names of the console.
+/// The host names and origins that the console accepts.
 pub struct Site {
     url: Option<WebAddress>,
 }
 
 impl Site {
-    /// `url`: where browsers find it, besides this machine's own names.
+    /// `url` is the console's public URL. Loopback names are always accepted.
     pub fn new(url: Option<WebAddress>) -> Self {
         Self { url }
     }
@@ -22,26 +22,26 @@ impl Site {
         self.url.as_ref().is_some_and(|url| url.host().eq_ignore_ascii_case(host))
     }
 
-    /// The host under which a request came, if it is one of ours, and the path below the console's own.
-    pub fn admit<'a>(&self, parts: &'a Parts) -> Result<(&'a str, &'a str), Refused> {
+    /// Checks host and origin. Returns the host, and the path relative to the console's base path.
+    pub fn admit<'a>(&self, parts: &'a Parts) -> Result<(&'a str, &'a str), ConsoleError> {
         let named = holdfast_gateway::guard::head::host(parts).unwrap_or_default();
         if !is_local(named) && !self.is_url(named) {
             let place = match &self.url {
                 Some(url) => format!("The console is at {url}"),
-                None => "The console answers this machine alone: set HOLDFAST_CONSOLE_URL to the URL at which browsers find it".to_owned(),
+                None => "The console accepts only localhost. Set HOLDFAST_CONSOLE_URL to its public URL".to_owned(),
             };
-            return Err(Refused(StatusCode::MISDIRECTED_REQUEST, place));
+            return Err(ConsoleError(StatusCode::MISDIRECTED_REQUEST, place));
         }
         let safe = matches!(parts.method, Method::GET | Method::HEAD);
         match origin(&parts.headers) {
             Some(origin) if !self.is_own(origin, named) => {
-                return Err(Refused::forbidden("This comes from another site"));
+                return Err(ConsoleError::forbidden("Cross-origin requests are not allowed"));
             }
-            None if !safe => return Err(Refused::forbidden("A request that changes something must say its origin")),
+            None if !safe => return Err(ConsoleError::forbidden("This request requires an Origin header")),
             _ => {}
         }
         let path = parts.uri.path();
-        // Proxies take the console's own path off, or leave it on.
+        // A proxy may or may not strip the console's base path.
         let below = self.url.as_ref().and_then(|url| path.strip_prefix(&url.path));
         Ok((named, below.unwrap_or_else(|| path.strip_prefix('/').unwrap_or(path))))
     }
@@ -54,7 +54,7 @@ impl Site {
         is_local(host) && named.is_some_and(|(_, named)| named.eq_ignore_ascii_case(host))
     }
 
-    /// Whether the browser that asks is told to send a cookie over TLS alone: everywhere but under this machine's own names.
+    /// Whether the cookie gets the `Secure` attribute: always, except for local access by a loopback name.
     pub fn is_secure(&self, headers: &HeaderMap, host: &str) -> bool {
         let url = self.url.as_ref().filter(|url| url.is_secure());
         let from_url =
@@ -62,14 +62,14 @@ impl Site {
         !is_local(host) || from_url()
     }
 
-    /// The path for which a cookie holds.
+    /// The `Path` attribute of the cookie.
     pub fn path(&self, host: &str) -> &str {
         self.url.as_ref().filter(|_| self.is_url(host)).map_or("/", |url| &url.path)
     }
 }
 
 fn origin(headers: &HeaderMap) -> Option<&str> {
-    // One that cannot be read is nobody's.
+    // An unreadable origin matches nothing.
     headers.get(header::ORIGIN).map(|value| value.to_str().unwrap_or("null"))
 }
 
@@ -98,7 +98,7 @@ mod tests {
             ("POST", "console.example", "https://console.example"),
             ("POST", "localhost:9004", "http://localhost:9004"),
             ("POST", "[::1]:8080", "http://[::1]:8080"),
-            // A proxy on this machine that names it as it dials it.
+            // A local proxy that rewrites `Host` to the address it connects to.
             ("POST", "127.0.0.1:9004", "https://console.example"),
         ] {
             assert!(admit(url, method, host, Some(origin)).is_some(), "{origin} at {host}");

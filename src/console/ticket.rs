@@ -1,66 +1,58 @@
-//! Links, images and videos cannot carry the page's header. A ticket does its work: for reading one object or folder, for an hour, and only together
-//! with the cookie of the session that asked for it.
+//! Links, images and videos cannot send the session header, so they carry a ticket instead. A ticket allows reading one
+//! object or folder for an hour, and only with the cookie of the session that requested it.
 
-use holdfast_gateway::auth::directory::Mark;
-use holdfast_gateway::http::Answer;
+use holdfast_gateway::auth::directory::Fingerprint;
+use holdfast_gateway::http::FrontendBody;
 use http::{HeaderValue, Response, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::object;
 
-/// What tickets are sealed for.
+/// Encryption purpose of tickets.
 pub const TICKET: &[u8] = b"ticket";
-/// How long one is good.
-pub const LASTS_MS: u64 = 3_600_000;
+/// Lifetime of a ticket.
+pub const TTL_MS: u64 = 3_600_000;
 
-/// What the page asks for.
+/// A request for a ticket.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
-    /// The bucket.
+pub struct TicketRequest {
     pub bucket: String,
-    /// The key.
     pub key: String,
-    /// The version; left out: the current one.
+    /// Defaults to the current version.
     #[serde(default)]
     pub version: Option<String>,
-    /// Whether it is to be shown within the page, not saved.
+    /// Whether to display the object inline instead of downloading it.
     #[serde(default)]
     pub view: bool,
-    /// Whether the key is a folder, to be saved as a zip.
+    /// Whether the key is a folder, to be downloaded as a zip archive.
     #[serde(default)]
     pub zip: bool,
 }
 
-/// What a ticket says.
+/// The content of a ticket.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ticket {
-    /// Whose it is.
-    pub proof: Mark,
-    /// Until when it is good, Unix milliseconds.
+    /// Identifies the session that requested the ticket.
+    pub proof: Fingerprint,
+    /// Expiry, in Unix milliseconds.
     pub until_ms: u64,
-    /// The bucket.
     pub bucket: String,
-    /// The key.
     pub key: String,
-    /// The version.
     pub version: Option<String>,
-    /// Whether it is to be shown.
     pub view: bool,
-    /// Whether it is a folder.
     pub zip: bool,
 }
 
 impl Ticket {
-    /// For what `wanted` names.
-    pub fn new(proof: Mark, now_ms: u64, wanted: Wanted) -> Self {
-        let Wanted { bucket, key, version, view, zip } = wanted;
-        Self { proof, until_ms: now_ms + LASTS_MS, bucket, key, version, view, zip }
+    pub fn new(proof: Fingerprint, now_ms: u64, wanted: TicketRequest) -> Self {
+        let TicketRequest { bucket, key, version, view, zip } = wanted;
+        Self { proof, until_ms: now_ms + TTL_MS, bucket, key, version, view, zip }
     }
 }
 
-/// What browsers may show: types that run nothing.
+/// Content types that are safe to display inline because they cannot run scripts, with their file extensions.
 const SHOWN: [(&str, &[&str]); 17] = [
     ("image/png", &["png"]),
     ("image/jpeg", &["jpg", "jpeg"]),
@@ -81,7 +73,7 @@ const SHOWN: [(&str, &[&str]); 17] = [
     ("video/quicktime", &["mov"]),
 ];
 
-/// As what an object is shown, by its type or, where it has none that says anything, by its name.
+/// The content type for inline display, from the object's type or, if that is generic, from its file extension.
 pub fn shown(kind: &str, key: &str) -> Option<&'static str> {
     let kind = kind.split(';').next().unwrap_or_default().trim();
     if let Some((known, _)) = SHOWN.iter().find(|(known, _)| known.eq_ignore_ascii_case(kind)) {
@@ -92,27 +84,27 @@ pub fn shown(kind: &str, key: &str) -> Option<&'static str> {
     SHOWN.iter().find(|(_, ends)| silent && ends.contains(&end.as_str())).map(|(known, _)| *known)
 }
 
-/// The name under which an object is saved: no folders, and nothing that reads otherwise than it is written.
+/// The file name for a download, without folders and without control or invisible characters.
 pub fn file_name(key: &str) -> String {
     let last = key.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
     let name: String = last.chars().filter(|c| !is_hidden(*c)).collect();
     if matches!(name.as_str(), "" | "." | "..") { "object".to_owned() } else { name }
 }
 
-/// Whether a character has no place in the name of a file.
+/// Whether a character is unsafe in a file name.
 pub fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(c, '\\' | '\u{200B}'..='\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}')
 }
 
-/// The `Content-Disposition` of what is saved under `name`.
+/// The `Content-Disposition` header for a download named `name`.
 pub fn attachment(name: &str) -> HeaderValue {
     let name = utf8_percent_encode(name, NON_ALPHANUMERIC);
     HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}")).expect("letters, digits and percent signs")
 }
 
-/// S3's answer as the browser gets it who follows a ticket.
-pub fn answer(ticket: &Ticket, response: Response<Answer>) -> Response<Answer> {
+/// Converts an S3 response for a browser that presented `ticket`.
+pub fn answer(ticket: &Ticket, response: Response<FrontendBody>) -> Response<FrontendBody> {
     let mut response = object::answer(response);
     let kind = if ticket.view { shown(object::kind(response.headers()), &ticket.key) } else { None };
     let headers = response.headers_mut();

@@ -1,21 +1,20 @@
-//! Whether this machine knows roughly what time it is. Records carry the time, certificates and signatures are judged by
-//! it, and a machine that starts without a clock says 1970.
+//! Checks that the system clock is plausible. Records are timestamped, certificates and signatures are validated
+//! against the clock, and a machine without a real-time clock boots in 1970.
 
 use holdfast_wire::seam::Clock;
 
 use crate::tls::date;
 
-/// 2026-01-01: this software is younger.
+/// 2026-01-01, which is before any release of this software.
 const EARLIEST: u64 = 1_767_225_600_000;
 /// A hundred years later.
 const LATEST: u64 = EARLIEST + 100 * 365 * 86_400_000;
 
-/// A clock that is certainly wrong; one line.
+/// The system clock is certainly wrong.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this machine's clock says {}, which cannot be: set it (chrony, systemd-timesyncd), then start again", date(.0 / 1000))]
+#[error("the system clock is wrong ({}); synchronize it (chrony, systemd-timesyncd) and restart", date(.0 / 1000))]
 pub struct WrongClock(i64);
 
-/// Looks at the clock.
 pub fn check(clock: &dyn Clock) -> Result<(), WrongClock> {
     let now = clock.unix_millis();
     if (EARLIEST..LATEST).contains(&now) { Ok(()) } else { Err(WrongClock(now as i64)) }

@@ -1,4 +1,4 @@
-//! Puts a process together: replicas, gateway, admin API, ops listener; and takes it apart in order.
+//! Assembles a process from replicas, gateway, admin API and ops listener, and shuts them down in order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,19 +7,19 @@ use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{RouteError, Router, RouterOptions};
-use holdfast_gateway::audit::{AuditSink, Record};
+use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_gateway::auth::KeyError;
 use holdfast_gateway::http::{Gateway, GatewayError};
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::remote::{Common, Remotes};
+use holdfast_gateway::remote::{RemoteRegistry, RemoteShared};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
 use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::format::{self, FormatError};
-use holdfast_replica::node::{Identity, Node, NodeConfig, NodeError};
-use holdfast_replica::plan::Rests;
+use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
+use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::BucketName;
@@ -31,97 +31,73 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::activity::Activity;
+use crate::access::activity::AuditExchange;
 use crate::access::provision::Provision;
-use crate::access::remote::Outside;
+use crate::access::remote::RemoteAccess;
 use crate::access::{Access, AccessError, audit};
 use crate::admin::{Admin, Api};
 use crate::cache;
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::console::{Console, Parted};
+use crate::console::{Console, ConsoleParts};
 use crate::http::HttpServer;
-use crate::process::ops::{Ops, OpsHandler, Waiting};
+use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::{BindError, Sockets};
 use crate::process::{gateway, index, metrics};
-use crate::status::Status;
-use crate::text::BadText;
+use crate::status::ClusterStatus;
+use crate::text::TextFileError;
 use crate::tls::{self, Port, Tls, TlsError};
 
-/// Pause before a default bucket is tried again.
-const BUCKET_AGAIN: Duration = Duration::from_millis(50);
+/// Retry delay for creating a default bucket.
+const BUCKET_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Pause before a provision file is tried again.
-const PROVISION_AGAIN: Duration = Duration::from_millis(200);
+/// Retry delay for applying the provisioning file.
+const PROVISION_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The same where another store does not do what it says.
-const REMOTE_AGAIN: Duration = Duration::from_secs(10);
+/// Retry delay for provisioning after a remote store has failed.
+const REMOTE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// How long work that outlives its client may take when the process stops.
-const TASKS_WITHIN: Duration = Duration::from_secs(10);
-/// Pause before a node is asked again whether it is ready.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+/// Shutdown timeout for tasks that outlive their client's request.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval for polling whether the nodes are ready.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Why a process does not start; one line each.
+/// A startup error. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A listener.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The data directory cannot be made.
+    /// The data directory cannot be created.
     #[error("data directory {}: {error}", path.display())]
-    Data {
-        /// Which.
-        path: std::path::PathBuf,
-        /// Why.
-        error: std::io::Error,
-    },
-    /// The index.
+    Data { path: std::path::PathBuf, error: std::io::Error },
     #[error("data directory {}: {error}", path.display())]
-    Index {
-        /// Which.
-        path: std::path::PathBuf,
-        /// Why.
-        error: EngineError,
-    },
-    /// The data directory's form.
+    Index { path: std::path::PathBuf, error: EngineError },
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// A replica.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// The gateway.
     #[error(transparent)]
     Gateway(#[from] GatewayError),
-    /// The root key.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The authorities that an identity provider is believed by.
+    /// The CA bundle for identity providers is invalid.
     #[error("oidc-ca: {0}")]
     Authorities(#[from] TlsError),
-    /// The provision file.
     #[error("provision: {0}")]
-    Provision(#[from] BadText),
-    /// The audit log.
+    Provision(#[from] TextFileError),
     #[error("audit log {}: {error}", path.display())]
-    Audit {
-        /// Which.
-        path: std::path::PathBuf,
-        /// Why.
-        error: std::io::Error,
-    },
+    Audit { path: std::path::PathBuf, error: std::io::Error },
 }
 
-/// What a process is made of.
-pub struct Plan {
+/// Everything needed to start a process.
+pub struct ProcessPlan {
     /// Its configuration; listeners are bound in `sockets` under these addresses.
     pub config: Config,
     /// Its replicas: none for a gateway, several for `dev`.
     pub nodes: Vec<NodeConfig>,
-    /// The listening sockets.
     pub sockets: Arc<Sockets>,
-    /// Certificates: those of the listeners are in use already.
+    /// Certificates. Those of the listeners are already installed.
     pub tls: Arc<Tls>,
 }
 
@@ -129,21 +105,21 @@ pub struct Plan {
 pub struct Process {
     nodes: Vec<Node>,
     membership: Arc<Membership>,
-    gateway: Option<S3>,
+    gateway: Option<S3Components>,
     /// Creates the default buckets.
     buckets: TaskTracker,
     stop: CancellationToken,
     cluster: Cluster,
-    activity: Arc<Activity>,
+    activity: Arc<AuditExchange>,
     ops: Arc<Ops>,
     servers: Vec<HttpServer>,
     tls: Arc<Tls>,
 }
 
-/// The parts that answer S3.
-struct S3 {
+/// The components that serve S3.
+struct S3Components {
     server: Gateway,
-    /// Work that outlives a client who leaves.
+    /// Tasks that continue after their client disconnects.
     tasks: TaskTracker,
     router: Router,
 }
@@ -176,15 +152,15 @@ pub fn node_config(config: &Config) -> NodeConfig {
         zone: config.zone.clone(),
         weight: config.weight,
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
-        rests: Rests::after(config.rebalance_rest),
-        // Halves stand beside the shard for a while: nobody can say whether a Redis has the memory.
+        rests: Cooldowns::after(config.rebalance_rest),
+        // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
         split_rows: if config.index.is_some() { 0 } else { config.split_rows },
         faults: config.enable_faults.then(Arc::default),
         ..NodeConfig::default()
     }
 }
 
-/// What the cluster's processes prove to one another that they know.
+/// The shared secret that authenticates nodes and gateways.
 pub fn secret(config: &Config) -> ClusterSecret {
     let other = config.other_cluster_secret.as_ref().map(|other| other.reveal());
     ClusterSecret::new(config.cluster_secret.reveal()).or(other).speaking(config.release.protocol)
@@ -192,12 +168,12 @@ pub fn secret(config: &Config) -> ClusterSecret {
 
 impl Process {
     /// Starts everything. Returns when every part runs; the cluster may take longer to be ready.
-    pub async fn start(plan: Plan, seams: Seams, files: Arc<dyn Files>) -> Result<Process, StartError> {
-        let Plan { config, nodes: planned, sockets, tls: certificates } = plan;
+    pub async fn start(plan: ProcessPlan, seams: Seams, files: Arc<dyn Files>) -> Result<Process, StartError> {
+        let ProcessPlan { config, nodes: planned, sockets, tls: certificates } = plan;
         let reading = tls::Sources { files: files.clone(), clock: seams.clock.clone() };
         let providers = gateway::provider_nets(&config, seams.net.clone(), reading.clone())?;
-        let reach = Arc::new(tls::Outside { net: Arc::new(OutsideNet), sources: reading });
-        let common = Common::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
+        let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), sources: reading });
+        let common = RemoteShared::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
         let common = Arc::new(common);
         let seams = Seams { net: sockets.clone(), ..seams };
         let names: Vec<_> = planned.iter().map(|node| node.name.clone()).collect();
@@ -212,9 +188,9 @@ impl Process {
             nodes.push(start_node(node, &config, &seams, &files).await?);
         }
         let audit = match &config.audit_log {
-            None => audit::Log::default(),
+            None => audit::AuditLog::default(),
             Some(path) => {
-                audit::Log::open(&*files, path).map_err(|error| StartError::Audit { path: path.clone(), error })?
+                audit::AuditLog::open(&*files, path).map_err(|error| StartError::Audit { path: path.clone(), error })?
             }
         };
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
@@ -226,7 +202,7 @@ impl Process {
         };
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();
-        let mut sources: Vec<metrics::Source> = vec![Box::new(move || {
+        let mut sources: Vec<metrics::MetricsSource> = vec![Box::new(move || {
             let counted = meters.iter().filter_map(|(name, meter)| Some((name.clone(), meter()?)));
             metrics::nodes(&counted.collect::<Vec<_>>())
         })];
@@ -236,7 +212,7 @@ impl Process {
         let (buckets, stop) = (TaskTracker::new(), CancellationToken::new());
         if let Some(root) = &config.root {
             let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-            let elsewhere = Remotes::new(Arc::new(router.clone()), &secret(&config), common.clone());
+            let elsewhere = RemoteRegistry::new(Arc::new(router.clone()), &secret(&config), common.clone());
             let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
             let counters = Arc::new(GatewayMetrics::default());
             let kept = secret(&config);
@@ -269,19 +245,20 @@ impl Process {
                 config.default_ownership,
             );
             buckets.spawn(stop.clone().run_until_cancelled_owned(making));
-            gateway = Some(S3 { server, tasks, router });
+            gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
-        let activity = Arc::new(Activity::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
+        let activity =
+            Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
-        let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as Waiting).collect();
+        let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
         let ops = ops.with_profiles(profiles).with_waiting(waiting);
         let ops = Arc::new(ops);
         let root = config.root.as_ref().map(|root| root.access.clone());
         let access = Access::new(cluster.clone(), &secret(&config), seams.clone(), root, audit)
             .with_day(config.lifecycle_day_ms)
-            .with_outside(Outside::new(common, &secret(&config)))
+            .with_outside(RemoteAccess::new(common, &secret(&config)))
             .with_region(&config.region)
             .with_ownership(config.default_ownership);
         if config.other_cluster_secret.is_some() {
@@ -292,10 +269,10 @@ impl Process {
         }
         let api = Api::new(cluster.clone(), access, watched);
         let admin = Admin::new(api.clone(), config.admin_token.clone());
-        if let (Some(S3 { server, .. }), Some((keyring, service))) = (&gateway, keys)
+        if let (Some(S3Components { server, .. }), Some((keyring, service))) = (&gateway, keys)
             && let Some(listener) = sockets.take(&config.console.listen)
         {
-            let console = Console::new(Parted {
+            let console = Console::new(ConsoleParts {
                 config: config.console.clone(),
                 s3_listen: (config.s3_listen.clone(), config.tls.covers(Port::S3)),
                 region: config.region.clone(),
@@ -323,29 +300,30 @@ impl Process {
 
     /// Waits until every group has a leader, every node of the process is ready, and the default buckets exist.
     pub async fn ready(&self) {
-        if let Some(S3 { router, .. }) = &self.gateway {
+        if let Some(S3Components { router, .. }) = &self.gateway {
             let router = router.clone();
             self.membership
                 .until(move |_| {
                     router.view().is_some_and(|view| {
-                        let status = Status::of(&view);
+                        let status = ClusterStatus::of(&view);
                         !status.groups.is_empty() && status.groups.iter().all(|group| group.leader.is_some())
                     })
                 })
                 .await;
         }
         while self.nodes.iter().any(|node| node.not_ready().is_some()) {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.buckets.wait().await;
     }
 
-    /// Takes over rotated certificates, passes audit records on, and knows since when something is wrong with the cluster; for ever.
+    /// Runs forever: reloads rotated certificates, forwards audit records, and tracks how long cluster problems have
+    /// lasted.
     pub async fn keep_watch(&self) {
         tokio::join!(self.tls.watch(), self.cluster.watch(), self.activity.watch());
     }
 
-    /// Resolves with the reason once a replica cannot go on: the process must end at once.
+    /// Resolves with the reason when a replica fails fatally. The process must then exit immediately.
     pub async fn failed(&self) -> String {
         if self.nodes.is_empty() {
             return std::future::pending().await;
@@ -353,27 +331,30 @@ impl Process {
         select_all(self.nodes.iter().map(|node| node.failed().boxed_local())).await.0
     }
 
-    /// From now on health says that the process is leaving; it serves on.
+    /// Makes health checks report that the process is draining. It keeps serving requests.
     pub fn leave(&self) {
         self.ops.drain();
-        if let Some(S3 { server, .. }) = &self.gateway {
+        if let Some(S3Components { server, .. }) = &self.gateway {
             server.leave();
         }
     }
 
-    /// Hands leaderships over, takes no more requests, lets those under way finish, and ends every part.
+    /// Transfers leaderships, stops accepting requests, lets those in flight finish, and stops every component.
     pub async fn stop(self) {
         self.leave();
         self.stop.cancel();
-        // Whoever writes through other gateways is not to wait for the slowest request of this one.
+        // Transfer leadership first, so that writes through other gateways do not wait for this one's slowest request.
         join_all(self.nodes.iter().map(Node::hand_over)).await;
         self.buckets.wait().await;
-        if let Some(S3 { server, tasks, .. }) = self.gateway {
+        if let Some(S3Components { server, tasks, .. }) = self.gateway {
             server.stop().await;
             self.activity.tell().await;
             tasks.close();
-            if timeout(TASKS_WITHIN, tasks.wait()).await.is_err() {
-                tracing::warn!(tasks = tasks.len(), "work of clients that have left is cut off");
+            if timeout(TASKS_TIMEOUT, tasks.wait()).await.is_err() {
+                tracing::warn!(
+                    tasks = tasks.len(),
+                    "tasks of disconnected clients did not finish in time; aborting them"
+                );
             }
         }
         join_all(self.nodes.into_iter().map(Node::stop)).await;
@@ -391,26 +372,26 @@ async fn start_node(
     files.create_dir_all(&node.data).map_err(|error| StartError::Data { path: node.data.clone(), error })?;
     format::check(&**files, &node.data, config.release.format)?;
     // Opening the index may migrate it, so the directory of another node is refused first.
-    Identity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
+    NodeIdentity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
     let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
     Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)
 }
 
-/// Seals keys under the cluster's secret that are sealed under the one before, until that worked.
+/// Re-encrypts keys from the previous cluster secret to the current one, retrying until it succeeds.
 async fn renew_keys(access: Access) {
     loop {
         let renewed = async { Ok(access.renew_keys().await? | access.renew_remotes().await?) };
         match renewed.await {
             Ok(false) => return,
-            Ok(true) => return tracing::info!("all keys are sealed under the new cluster secret"),
-            Err::<_, AccessError>(error) => tracing::debug!(%error, "keys are not sealed anew yet"),
+            Ok(true) => return tracing::info!("re-encrypted all keys with the new cluster secret"),
+            Err::<_, AccessError>(error) => tracing::debug!(%error, "failed to re-encrypt keys; will retry"),
         }
-        tokio::time::sleep(PROVISION_AGAIN).await;
+        tokio::time::sleep(PROVISION_RETRY_DELAY).await;
     }
 }
 
-/// Applies what the file at start says, until that worked or cannot work.
+/// Applies the provisioning file, retrying until it succeeds or fails permanently.
 async fn bring_about(access: Access, wish: Provision) {
     loop {
         let (done, error) = match access.provision(&wish).await {
@@ -420,7 +401,7 @@ async fn bring_about(access: Access, wish: Provision) {
         };
         for line in done {
             tracing::info!(what = line, "provisioned");
-            access.audit().record(&Record {
+            access.audit().record(&AuditRecord {
                 time_ms: access.seams().clock.unix_millis(),
                 interface: "admin",
                 who: "the configuration",
@@ -438,17 +419,19 @@ async fn bring_about(access: Access, wish: Provision) {
         }
         match error {
             None => return,
-            Some(AccessError::Operation(_) | AccessError::Contention) => tokio::time::sleep(PROVISION_AGAIN).await,
-            Some(error @ AccessError::Remote { .. }) => {
-                tracing::warn!(%error, "the provision file waits for another store");
-                tokio::time::sleep(REMOTE_AGAIN).await;
+            Some(AccessError::Operation(_) | AccessError::Contention) => {
+                tokio::time::sleep(PROVISION_RETRY_DELAY).await
             }
-            Some(error) => return tracing::error!(%error, "the provision file cannot be applied"),
+            Some(error @ AccessError::Remote { .. }) => {
+                tracing::warn!(%error, "provisioning failed on a remote store; will retry");
+                tokio::time::sleep(REMOTE_RETRY_DELAY).await;
+            }
+            Some(error) => return tracing::error!(%error, "failed to apply the provisioning file; giving up"),
         }
     }
 }
 
-/// Creates buckets until each exists.
+/// Creates the default buckets, retrying until each exists.
 async fn create_buckets(router: Router, names: Vec<BucketName>, owner: String, ownership: Ownership) {
     let documents = Ownership::documents(None, ownership, &Acl::private(&owner));
     for name in names {
@@ -469,8 +452,8 @@ async fn create_buckets(router: Router, names: Vec<BucketName>, owner: String, o
                 }
                 Err(RouteError::Root(RootRefusal::BucketExists(_))) => break,
                 Err(error) => {
-                    tracing::debug!(bucket = %name, %error, "a default bucket is not there yet");
-                    tokio::time::sleep(BUCKET_AGAIN).await;
+                    tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
+                    tokio::time::sleep(BUCKET_RETRY_DELAY).await;
                 }
             }
         }

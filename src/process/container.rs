@@ -1,4 +1,4 @@
-//! What is different for a process in a container: its data may go with it, and people reach it from outside.
+//! Detects running in a container, where data may be ephemeral and clients connect from outside.
 
 use std::path::{Path, PathBuf};
 
@@ -6,33 +6,33 @@ use holdfast_replica::file::Files;
 
 use crate::process::metrics::process;
 
-/// Whether a container was made for this process: then it is the first in there, which it is nowhere else. Machines made of
-/// images, and those who work in a container, have the same marks in their file systems and mean their own loopback.
+/// Whether the container was started for this process, which is then PID 1. Marker files are not used: they also exist
+/// in development containers and in VMs built from images, where loopback is the right default.
 pub fn inside() -> bool {
     std::process::id() == 1
 }
 
 /// Where data is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum DataLocation {
     /// On the disk of the machine that the process sees.
     Machine,
-    /// On a volume of its container.
+    /// On a volume mounted into the container.
     Volume,
-    /// Among the container's own files: it goes with them.
+    /// In the container's writable layer, which is deleted with the container.
     Container,
 }
 
-impl Home {
-    /// Of what is in `data`.
-    pub fn of(files: &dyn Files, data: &Path) -> Home {
+impl DataLocation {
+    /// Determines where the directory `data` is stored.
+    pub fn of(files: &dyn Files, data: &Path) -> DataLocation {
         if !inside() {
-            return Home::Machine;
+            return DataLocation::Machine;
         }
         let place = data.canonicalize().unwrap_or_else(|_| data.to_owned());
         match process::text(files, "/proc/self/mountinfo") {
-            Some(mounts) if !is_mounted(&mounts, &place) => Home::Container,
-            _ => Home::Volume,
+            Some(mounts) if !is_mounted(&mounts, &place) => DataLocation::Container,
+            _ => DataLocation::Volume,
         }
     }
 }

@@ -1,32 +1,32 @@
-//! `holdfast dev`: a whole cluster in one process. What a second start needs (keys, peer ports) is kept in `dev.json`
-//! in the data directory, readable by its owner alone. Beside it lies what AWS's tools have to be told.
+//! `holdfast dev`: a whole cluster in one process. Keys and peer ports are saved for the next start in `dev.json` in
+//! the data directory, readable only by its owner. A configuration file for the AWS tools is written next to it.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_gateway::seal::{BadKeyRing, KeyRing};
+use holdfast_gateway::seal::{KeyRing, KeyRingError};
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::{Bootstrap, NodeConfig};
 use holdfast_wire::seam::Random;
 use serde::{Deserialize, Serialize};
 
-use crate::command::health::Place;
-use crate::config::{Config, Peer, RootKey, Secret, peers};
-use crate::process::compose::{self, Plan};
-use crate::process::container::Home;
+use crate::command::health::ProbeAddress;
+use crate::config::{Config, ConfiguredPeer, RootCredentials, Secret, peers};
+use crate::process::compose::{self, ProcessPlan};
+use crate::process::container::DataLocation;
 use crate::process::sockets::{BindError, Sockets};
 use crate::tls::{Port, Tls};
 
-/// Where AWS's tools are told their settings.
+/// Name of the configuration file for the AWS tools.
 const AWS_CONFIG: &str = "aws.config";
-/// Without it boto3, and version 1 of the command line, sign links in a way that is retired.
+/// Without this setting, boto3 and AWS CLI version 1 presign URLs with the obsolete Signature Version 2.
 const SIGNATURE: &str = "signature_version = s3v4";
 
-/// What is kept between starts.
+/// State saved between starts.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Kept {
+struct DevState {
     access_key: String,
     secret_key: String,
     /// 32 bytes in base64.
@@ -36,47 +36,34 @@ struct Kept {
     peer_ports: Vec<u16>,
 }
 
-/// Why `dev` does not start; one line each.
+/// A startup error of `dev`. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum DevError {
-    /// The file between starts.
+    /// The state file cannot be read or written.
     #[error("{}: {error}", path.display())]
-    Kept {
-        /// The file or directory.
-        path: PathBuf,
-        /// Why.
-        error: io::Error,
-    },
-    /// The file between starts is not ours.
-    #[error("{}: damaged: {error}; move the directory away to start afresh", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        error: serde_json::Error,
-    },
-    /// Fewer nodes than last time have no majority.
-    #[error("the data in {} is that of {was} nodes: start with --nodes {was} or more, or with another --data", path.display())]
+    Kept { path: PathBuf, error: io::Error },
+    /// The state file cannot be parsed.
+    #[error("{}: the file is damaged: {error}; move the directory away to start a new cluster", path.display())]
+    Damaged { path: PathBuf, error: serde_json::Error },
+    /// Fewer nodes than at the last start might not reach quorum.
+    #[error(
+        "{} holds the data of {was} nodes; start with --nodes {was} or more, or use a different --data",
+        path.display()
+    )]
     FewerNodes {
         /// The data directory.
         path: PathBuf,
         /// Nodes at the last start.
         was: usize,
     },
-    /// The encryption key in that file is none.
-    #[error("{}: {error}; move the directory away to start afresh", path.display())]
-    Key {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        error: BadKeyRing,
-    },
-    /// A listener.
+    /// The encryption key in the state file is invalid.
+    #[error("{}: {error}; move the directory away to start a new cluster", path.display())]
+    Key { path: PathBuf, error: KeyRingError },
     #[error(transparent)]
     Bind(#[from] BindError),
 }
 
-/// Binds the listeners and lays the nodes out.
+/// Binds the listeners and configures the nodes.
 pub async fn plan(
     mut config: Config,
     nodes: usize,
@@ -84,7 +71,7 @@ pub async fn plan(
     tls: Arc<Tls>,
     files: &dyn Files,
     random: &dyn Random,
-) -> Result<Plan, DevError> {
+) -> Result<ProcessPlan, DevError> {
     let path = config.data.join("dev.json");
     let failed = |error| DevError::Kept { path: config.data.clone(), error };
     files.create_dir_all(&config.data).map_err(failed)?;
@@ -92,7 +79,7 @@ pub async fn plan(
         Some(bytes) => {
             serde_json::from_slice(&bytes).map_err(|error| DevError::Damaged { path: path.clone(), error })?
         }
-        None => Kept::default(),
+        None => DevState::default(),
     };
     if kept.peer_ports.len() > nodes {
         return Err(DevError::FewerNodes { path: config.data, was: kept.peer_ports.len() });
@@ -100,7 +87,7 @@ pub async fn plan(
     if kept.access_key.is_empty() {
         (kept.access_key, kept.secret_key) = draw_key(random);
     }
-    let kept_root = RootKey { access: kept.access_key.clone(), secret: Secret::new(kept.secret_key.clone()) };
+    let kept_root = RootCredentials { access: kept.access_key.clone(), secret: Secret::new(kept.secret_key.clone()) };
     config.root.get_or_insert(kept_root);
     if kept.encryption_key.is_empty() {
         kept.encryption_key = KeyRing::draw_key(random);
@@ -134,8 +121,10 @@ pub async fn plan(
     let settings = format!("[default]\nregion = {}\ns3 =\n    {SIGNATURE}\n", config.region);
     file::replace(files, &path, settings.as_bytes()).map_err(|error| DevError::Kept { path, error })?;
 
-    config.peers =
-        (1..).zip(&addresses).map(|(at, address)| Peer { name: format!("n{at}"), address: address.clone() }).collect();
+    config.peers = (1..)
+        .zip(&addresses)
+        .map(|(at, address)| ConfiguredPeer { name: format!("n{at}"), address: address.clone() })
+        .collect();
     let common = compose::node_config(&config);
     let nodes = config
         .peers
@@ -146,13 +135,13 @@ pub async fn plan(
             listen: peer.address.clone(),
             address: peer.address.clone(),
             faults: config.enable_faults.then(Arc::default),
-            // All members are in this process, so no other member can call.
+            // All members are in this process, so there is no existing cluster to wait for.
             bootstrap: Bootstrap::Auto,
             bootstrap_wait: std::time::Duration::ZERO,
             ..common.clone()
         })
         .collect();
-    Ok(Plan { config, nodes, sockets, tls })
+    Ok(ProcessPlan { config, nodes, sockets, tls })
 }
 
 /// An access key id of 20 and a secret of 40 characters, like those of AWS.
@@ -162,8 +151,8 @@ fn draw_key(random: &dyn Random) -> (String, String) {
     (format!("HF{}", hex::encode_upper(&bytes[..9])), hex::encode(&bytes[9..]))
 }
 
-/// Binds the listener that is configured. Where none is and the usual port is taken, or S3 is elsewhere, the port next
-/// to that of S3, or any.
+/// Binds the configured address. If it is the default, binds the S3 port plus `offset` instead, or any free port if
+/// that is in use.
 async fn bind_beside(
     sockets: &Sockets,
     s3: &str,
@@ -198,12 +187,13 @@ fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()>
     files.sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// What the user sees when everything is ready. Addresses and commands are those for whoever is outside, should it run in a
-/// container.
-pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: Home) -> String {
+/// The banner printed when the cluster is ready. In a container, it shows the addresses and commands to use from the
+/// host.
+pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: DataLocation) -> String {
     let data = config.data.display();
-    let (s3, admin, ops) = (Place::of(&config.s3_listen, false).address, &config.admin_listen, &config.ops_listen);
-    let console = Place::of(&config.console.listen, false).address;
+    let (s3, admin, ops) =
+        (ProbeAddress::of(&config.s3_listen, false).address, &config.admin_listen, &config.ops_listen);
+    let console = ProbeAddress::of(&config.console.listen, false).address;
     let (access, secret) = config.root.as_ref().map_or(("", ""), |root| (&root.access, root.secret.reveal()));
     let region = &config.region;
     let plural = if nodes == 1 { "node" } else { "nodes" };
@@ -218,28 +208,32 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
     let console_port = peers::port(&config.console.listen).unwrap_or_default();
     let status = if admin == "http://127.0.0.1:9001" { String::new() } else { format!(" --admin {admin}") };
     let beside = match home {
-        Home::Machine => format!(
+        DataLocation::Machine => format!(
             "\x20 console  {console}        (sign in with the keys below)\n\
              \x20 admin    {admin}        (holdfast cluster status{status})\n\
              \x20 metrics  {ops}/metrics\n"
         ),
-        // Of the ports, only those that somebody publishes are reached.
-        Home::Volume | Home::Container => format!(
+        // Only published ports are reachable from the host.
+        DataLocation::Volume | DataLocation::Container => format!(
             "\x20 console  {console}        (started with `-p {console_port}:{console_port}`; sign in with the keys below)\n\
              \x20 status   docker exec CONTAINER holdfast cluster status{status}\n"
         ),
     };
     let settings = match home {
-        Home::Machine => {
+        DataLocation::Machine => {
             let path =
                 std::path::absolute(config.data.join(AWS_CONFIG)).unwrap_or_else(|_| config.data.join(AWS_CONFIG));
             format!("export AWS_CONFIG_FILE='{}'", path.display())
         }
-        Home::Volume | Home::Container => "aws configure set default.s3.signature_version s3v4".to_owned(),
+        DataLocation::Volume | DataLocation::Container => {
+            "aws configure set default.s3.signature_version s3v4".to_owned()
+        }
     };
     let fate = match home {
-        Home::Machine | Home::Volume => "Ctrl-C stops it; the data stays.".to_owned(),
-        Home::Container => format!("Without a volume the data goes with the container: `-v holdfast:{data}` keeps it."),
+        DataLocation::Machine | DataLocation::Volume => "Press Ctrl-C to stop. The data is kept.".to_owned(),
+        DataLocation::Container => format!(
+            "No volume is mounted, so the data is deleted with the container. Add `-v holdfast:{data}` to keep it."
+        ),
     };
     format!(
         "\nHoldfast is ready after {seconds:.2} s: {nodes} {plural}, data in {data}\n\n\
@@ -266,15 +260,15 @@ mod tests {
     use holdfast_wire::seam::{OsRandom, SystemClock, TcpNet};
 
     use super::*;
-    use crate::config::key::Role;
+    use crate::config::key::CommandRole;
     use crate::config::{layer, settings};
 
-    async fn plan_in(data: &Path, nodes: usize, sockets: &Arc<Sockets>) -> Result<Plan, DevError> {
+    async fn plan_in(data: &Path, nodes: usize, sockets: &Arc<Sockets>) -> Result<ProcessPlan, DevError> {
         let flags = [("data", data.to_str().unwrap()), ("s3-listen", "127.0.0.1:0")];
         let layer = settings([], [], &|_| Ok(None)).unwrap();
         let flags = flags.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let layer = layer::merge([layer, layer::flags(flags).unwrap()]);
-        let config = Config::new(Role::Dev, &layer, &|_| Ok(None)).unwrap();
+        let config = Config::new(CommandRole::Dev, &layer, &|_| Ok(None)).unwrap();
         let sources = crate::tls::Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) };
         let tls = Arc::new(Tls::load(&config.tls, sources).unwrap());
         plan(config, nodes, sockets.clone(), tls, &RealFiles, &OsRandom).await
@@ -314,23 +308,23 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let plan = plan_in(dir.path(), 1, &fresh()).await.unwrap();
         let took = std::time::Duration::from_millis(340);
-        let text = greeting(&plan.config, 1, took, Home::Machine);
+        let text = greeting(&plan.config, 1, took, DataLocation::Machine);
         let root = plan.config.root.clone().unwrap();
-        for told in [&plan.config.s3_listen, &root.access, root.secret.reveal(), "0.34 s", "1 node,", "data stays"] {
+        for told in [&plan.config.s3_listen, &root.access, root.secret.reveal(), "0.34 s", "1 node,", "data is kept"] {
             assert!(text.contains(told), "{told}: {text}");
         }
         let config = Config { s3_listen: "[::]:9000".to_owned(), ..plan.config };
-        let text = greeting(&config, 1, took, Home::Container);
+        let text = greeting(&config, 1, took, DataLocation::Container);
         let console = peers::port(&config.console.listen).unwrap();
         let publish = format!("-p {console}:{console}");
-        let told = ["AWS_ENDPOINT_URL=http://127.0.0.1:9000 ", "data goes with the container", "docker exec", &publish];
+        let told = ["AWS_ENDPOINT_URL=http://127.0.0.1:9000 ", "deleted with the container", "docker exec", &publish];
         assert!(told.into_iter().all(|told| text.contains(told)) && !text.contains("metrics"), "{text}");
     }
 
     #[tokio::test]
     async fn a_directory_that_cannot_be_made_is_one_line() {
         let dir = tempfile::tempdir().unwrap();
-        RealFiles.open(&dir.path().join("file"), file::Open::Create).unwrap();
+        RealFiles.open(&dir.path().join("file"), file::OpenMode::Create).unwrap();
         let error = plan_in(&dir.path().join("file"), 3, &fresh()).await.err().unwrap().to_string();
         assert!(error.contains("file: ") && !error.contains('\n'), "{error}");
     }

@@ -1,19 +1,19 @@
-//! Starts the parts of a process that answer S3.
+//! Starts the components of a process that serve S3.
 
 use std::sync::Arc;
 
 use holdfast_cluster::router::Router;
 use holdfast_gateway::audit::Auditor;
-use holdfast_gateway::auth::{Buckets, Keyring, RootKey, Secret};
-use holdfast_gateway::cache::Cache;
+use holdfast_gateway::auth::{BucketSource, Keyring, RootKey, SigningSecret};
+use holdfast_gateway::cache::BodyCache;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::remote::Remotes;
+use holdfast_gateway::remote::RemoteRegistry;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::sts::code::RelyingParty;
-use holdfast_gateway::sts::oidc::{KeyFiles, Nets};
+use holdfast_gateway::sts::oidc::{KeyFiles, OidcNets};
 use holdfast_replica::file::{self, Files};
-use holdfast_replica::node::faults::Faults;
+use holdfast_replica::node::faults::FaultInjector;
 use holdfast_wire::seam::{Net, Seams};
 
 use super::compose::{StartError, secret};
@@ -22,8 +22,8 @@ use crate::access::audit;
 use crate::config::{Config, oidc};
 use crate::tls::{self, Port, TlsError};
 
-/// How identity providers are reached: not as nodes are.
-pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources) -> Result<Nets, TlsError> {
+/// The networks for connecting to identity providers, which do not use the peer TLS settings.
+pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources) -> Result<OidcNets, TlsError> {
     let roots = match (config.oidc.first(), &config.oidc_ca) {
         (None, _) => None,
         (Some(_), Some(path)) => Some(tls::authorities(&sources, path)?),
@@ -36,17 +36,17 @@ pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources
     let key_files: KeyFiles = Arc::new(move |path| {
         oidc::key_file(path, &|path| file::read(&*sources.files, path)).map_err(|error| error.to_string())
     });
-    Ok(Nets { plain, https, key_files: Some(key_files) })
+    Ok(OidcNets { plain, https, key_files: Some(key_files) })
 }
 
-/// The console as a client of the identity provider, if it is one.
-pub fn relying_party(config: &Config, nets: Nets) -> Option<RelyingParty> {
-    let secret = config.console.oidc_client_secret.as_ref().map(|secret| Secret::new(secret.reveal()));
+/// The console's OIDC client, if one is configured.
+pub fn relying_party(config: &Config, nets: OidcNets) -> Option<RelyingParty> {
+    let secret = config.console.oidc_client_secret.as_ref().map(|secret| SigningSecret::new(secret.reveal()));
     let (client, scopes) = (config.console.oidc_client.clone()?, config.console.oidc_scopes.clone());
     Some(RelyingParty::new(config.oidc.first()?.clone(), nets, client, secret, scopes))
 }
 
-/// What people know this process by: its node's name, or that of its machine or pod.
+/// The display name of this process: its node name, or else its host or pod name.
 pub fn name(config: &Config, files: &dyn Files) -> String {
     let host = file::read(files, "/etc/hostname".as_ref()).ok().flatten().unwrap_or_default();
     let host = String::from_utf8_lossy(&host);
@@ -57,17 +57,17 @@ pub fn name(config: &Config, files: &dyn Files) -> String {
         .to_owned()
 }
 
-/// Starts the gateway; what carries its operations out, and its keys.
+/// Starts the gateway. Also returns its S3 service and its keyring.
 pub async fn start(
     config: &Config,
-    root: &crate::config::RootKey,
-    (router, remotes, cache): (&Router, Arc<Remotes>, Option<Arc<Cache>>),
-    (seams, providers): (&Seams, Nets),
+    root: &crate::config::RootCredentials,
+    (router, remotes, cache): (&Router, Arc<RemoteRegistry>, Option<Arc<BodyCache>>),
+    (seams, providers): (&Seams, OidcNets),
     metrics: Arc<GatewayMetrics>,
-    faults: Option<&Faults>,
-    audit: audit::Log,
+    faults: Option<&FaultInjector>,
+    audit: audit::AuditLog,
 ) -> Result<(Gateway, S3Service, Arc<Keyring>), StartError> {
-    let key = RootKey::new(root.access.clone(), Secret::new(root.secret.reveal()))?;
+    let key = RootKey::new(root.access.clone(), SigningSecret::new(root.secret.reveal()))?;
     let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key.clone());
     gateway.domains = config.s3_domains.clone();
     gateway.limits = config.limits.clone();
@@ -99,7 +99,7 @@ pub async fn start(
         let reasons = ops::not_ready(view.view().as_deref(), &[], false);
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     });
-    let buckets: Arc<dyn Buckets> = Arc::new(service.clone());
+    let buckets: Arc<dyn BucketSource> = Arc::new(service.clone());
     let server = Gateway::start(gateway, seams.clone(), service.clone(), Some(buckets), readiness, metrics).await?;
     Ok((server, service, keyring))
 }

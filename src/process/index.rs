@@ -1,29 +1,29 @@
-//! Which engine a node's index is in, and its way from one to the other.
+//! Selects the engine of a node's index, and migrates the index between engines.
 //!
-//! The embedded one is a tree in the data directory; with a Redis there is a dump instead (`index.dump`), from which, and
-//! the log, the rows can be had at any time. Whoever finds the other's files makes its own from them first and removes
-//! them last, so that an interruption repeats the move and loses nothing.
+//! The embedded engine is an LSM tree in the data directory. With Redis, the directory holds a dump (`index.dump`)
+//! instead; the rows can always be rebuilt from it and the log. A migration builds the new engine's files first and
+//! removes the old ones last, so an interrupted migration is repeated and loses nothing.
 
 use std::sync::Arc;
 
 use holdfast_replica::file::Files;
-use holdfast_replica::index::engine::dump::{self, Head};
+use holdfast_replica::index::engine::dump::{self, DumpHeader};
 use holdfast_replica::index::engine::{
-    Durability, Engine, EngineError, Lsm, LsmOptions, Patience, Redis, RedisOptions, dump_path,
+    Durability, Engine, EngineError, Lsm, LsmOptions, RedisTimeouts, RedisEngine, RedisOptions, dump_path,
 };
 use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::Random;
 
 use crate::config::Secret;
 
-/// The index is in another engine than the configuration says.
+/// The index is not in the configured engine.
 #[derive(Debug, thiserror::Error)]
-#[error("the index of this node is in {is}: set `index` as the node has it")]
-struct Elsewhere {
+#[error("this node's index is in {is}; set `index` to the value that the node runs with")]
+struct EngineMismatch {
     is: &'static str,
 }
 
-/// Opens the index of `node` in the Redis `url`, or in its data directory, and moves it there if it is elsewhere.
+/// Opens the index of `node` in the Redis at `url` or in its data directory, migrating it first if necessary.
 pub fn open(
     url: Option<&Secret>,
     options: LsmOptions,
@@ -36,7 +36,7 @@ pub fn open(
     let embedded = || Lsm::open(&tree, options);
     let Some(url) = url else {
         if dumped {
-            // A move that was broken off may have begun it.
+            // An interrupted migration may have left a partial tree.
             Lsm::remove(&tree)?;
         }
         let engine = embedded()?;
@@ -45,15 +45,15 @@ pub fn open(
             engine.write(Vec::new(), Durability::Synced)?;
             files.remove_file(&dump)?;
             files.sync_dir(&node.data)?;
-            tracing::info!(name = node.name, rows, "the index has moved from Redis into the data directory");
+            tracing::info!(name = node.name, rows, "migrated the index from Redis to the data directory");
         }
         return Ok(Arc::new(engine));
     };
     if Lsm::exists(&tree) {
         if !dumped {
-            let head = Head { owner: random.next_u128(), number: 1 };
+            let head = DumpHeader { owner: random.next_u128(), number: 1 };
             dump::write(&**files, &dump, head, &*embedded()?.snapshot(), &|| Ok(()))?;
-            tracing::info!(name = node.name, "the index moves from the data directory into Redis");
+            tracing::info!(name = node.name, "migrating the index from the data directory to Redis");
         }
         Lsm::remove(&tree)?;
         files.sync_dir(&node.data)?;
@@ -64,12 +64,12 @@ pub fn open(
         data: node.data.clone(),
         life: random.next_u64(),
         owner: random.next_u128(),
-        patience: Patience::default(),
+        patience: RedisTimeouts::default(),
     };
-    Ok(Arc::new(Redis::open(options, files.clone())?))
+    Ok(Arc::new(RedisEngine::open(options, files.clone())?))
 }
 
-/// Opens the index where it is; an error if that is not where the configuration says.
+/// Opens the index without migrating it. Fails if it is not in the configured engine.
 pub fn open_as_it_is(
     url: Option<&Secret>,
     options: LsmOptions,
@@ -79,8 +79,8 @@ pub fn open_as_it_is(
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let dumped = dump::head(&**files, &dump_path(&node.data))?.is_some();
     match (url, dumped) {
-        (None, true) => Err(EngineError(Box::new(Elsewhere { is: "a Redis" }))),
-        (Some(_), false) => Err(EngineError(Box::new(Elsewhere { is: "its data directory" }))),
+        (None, true) => Err(EngineError(Box::new(EngineMismatch { is: "Redis" }))),
+        (Some(_), false) => Err(EngineError(Box::new(EngineMismatch { is: "its data directory" }))),
         _ => open(url, options, node, random, files),
     }
 }

@@ -1,4 +1,4 @@
-//! One process per data directory: a lock that ends with the process.
+//! An exclusive lock on the data directory, released when the process exits.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,26 +7,21 @@ use holdfast_replica::file::Files;
 
 use crate::process::unusable;
 
-/// Why a data directory cannot be used; one line each.
+/// The data directory cannot be locked. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// It cannot be made or written to.
+    /// The directory cannot be created or written to.
     #[error("data directory {}: {why}", path.display())]
     Unusable {
-        /// The directory.
         path: PathBuf,
-        /// Why, and what mends it.
+        /// The cause and the suggested fix.
         why: String,
     },
-    /// Somebody else has it.
-    #[error("data directory {}: another process uses it", path.display())]
-    Taken {
-        /// The directory.
-        path: PathBuf,
-    },
+    #[error("data directory {}: in use by another process", path.display())]
+    Taken { path: PathBuf },
 }
 
-/// Holds a data directory while it lives.
+/// Holds the lock on a data directory until it is dropped.
 #[derive(Debug)]
 #[expect(
     clippy::disallowed_types,
@@ -35,7 +30,7 @@ pub enum LockError {
 pub struct DataLock(#[expect(dead_code, reason = "held, never read")] std::fs::File);
 
 impl DataLock {
-    /// Makes the directory if it is not there, and takes its lock.
+    /// Creates the directory if necessary and locks it.
     #[expect(clippy::disallowed_types, reason = "as above")]
     pub fn take(files: &dyn Files, directory: &Path) -> Result<DataLock, LockError> {
         let unusable = |path: &Path, error: io::Error| LockError::Unusable {

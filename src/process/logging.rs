@@ -16,20 +16,20 @@ use tracing_subscriber::{EnvFilter, Layer};
 use crate::config::{LogConfig, LogFormat};
 use crate::process::traces::Spans;
 
-/// Libraries that say too much, or things that must not stand in a log: s3s shows whole requests, keys included; openraft
-/// calls every late answer and every stop an error, and what is fatal in it reaches the log through the node.
-const QUIET: [&str; 6] =
+/// Libraries whose logs are noisy or sensitive. s3s logs whole requests, including keys. openraft logs every late
+/// response and every shutdown as an error; its fatal errors are logged by the node anyway.
+const SILENCED_LIBRARIES: [&str; 6] =
     ["s3s=off", "holdfast::span=off", "openraft=off", "lsm_tree=warn", "hyper=warn", "hyper_util=warn"];
 
-/// Text that is no filter.
+/// An invalid log filter.
 #[derive(Debug, thiserror::Error)]
-#[error("log: {filter:?} is neither a level (error, warn, info, debug, trace) nor filters like info,holdfast=debug")]
-pub struct BadFilter {
+#[error("log: {filter:?} is not a level (error, warn, info, debug, trace) or a filter like info,holdfast=debug")]
+pub struct LogFilterError {
     filter: String,
 }
 
 /// Starts logging, and collecting spans if they are wanted. Call once, before anything logs.
-pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), BadFilter> {
+pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterError> {
     let filter = filter(&config.filter)?;
     let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let on_terminal = io::stderr().is_terminal();
@@ -49,25 +49,30 @@ pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), BadFilter> 
     Ok(())
 }
 
-/// Lines that name the client's request for which they were written: as the last field, and only when there is a line, for
-/// a span around every request costs as much as reading its signature.
-struct Named<F> {
+/// Appends the ID of the current S3 request to each log line. This is done only when a line is written, because a span
+/// around every request would cost as much as parsing its signature.
+struct RequestIdFormat<F> {
     lines: F,
-    /// How a line ends; the request goes before it.
+    /// The end of a line; the request ID is inserted before it.
     end: &'static str,
     field: &'static str,
     close: &'static str,
 }
 
-fn text() -> Named<Format> {
-    Named { lines: Format::default(), end: "", field: " request=", close: "" }
+fn text() -> RequestIdFormat<Format> {
+    RequestIdFormat { lines: Format::default(), end: "", field: " request=", close: "" }
 }
 
-fn json() -> Named<Format<Json>> {
-    Named { lines: Format::default().json().flatten_event(true), end: "}", field: ",\"request\":\"", close: "\"}" }
+fn json() -> RequestIdFormat<Format<Json>> {
+    RequestIdFormat {
+        lines: Format::default().json().flatten_event(true),
+        end: "}",
+        field: ",\"request\":\"",
+        close: "\"}",
+    }
 }
 
-impl<S, N, F> FormatEvent<S, N> for Named<F>
+impl<S, N, F> FormatEvent<S, N> for RequestIdFormat<F>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -85,15 +90,16 @@ where
     }
 }
 
-/// Whether logging could start so.
-pub fn check(config: &LogConfig) -> Result<(), BadFilter> {
+/// Validates the logging settings without starting to log.
+pub fn check(config: &LogConfig) -> Result<(), LogFilterError> {
     filter(&config.filter).map(drop)
 }
 
-/// The filter: what the user said; then the quiet libraries, unless the user named them; s3s is always off.
-fn filter(text: &str) -> Result<EnvFilter, BadFilter> {
-    let bad = || BadFilter { filter: text.to_owned() };
-    // A bare word that is no level would be taken for the name of a target.
+/// Builds the filter from the user's directives, plus those for noisy libraries that the user did not name. s3s is
+/// always off.
+fn filter(text: &str) -> Result<EnvFilter, LogFilterError> {
+    let bad = || LogFilterError { filter: text.to_owned() };
+    // A bare word that is not a level would be parsed as a target name.
     let sound = |directive: &str| {
         let level = directive.rsplit('=').next().unwrap_or(directive).to_ascii_lowercase();
         ["off", "error", "warn", "info", "debug", "trace"].contains(&level.as_str())
@@ -104,7 +110,8 @@ fn filter(text: &str) -> Result<EnvFilter, BadFilter> {
     }
     let named = |library: &str| directives.iter().any(|directive| directive.split('=').next() == Some(library));
     let library = |quiet: &str| quiet.split('=').next().unwrap_or_default().to_owned();
-    let quiet = QUIET.into_iter().filter(|quiet| *quiet == QUIET[0] || !named(&library(quiet)));
+    let quiet =
+        SILENCED_LIBRARIES.into_iter().filter(|quiet| *quiet == SILENCED_LIBRARIES[0] || !named(&library(quiet)));
     let said = directives.iter().copied().filter(|directive| directive.split(['=', ':']).next() != Some("s3s"));
     let all: Vec<_> = said.chain(quiet).collect();
     EnvFilter::try_new(all.join(",")).map_err(|_| bad())
@@ -114,7 +121,7 @@ fn filter(text: &str) -> Result<EnvFilter, BadFilter> {
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_wire::context::{Context, RequestTag};
+    use holdfast_wire::context::{RequestContext, RequestTag};
     use parking_lot::Mutex;
 
     use super::*;
@@ -149,7 +156,7 @@ mod tests {
                 tracing_subscriber::registry().with(layer.event_format(text())).into()
             }),
         ];
-        let context = Context { request: Some(RequestTag(0xAB)), trace: None };
+        let context = RequestContext { request: Some(RequestTag(0xAB)), trace: None };
         for subscriber in subscribers {
             tracing::dispatcher::with_default(&subscriber(), || {
                 let work = context::within(context, async { tracing::warn!(blob = 7, "gone") });

@@ -1,25 +1,24 @@
-//! Metrics as Prometheus reads them (text exposition format 0.0.4).
+//! Metrics in the Prometheus text exposition format 0.0.4.
 
 pub mod process;
 
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_cluster::router::{Cause, RouterMetrics};
-use holdfast_gateway::cache::Counts;
+use holdfast_cluster::router::{RetryCause, RouterMetrics};
+use holdfast_gateway::cache::TierCounters;
 use holdfast_replica::node::NodeMetrics;
 use holdfast_wire::usage::{Quota, Usage};
 
-pub use self::process::Process;
-use crate::status::{Health, Status};
+pub use self::process::ProcessStats;
+use crate::status::{Health, ClusterStatus};
 
-/// A source of finished lines: the node's own, the gateway's own.
-pub type Source = Box<dyn Fn() -> String + Send + Sync>;
+/// Renders the metrics of one component, such as a node or the gateway.
+pub type MetricsSource = Box<dyn Fn() -> String + Send + Sync>;
 
-/// Lines of one metric each.
-struct Page(String);
+struct MetricsPage(String);
 
-impl Page {
+impl MetricsPage {
     fn family(&mut self, name: &str, kind: &str, help: &str) {
         writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("writing to a string");
     }
@@ -41,18 +40,18 @@ fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-/// Everything that this process can tell.
-pub fn page(version: &str, process: Option<Process>, status: Option<&Status>) -> String {
-    let mut page = Page(String::new());
-    page.family("holdfast_build_info", "gauge", "The version that runs.");
+/// Renders the build, process and cluster metrics.
+pub fn page(version: &str, process: Option<ProcessStats>, status: Option<&ClusterStatus>) -> String {
+    let mut page = MetricsPage(String::new());
+    page.family("holdfast_build_info", "gauge", "Version of the running binary.");
     page.sample("holdfast_build_info", &[("version", &version)], 1);
     if let Some(process) = process {
         page.one("process_cpu_seconds_total", "counter", "CPU time used.", process.cpu_seconds);
         page.one("process_resident_memory_bytes", "gauge", "Resident memory.", process.resident_bytes);
-        page.one("process_threads", "gauge", "Threads.", process.threads);
-        page.one("process_start_time_seconds", "gauge", "When the process started, Unix time.", process.started);
+        page.one("process_threads", "gauge", "Number of threads.", process.threads);
+        page.one("process_start_time_seconds", "gauge", "Start time of the process, Unix time.", process.started);
         page.one("process_open_fds", "gauge", "Open file descriptors.", process.open_fds);
-        page.one("process_max_fds", "gauge", "The most file descriptors that may be open.", process.max_fds);
+        page.one("process_max_fds", "gauge", "Limit on open file descriptors.", process.max_fds);
     }
     if let Some(status) = status {
         cluster(&mut page, status);
@@ -60,7 +59,7 @@ pub fn page(version: &str, process: Option<Process>, status: Option<&Status>) ->
     page.0
 }
 
-fn cluster(page: &mut Page, status: &Status) {
+fn cluster(page: &mut MetricsPage, status: &ClusterStatus) {
     let health = match status.health {
         Health::Ok => 0,
         Health::Degraded => 1,
@@ -69,19 +68,19 @@ fn cluster(page: &mut Page, status: &Status) {
     page.one(
         "holdfast_cluster_health",
         "gauge",
-        "0: ok, 1: degraded, 2: unavailable, as this process sees it.",
+        "Cluster health as seen by this process: 0 ok, 1 degraded, 2 unavailable.",
         health,
     );
-    page.family("holdfast_node_alive", "gauge", "Whether the node was heard in the last 1.5 seconds.");
+    page.family("holdfast_node_alive", "gauge", "Whether the node sent a heartbeat in the last 1.5 seconds.");
     for node in &status.nodes {
         page.sample("holdfast_node_alive", &[("node", &node.name)], u8::from(node.alive));
     }
     let loads = || status.nodes.iter().filter_map(|node| Some((&node.name, node.load.as_ref()?)));
-    page.family("holdfast_node_disk_free_bytes", "gauge", "Free bytes of the file system with the node's data.");
+    page.family("holdfast_node_disk_free_bytes", "gauge", "Free bytes on the node's data file system.");
     for (name, load) in loads() {
         page.sample("holdfast_node_disk_free_bytes", &[("node", name)], load.disk_free_bytes);
     }
-    page.family("holdfast_node_disk_size_bytes", "gauge", "Size of the file system with the node's data.");
+    page.family("holdfast_node_disk_size_bytes", "gauge", "Size of the node's data file system.");
     for (name, load) in loads() {
         page.sample("holdfast_node_disk_size_bytes", &[("node", name)], load.disk_total_bytes);
     }
@@ -89,12 +88,12 @@ fn cluster(page: &mut Page, status: &Status) {
     for (name, load) in loads() {
         page.sample("holdfast_node_resident_memory_bytes", &[("node", name)], load.memory_bytes);
     }
-    page.family("holdfast_node_ready", "gauge", "Whether the node is heard and says that it serves.");
+    page.family("holdfast_node_ready", "gauge", "Whether the node is alive and reports ready.");
     for node in &status.nodes {
         let ready = node.alive && node.not_ready.is_none();
         page.sample("holdfast_node_ready", &[("node", &node.name)], u8::from(ready));
     }
-    page.family("holdfast_node_full", "gauge", "Whether the node's disk is so full that it takes no new objects.");
+    page.family("holdfast_node_full", "gauge", "Whether the node rejects new objects because its disk is full.");
     for node in &status.nodes {
         page.sample("holdfast_node_full", &[("node", &node.name)], u8::from(node.full));
     }
@@ -102,11 +101,11 @@ fn cluster(page: &mut Page, status: &Status) {
     for (name, load) in loads() {
         page.sample("holdfast_node_in_flight", &[("node", name)], load.in_flight);
     }
-    page.family("holdfast_group_copies", "gauge", "Copies of the group that take part.");
+    page.family("holdfast_group_copies", "gauge", "Active copies of the Raft group.");
     for group in &status.groups {
         page.sample("holdfast_group_copies", &[("group", &group.id)], group.copies);
     }
-    page.family("holdfast_group_copies_wanted", "gauge", "Copies that the group should have.");
+    page.family("holdfast_group_copies_wanted", "gauge", "Target number of copies of the Raft group.");
     for group in &status.groups {
         page.sample("holdfast_group_copies_wanted", &[("group", &group.id)], group.copies_wanted);
     }
@@ -125,7 +124,7 @@ fn cluster(page: &mut Page, status: &Status) {
     for (group, member) in members() {
         page.sample("holdfast_group_applied_index", &[("group", &group), ("node", &name(member.node))], member.applied);
     }
-    page.family("holdfast_group_committed_index", "gauge", "Log index that the node knows as committed in the group.");
+    page.family("holdfast_group_committed_index", "gauge", "Commit index of the group as known to the node.");
     for (group, member) in members() {
         page.sample(
             "holdfast_group_committed_index",
@@ -159,28 +158,28 @@ fn cluster(page: &mut Page, status: &Status) {
     }
 }
 
-/// What the nodes of this process count, by name.
+/// Renders the metrics of the nodes in this process, labeled by node name.
 pub fn nodes(counted: &[(String, NodeMetrics)]) -> String {
-    type Of = fn(&NodeMetrics) -> u64;
-    type Held = fn(&Usage) -> u64;
-    type Bound = fn(&Quota) -> Option<u64>;
-    let metrics: [(&str, &str, &str, Of); 34] = [
-        ("holdfast_log_syncs_total", "counter", "Syncs of the log.", |m| m.log.syncs),
+    type NodeGetter = fn(&NodeMetrics) -> u64;
+    type UsageGetter = fn(&Usage) -> u64;
+    type QuotaGetter = fn(&Quota) -> Option<u64>;
+    let metrics: [(&str, &str, &str, NodeGetter); 34] = [
+        ("holdfast_log_syncs_total", "counter", "Raft log syncs.", |m| m.log.syncs),
         ("holdfast_log_written_bytes_total", "counter", "Bytes written to the log.", |m| m.log.bytes_written),
         ("holdfast_log_entries_total", "counter", "Entries written to the log.", |m| m.log.entries),
-        ("holdfast_log_retained_bytes", "gauge", "Bytes of the log's segments.", |m| m.log.retained_bytes),
+        ("holdfast_log_retained_bytes", "gauge", "Size of the retained log segments.", |m| m.log.retained_bytes),
         ("holdfast_blob_syncs_total", "counter", "Syncs of blobs and their directories.", |m| m.blobs.syncs),
         ("holdfast_blob_written_bytes_total", "counter", "Bytes written to blobs.", |m| m.blobs.bytes_written),
         ("holdfast_blob_read_bytes_total", "counter", "Verified bytes read from blobs.", |m| m.blobs.bytes_read),
-        ("holdfast_blob_finished_total", "counter", "Blobs finished.", |m| m.blobs.finished),
-        ("holdfast_blob_discarded_total", "counter", "Blobs begun and not kept.", |m| m.blobs.discarded),
-        ("holdfast_blob_corrupt_blocks_total", "counter", "Blocks found bad.", |m| m.blobs.corrupt_blocks),
-        ("holdfast_blob_repaired_total", "counter", "Bad copies replaced by good ones.", |m| m.blobs.repaired),
-        ("holdfast_blob_refused_total", "counter", "Blobs refused for lack of space.", |m| m.blobs.refused),
+        ("holdfast_blob_finished_total", "counter", "Blobs written completely.", |m| m.blobs.finished),
+        ("holdfast_blob_discarded_total", "counter", "Blobs discarded before completion.", |m| m.blobs.discarded),
+        ("holdfast_blob_corrupt_blocks_total", "counter", "Corrupt blocks detected.", |m| m.blobs.corrupt_blocks),
+        ("holdfast_blob_repaired_total", "counter", "Corrupt blob copies repaired.", |m| m.blobs.repaired),
+        ("holdfast_blob_refused_total", "counter", "Blobs rejected for lack of space.", |m| m.blobs.refused),
         ("holdfast_blob_followers_dropped_total", "counter", "Followers dropped from uploads.", |m| {
             m.blobs.followers_dropped
         }),
-        ("holdfast_blob_missing", "gauge", "Blobs that are waited for.", |m| m.missing_blobs),
+        ("holdfast_blob_missing", "gauge", "Blobs waiting to be fetched.", |m| m.missing_blobs),
         ("holdfast_lifecycle_objects_total", "counter", "Objects that lifecycle rules expired.", |m| {
             m.lifecycle.objects
         }),
@@ -193,35 +192,49 @@ pub fn nodes(counted: &[(String, NodeMetrics)]) -> String {
         ("holdfast_lifecycle_uploads_total", "counter", "Uploads that lifecycle rules aborted.", |m| {
             m.lifecycle.uploads
         }),
-        ("holdfast_lifecycle_last_seconds", "gauge", "When something was due last, Unix time; 0: never.", |m| {
-            m.lifecycle.last_ms / 1000
-        }),
+        (
+            "holdfast_lifecycle_last_seconds",
+            "gauge",
+            "Last time a lifecycle action was due, Unix time; 0 if never.",
+            |m| m.lifecycle.last_ms / 1000,
+        ),
         ("holdfast_blob_fetched_total", "counter", "Blobs fetched from other nodes.", |m| m.repaired_blobs),
-        ("holdfast_undelete_objects", "gauge", "Objects that are gone and can be brought back.", |m| m.kept.objects),
-        ("holdfast_undelete_bytes", "gauge", "Bytes that the node keeps for that.", |m| m.kept.bytes),
-        ("holdfast_undelete_forgotten_total", "counter", "Objects let go of, in groups that the node leads.", |m| {
-            m.forgotten
+        ("holdfast_undelete_objects", "gauge", "Deleted or overwritten objects that can be restored.", |m| {
+            m.kept.objects
         }),
-        ("holdfast_collect_blobs_total", "counter", "Blobs reclaimed that nothing named any more.", |m| {
-            m.collected_blobs
-        }),
-        ("holdfast_collect_orphans_total", "counter", "Blobs reclaimed that nothing ever named.", |m| {
-            m.collected_orphans
-        }),
+        ("holdfast_undelete_bytes", "gauge", "Bytes retained for undelete.", |m| m.kept.bytes),
+        (
+            "holdfast_undelete_forgotten_total",
+            "counter",
+            "Undelete entries purged, in groups that the node leads.",
+            |m| m.forgotten,
+        ),
+        (
+            "holdfast_collect_blobs_total",
+            "counter",
+            "Blobs garbage-collected after their last reference was removed.",
+            |m| m.collected_blobs,
+        ),
+        (
+            "holdfast_collect_orphans_total",
+            "counter",
+            "Orphaned blobs garbage-collected that were never referenced.",
+            |m| m.collected_orphans,
+        ),
         (
             "holdfast_disk_slow_microseconds",
             "gauge",
-            "99th percentile of a log sync while the disk is slow, or 0.",
+            "99th percentile of log sync latency while the disk is slow, otherwise 0.",
             |m| m.slow_disk_us,
         ),
-        ("holdfast_disk_slow_handovers_total", "counter", "Leaderships handed over because the disk was slow.", |m| {
+        ("holdfast_disk_slow_handovers_total", "counter", "Leadership transfers caused by a slow disk.", |m| {
             m.handed_over
         }),
-        ("holdfast_scrub_running", "gauge", "Whether a scrub is under way.", |m| u64::from(m.scrub.running.is_some())),
-        ("holdfast_scrub_last_finished_seconds", "gauge", "When the last scrub ended, Unix time; 0: never.", |m| {
+        ("holdfast_scrub_running", "gauge", "Whether a scrub is running.", |m| u64::from(m.scrub.running.is_some())),
+        ("holdfast_scrub_last_finished_seconds", "gauge", "End of the last scrub, Unix time; 0 if never.", |m| {
             m.scrub.last.map_or(0, |last| last.finished_ms / 1000)
         }),
-        ("holdfast_scrub_last_corrupt", "gauge", "Bad copies that the last scrub found.", |m| {
+        ("holdfast_scrub_last_corrupt", "gauge", "Corrupt blob copies found by the last scrub.", |m| {
             m.scrub.last.map_or(0, |last| last.corrupt)
         }),
         ("holdfast_scrub_last_damaged", "gauge", "Damaged logs and index files that the last scrub found.", |m| {
@@ -233,18 +246,28 @@ pub fn nodes(counted: &[(String, NodeMetrics)]) -> String {
         ("holdfast_index_disk_bytes", "gauge", "Bytes of the index on disk.", |m| m.engine.disk_bytes),
         ("holdfast_index_memory_bytes", "gauge", "Bytes of the index buffered in memory.", |m| m.engine.memory_bytes),
     ];
-    let held: [(&str, &str, Held); 5] = [
+    let held: [(&str, &str, UsageGetter); 5] = [
         ("holdfast_bucket_objects", "Current objects, in the shards that the node leads.", |usage| usage.objects),
-        ("holdfast_bucket_versions", "Older versions and delete markers, likewise.", |usage| usage.versions),
-        ("holdfast_bucket_bytes", "Bytes of all versions, likewise.", |usage| usage.bytes),
-        ("holdfast_bucket_uploads", "Open uploads, likewise.", |usage| usage.uploads),
-        ("holdfast_bucket_upload_bytes", "Bytes of the parts of open uploads, likewise.", |usage| usage.part_bytes),
+        (
+            "holdfast_bucket_versions",
+            "Noncurrent versions and delete markers, in the shards that the node leads.",
+            |usage| usage.versions,
+        ),
+        ("holdfast_bucket_bytes", "Bytes of all versions, in the shards that the node leads.", |usage| usage.bytes),
+        ("holdfast_bucket_uploads", "Incomplete multipart uploads, in the shards that the node leads.", |usage| {
+            usage.uploads
+        }),
+        (
+            "holdfast_bucket_upload_bytes",
+            "Bytes of incomplete multipart uploads, in the shards that the node leads.",
+            |usage| usage.part_bytes,
+        ),
     ];
-    let quotas: [(&str, &str, Bound); 2] = [
-        ("holdfast_bucket_quota_bytes", "Bytes that the bucket may hold, if that is bounded.", |quota| quota.bytes),
-        ("holdfast_bucket_quota_objects", "Objects and versions that it may hold, likewise.", |quota| quota.objects),
+    let quotas: [(&str, &str, QuotaGetter); 2] = [
+        ("holdfast_bucket_quota_bytes", "Size quota of the bucket, if set.", |quota| quota.bytes),
+        ("holdfast_bucket_quota_objects", "Quota on the bucket's objects and versions, if set.", |quota| quota.objects),
     ];
-    let mut page = Page(String::new());
+    let mut page = MetricsPage(String::new());
     for (name, help, of) in held {
         page.family(name, "gauge", help);
         for (node, counted) in counted {
@@ -270,46 +293,46 @@ pub fn nodes(counted: &[(String, NodeMetrics)]) -> String {
         }
     }
     const SYNC: &str = "holdfast_log_sync_duration_seconds";
-    page.family(SYNC, "histogram", "A write of the log and its fdatasync.");
+    page.family(SYNC, "histogram", "Latency of a log write and its fdatasync.");
     for (node, counted) in counted {
         counted.log.took.render(&mut page.0, SYNC, &format!("node=\"{}\"", escape(node)));
     }
     page.0
 }
 
-/// What a router counts.
+/// Renders the metrics of the request router.
 pub fn router(counted: &RouterMetrics) -> String {
-    let mut page = Page(String::new());
+    let mut page = MetricsPage(String::new());
     let counters = [
-        ("holdfast_router_writes_total", "Writes routed, uploads not counted.", &counted.writes),
+        ("holdfast_router_writes_total", "Writes routed, excluding uploads.", &counted.writes),
         ("holdfast_router_uploads_total", "Uploads of large bodies routed.", &counted.uploads),
-        ("holdfast_router_reads_total", "Reads of one replica.", &counted.reads),
-        ("holdfast_router_retries_total", "Attempts after a failed one.", &counted.retries),
+        ("holdfast_router_reads_total", "Reads sent to a replica.", &counted.reads),
+        ("holdfast_router_retries_total", "Retries after a failed attempt.", &counted.retries),
         ("holdfast_router_hedges_total", "Reads sent to a second replica because the first was slow.", &counted.hedges),
-        ("holdfast_router_hedges_won_total", "Hedges that answered first.", &counted.hedges_won),
-        ("holdfast_router_continuations_total", "Objects continued from another replica.", &counted.continuations),
+        ("holdfast_router_hedges_won_total", "Hedged reads that responded first.", &counted.hedges_won),
+        ("holdfast_router_continuations_total", "Downloads resumed from another replica.", &counted.continuations),
         ("holdfast_router_unknown_total", "Writes whose outcome stayed unknown.", &counted.unknown),
     ];
     for (name, help, counter) in counters {
         page.one(name, "counter", help, counter.load(Ordering::Relaxed));
     }
     page.family("holdfast_router_slow_downs_total", "counter", "Requests answered with 503, by cause.");
-    for cause in Cause::ALL {
+    for cause in RetryCause::ALL {
         page.sample("holdfast_router_slow_downs_total", &[("cause", &cause.as_str())], counted.slow_downs(cause));
     }
     page.0
 }
 
 /// Counters of the cache of bodies, by tier.
-pub fn cache(tiers: &[(&'static str, &Counts)]) -> String {
-    let mut page = Page(String::new());
-    type Counter = fn(&Counts) -> &AtomicU64;
-    let counters: [(&str, &str, Counter); 5] = [
-        ("holdfast_cache_hits_total", "Blocks of large bodies that the cache had.", |counts| &counts.hits),
-        ("holdfast_cache_misses_total", "Blocks that it was asked for in vain.", |counts| &counts.misses),
-        ("holdfast_cache_hit_bytes_total", "Bytes of the blocks that it had.", |counts| &counts.bytes),
-        ("holdfast_cache_unopened_total", "Blocks that were damaged or forged.", |counts| &counts.unopened),
-        ("holdfast_cache_failures_total", "Questions without an answer in time.", |counts| &counts.failures),
+pub fn cache(tiers: &[(&'static str, &TierCounters)]) -> String {
+    let mut page = MetricsPage(String::new());
+    type TierGetter = fn(&TierCounters) -> &AtomicU64;
+    let counters: [(&str, &str, TierGetter); 5] = [
+        ("holdfast_cache_hits_total", "Blocks served from the cache.", |counts| &counts.hits),
+        ("holdfast_cache_misses_total", "Blocks not found in the cache.", |counts| &counts.misses),
+        ("holdfast_cache_hit_bytes_total", "Bytes served from the cache.", |counts| &counts.bytes),
+        ("holdfast_cache_unopened_total", "Cached blocks that were corrupt or forged.", |counts| &counts.unopened),
+        ("holdfast_cache_failures_total", "Cache requests that failed or timed out.", |counts| &counts.failures),
     ];
     for (name, help, counter) in counters {
         page.family(name, "counter", help);
@@ -330,8 +353,8 @@ mod tests {
 
     #[test]
     fn every_sample_has_its_family_and_every_family_its_samples_together() {
-        let process = Process { cpu_seconds: 1.5, ..Process::default() };
-        let page = page("0.1.0", Some(process), Some(&Status::of(&healthy())));
+        let process = ProcessStats { cpu_seconds: 1.5, ..ProcessStats::default() };
+        let page = page("0.1.0", Some(process), Some(&ClusterStatus::of(&healthy())));
         let mut family = "";
         for line in page.lines() {
             match line.strip_prefix("# TYPE ") {
@@ -353,7 +376,7 @@ mod tests {
 
     #[test]
     fn labels_are_escaped() {
-        let mut page = Page(String::new());
+        let mut page = MetricsPage(String::new());
         page.sample("x", &[("a", &"q\"b\\s\nl")], 1);
         assert_eq!(page.0, "x{a=\"q\\\"b\\\\s\\nl\"} 1\n");
     }

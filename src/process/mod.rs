@@ -1,4 +1,4 @@
-//! A process that runs: put together from its settings, watched, and taken apart in order.
+//! The life cycle of a server process: startup from its settings, supervision and orderly shutdown.
 
 pub mod clock;
 pub mod compose;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! GET /metrics         Prometheus text
-//! GET /health/live     200 as long as the process answers
+//! GET /health/live     200 as long as the process responds
 //! GET /health/ready    200, or 503 with reasons: whether this process should get requests
 //! GET /health/cluster  the status and problems; 503 while some keys cannot be written
 //! GET /load            how much of CPU, memory and disks the cluster uses, percent: for other clusters
@@ -21,60 +21,60 @@ use http::{Method, Request, Response, StatusCode};
 use serde_json::json as object;
 
 use crate::cluster::Cluster;
-use crate::http::{Content, Handler, error, json, text};
-use crate::process::metrics::{self, Process};
+use crate::http::{HttpBody, HttpHandler, error, json, text};
+use crate::process::metrics::{self, ProcessStats};
 use crate::process::profile::Profiles;
-use crate::status::{Health, Status};
+use crate::status::{Health, ClusterStatus};
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// What the ops listener shows. Shared with whoever drains the process.
+/// The state behind the ops listener. Shared with the shutdown code, which marks it as draining.
 pub struct Ops {
     version: &'static str,
     cluster: Cluster,
     files: Arc<dyn Files>,
     /// Names of the nodes in this process.
     own: Vec<String>,
-    sources: Vec<metrics::Source>,
-    /// For whom each node of this process waits before it can start, and why.
-    waiting: Vec<Waiting>,
+    sources: Vec<metrics::MetricsSource>,
+    /// One callback for each node of this process.
+    waiting: Vec<WaitReason>,
     draining: AtomicBool,
     profiles: Option<Profiles>,
 }
 
-/// For whom a node waits, and why, if it does.
-pub type Waiting = Box<dyn Fn() -> Option<String> + Send + Sync>;
+/// Reports which peers a starting node is waiting for and why, if it is waiting.
+pub type WaitReason = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 impl Ops {
-    /// Over `cluster`, for a process of this version with the nodes `own`; `sources` add metrics.
+    /// `own` names the nodes in this process; `sources` supply additional metrics.
     pub fn new(
         version: &'static str,
         cluster: Cluster,
         files: Arc<dyn Files>,
         own: Vec<String>,
-        sources: Vec<metrics::Source>,
+        sources: Vec<metrics::MetricsSource>,
     ) -> Self {
         let (waiting, draining) = (Vec::new(), AtomicBool::new(false));
         Self { version, cluster, files, own, sources, waiting, draining, profiles: None }
     }
 
-    /// The same with what nodes wait for.
-    pub fn with_waiting(self, waiting: Vec<Waiting>) -> Self {
+    /// Adds the callbacks that explain why nodes are still starting.
+    pub fn with_waiting(self, waiting: Vec<WaitReason>) -> Self {
         Self { waiting, ..self }
     }
 
-    /// The same with profiles.
+    /// Enables the profile endpoints.
     pub fn with_profiles(self, profiles: Option<Profiles>) -> Self {
         Self { profiles, ..self }
     }
 
-    /// From now on the process is not ready: no new requests, please.
+    /// Makes the readiness check fail from now on.
     pub fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    fn metrics(&self, status: Option<&Status>) -> String {
-        let mut page = metrics::page(self.version, Process::read(&*self.files), status);
+    fn metrics(&self, status: Option<&ClusterStatus>) -> String {
+        let mut page = metrics::page(self.version, ProcessStats::read(&*self.files), status);
         self.sources.iter().for_each(|source| page.push_str(&source()));
         page
     }
@@ -87,11 +87,11 @@ pub fn not_ready(view: Option<&ClusterView>, own: &[String], draining: bool) -> 
         reasons.push("the process is stopping".to_owned());
     }
     let Some(view) = view else {
-        reasons.push("the cluster has not been heard yet".to_owned());
+        reasons.push("no cluster state has been received yet".to_owned());
         return reasons;
     };
     if view.layout.map.groups.is_empty() {
-        reasons.push("the cluster is still being formed".to_owned());
+        reasons.push("the cluster is still bootstrapping".to_owned());
     }
     for name in own {
         match view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.name == *name) {
@@ -102,23 +102,23 @@ pub fn not_ready(view: Option<&ClusterView>, own: &[String], draining: bool) -> 
     reasons
 }
 
-/// Answers the ops listener.
+/// Handles requests on the ops listener.
 pub struct OpsHandler(pub Arc<Ops>);
 
-impl Handler for OpsHandler {
-    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<Content>> {
+impl HttpHandler for OpsHandler {
+    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
         route(self.0.clone(), request).boxed()
     }
 }
 
-async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
+async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
-        return error(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered here");
+        return error(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed");
     }
     match request.uri().path() {
         path if path.starts_with("/debug/pprof/") => match &ops.profiles {
             Some(profiles) => profiles.answer(request.uri(), request.headers()).await,
-            None => error(StatusCode::NOT_FOUND, "profiles are not served here (HOLDFAST_PROFILES=true)"),
+            None => error(StatusCode::NOT_FOUND, "profiling is disabled; set HOLDFAST_PROFILES=true to enable it"),
         },
         "/metrics" => {
             let status = ops.cluster.status();
@@ -126,7 +126,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
         }
         "/load" => match ops.cluster.used().await {
             Some(used) => json(StatusCode::OK, &used),
-            None => error(StatusCode::SERVICE_UNAVAILABLE, "the cluster has not been heard yet"),
+            None => error(StatusCode::SERVICE_UNAVAILABLE, "no cluster state has been received yet"),
         },
         "/health/live" => json(StatusCode::OK, &object!({ "live": true })),
         "/health/ready" => {
@@ -134,7 +134,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
             let mut reasons = not_ready(view.as_deref(), &ops.own, ops.draining.load(Ordering::Relaxed));
             reasons.extend(ops.waiting.iter().filter_map(|waiting| waiting()));
             let ready = reasons.is_empty();
-            // Whoever is ready may belong to a cluster that is not well: it serves what can be served.
+            // A process can be ready while the cluster is unhealthy: it serves the shards that are available.
             let (health, problems) = match ops.cluster.status() {
                 Some(status) => (status.health, status.problems),
                 None => (Health::Unavailable, Vec::new()),
@@ -151,11 +151,11 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<Content> {
                 json(code, &object!({ "health": status.health, "problems": status.problems }))
             }
             None => {
-                let problems = ["the cluster has not been heard yet"];
+                let problems = ["no cluster state has been received yet"];
                 json(StatusCode::SERVICE_UNAVAILABLE, &object!({ "health": Health::Unavailable, "problems": problems }))
             }
         },
-        _ => error(StatusCode::NOT_FOUND, "there is no such resource"),
+        _ => error(StatusCode::NOT_FOUND, "not found"),
     }
 }
 
@@ -168,7 +168,7 @@ mod tests {
     use crate::status::tests::healthy;
 
     fn ops(view: Option<ClusterView>) -> OpsHandler {
-        let source: metrics::Source = Box::new(|| "own_metric 7\n".to_owned());
+        let source: metrics::MetricsSource = Box::new(|| "own_metric 7\n".to_owned());
         OpsHandler(Arc::new(Ops::new("0", cluster(view), Arc::new(RealFiles), vec!["n1".to_owned()], vec![source])))
     }
 
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(get(&ops, "/health/live").await.0, 200);
         let (status, body) = get(&ops, "/health/ready").await;
         assert_eq!(status, 503);
-        assert!(body.contains("has not been heard yet"), "{body}");
+        assert!(body.contains("no cluster state has been received"), "{body}");
         assert_eq!(get(&ops, "/health/cluster").await.0, 503);
         assert!(get(&ops, "/metrics").await.1.contains("own_metric 7"), "metrics come without a cluster");
     }

@@ -1,4 +1,4 @@
-//! Protobuf's binary form, for the few messages that are written by hand.
+//! The protobuf wire format, for the few messages that are encoded by hand.
 
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
@@ -11,7 +11,6 @@ pub fn message(fill: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
-/// A number.
 pub fn varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);

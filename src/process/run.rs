@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_replica::file::RealFiles;
-use holdfast_wire::seam::{Net, Seams, TcpNet, Turns};
+use holdfast_wire::seam::{Net, Scheduler, Seams, TcpNet};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep};
@@ -13,35 +13,35 @@ use tokio_util::sync::CancellationToken;
 
 use super::{clock, dev, logging, profile};
 use crate::cli::Flags;
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
 use crate::config::{Config, LogConfig, peers};
-use crate::process::compose::{self, Plan, Process};
-use crate::process::container::{self, Home};
+use crate::process::compose::{self, Process, ProcessPlan};
+use crate::process::container::{self, DataLocation};
 use crate::process::lock::DataLock;
 use crate::process::sockets::Sockets;
 use crate::process::traces::{self, Exporter};
 use crate::tls::{self, Port, Tls, TlsNet};
-use crate::{AnyError, FAILED, MISUSED, Release, complain};
+use crate::{AnyError, FAILED, Release, USAGE_ERROR, complain};
 
 /// Threads for the few calls that block outside of lanes.
 const BLOCKING_MAX: usize = 16;
-/// After everything has stopped, blocked threads are waited for this long.
-const LEAVE_WITHIN: Duration = Duration::from_secs(1);
+/// How long to wait for blocking threads after shutdown.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What sends spans away, and by what.
+/// The span exporter and the network that it uses.
 type Exporting = (Exporter, Arc<dyn Net>);
 
 /// Runs until a signal or a fatal error.
-pub fn run(release: Release, role: Role, nodes: usize, flags: Flags) -> ExitCode {
+pub fn run(release: Release, role: CommandRole, nodes: usize, flags: Flags) -> ExitCode {
     let (config, exporter) = match configure(release, role, flags) {
         Ok(configured) => configured,
-        Err(error) => return complain(MISUSED, &error),
+        Err(error) => return complain(USAGE_ERROR, &error),
     };
     if config.profiles
         && let Err(error) = profile::prepare()
     {
-        return complain(MISUSED, &error);
+        return complain(USAGE_ERROR, &error);
     }
     let threads =
         config.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get).max(2));
@@ -52,21 +52,21 @@ pub fn run(release: Release, role: Role, nodes: usize, flags: Flags) -> ExitCode
         .build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return complain(MISUSED, &error),
+        Err(error) => return complain(USAGE_ERROR, &error),
     };
-    let seams = Seams { turns: Turns::of(threads), ..Seams::real() };
+    let seams = Seams { turns: Scheduler::of(threads), ..Seams::real() };
     let code = runtime.block_on(async {
         let stop = CancellationToken::new();
         let exporting = exporter.map(|(exporter, net)| tokio::spawn(exporter.run(net, stop.clone())));
         let code = live(config, nodes, seams).await;
         stop.cancel();
         if let Some(exporting) = exporting {
-            // Bounded by the exporter itself; a panic in it is in the log already.
+            // The exporter has its own timeout, and a panic in it has already been logged.
             let _ = exporting.await;
         }
         code
     });
-    runtime.shutdown_timeout(LEAVE_WITHIN);
+    runtime.shutdown_timeout(LEAVE_TIMEOUT);
     code
 }
 
@@ -77,13 +77,13 @@ fn raise_file_limit() -> u64 {
     if raised.is_ok() { limit.maximum } else { limit.current }.unwrap_or(u64::MAX)
 }
 
-fn configure(release: Release, role: Role, flags: Flags) -> Result<(Config, Option<Exporting>), AnyError> {
+fn configure(release: Release, role: CommandRole, flags: Flags) -> Result<(Config, Option<Exporting>), AnyError> {
     let settings = crate::settings(flags)?;
     let log = LogConfig::new(&settings)?;
     let mut config = Config { release, ..Config::new(role, &settings, &crate::read)? };
     config.limits = config.limits.within_files(raise_file_limit());
-    if role == Role::Dev && is_default(&settings, "s3-listen") && container::inside() {
-        // Nobody outside reaches a container's own loopback.
+    if role == CommandRole::Dev && is_default(&settings, "s3-listen") && container::inside() {
+        // A container's loopback interface is not reachable from the host.
         config.s3_listen = "[::]:9000".to_owned();
         if !config.console.chosen {
             config.console.listen = "[::]:9004".to_owned();
@@ -109,16 +109,16 @@ fn configure(release: Release, role: Role, flags: Flags) -> Result<(Config, Opti
     Ok((config, Some((exporter, net))))
 }
 
-/// Who asks for an orderly end.
+/// The origin of a graceful shutdown request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asked {
-    /// `SIGTERM`: what manages processes. Others may still send requests here.
+enum ShutdownSignal {
+    /// `SIGTERM` from a process manager. Load balancers may still send requests.
     ByManager,
-    /// `SIGINT`: somebody at a terminal, who waits.
+    /// `SIGINT` from a user who is waiting at a terminal.
     ByHand,
 }
 
-/// The two signals that ask for an orderly end.
+/// The two signals that request a graceful shutdown.
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -129,10 +129,10 @@ impl Signals {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    async fn next(&mut self) -> Asked {
+    async fn next(&mut self) -> ShutdownSignal {
         tokio::select! {
-            _ = self.terminate.recv() => Asked::ByManager,
-            _ = self.interrupt.recv() => Asked::ByHand,
+            _ = self.terminate.recv() => ShutdownSignal::ByManager,
+            _ = self.interrupt.recv() => ShutdownSignal::ByHand,
         }
     }
 }
@@ -141,7 +141,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let began = Instant::now();
     let mut signals = match Signals::listen() {
         Ok(signals) => signals,
-        Err(error) => return complain(MISUSED, &error),
+        Err(error) => return complain(USAGE_ERROR, &error),
     };
     let starting = async {
         let lock = config.role.has_replica().then(|| DataLock::take(&RealFiles, &config.data)).transpose()?;
@@ -154,7 +154,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let (process, config, nodes, _lock) = tokio::select! {
         started = starting => match started {
             Ok(started) => started,
-            Err(error) => return complain(MISUSED, &error),
+            Err(error) => return complain(USAGE_ERROR, &error),
         },
         _ = signals.next() => return ExitCode::SUCCESS,
     };
@@ -167,14 +167,14 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         console = config.console.listen,
         "started"
     );
-    let home = Home::of(&RealFiles, &config.data);
-    if home == Home::Container && matches!(config.role, Role::Server | Role::Replica) {
-        tracing::warn!(data = %config.data.display(), "there is no volume: the data goes with the container");
+    let home = DataLocation::of(&RealFiles, &config.data);
+    if home == DataLocation::Container && matches!(config.role, CommandRole::Server | CommandRole::Replica) {
+        tracing::warn!(data = %config.data.display(), "no volume is mounted; the data will be deleted with the container");
     }
     let ready = async {
         process.ready().await;
         tracing::info!(after_ms = began.elapsed().as_millis() as u64, "ready");
-        if config.role == Role::Dev {
+        if config.role == CommandRole::Dev {
             print!("{}", dev::greeting(&config, nodes, began.elapsed(), home));
         }
         std::future::pending::<()>().await;
@@ -182,7 +182,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let at_work = async {
         tokio::select! {
             reason = process.failed() => {
-                // Nothing may be answered, written or handed over any more.
+                // Exit immediately: the process must not respond, write or transfer leadership any more.
                 complain(FAILED, &reason);
                 std::process::exit(FAILED.into());
             }
@@ -193,11 +193,11 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let mut at_work = Box::pin(at_work);
     let asked = tokio::select! {
         asked = signals.next() => asked,
-        () = &mut at_work => Asked::ByHand,
+        () = &mut at_work => ShutdownSignal::ByHand,
     };
     tracing::info!("stopping");
-    let at_once = || complain(FAILED, &"stopped at once, at the second signal");
-    if asked == Asked::ByManager && !config.linger.is_zero() {
+    let at_once = || complain(FAILED, &"received a second signal; exiting without a graceful shutdown");
+    if asked == ShutdownSignal::ByManager && !config.linger.is_zero() {
         process.leave();
         tokio::select! {
             () = sleep(config.linger) => {}
@@ -216,7 +216,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
 }
 
 /// Binds every listener, and loads the certificates for them.
-async fn plan(mut config: Config, nodes: usize) -> Result<Plan, AnyError> {
+async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError> {
     let seams = Seams::real();
     clock::check(&*seams.clock)?;
     let sources = tls::Sources { files: Arc::new(RealFiles), clock: seams.clock.clone() };
@@ -226,15 +226,15 @@ async fn plan(mut config: Config, nodes: usize) -> Result<Plan, AnyError> {
         None => seams.net.clone(),
     };
     let sockets = Arc::new(Sockets::new(net));
-    let plan = if config.role == Role::Dev {
+    let plan = if config.role == CommandRole::Dev {
         dev::plan(config, nodes, sockets, certificates, &RealFiles, &*seams.random).await?
     } else {
         if config.role.has_gateway() {
             config.s3_listen = sockets.bind(&config.s3_listen, "S3").await?;
             config.console.listen = match sockets.bind(&config.console.listen, "the web console").await {
-                // Several processes of one machine have it once: an upgrade must not stop the others.
+                // Only one process per machine gets the default port; the others must still start after an upgrade.
                 Err(taken) if !config.console.chosen => {
-                    tracing::info!(%taken, "there is no web console here (console-listen)");
+                    tracing::info!(%taken, "the default console port is unavailable; console disabled (set console-listen)");
                     String::new()
                 }
                 bound => bound?,
@@ -247,15 +247,15 @@ async fn plan(mut config: Config, nodes: usize) -> Result<Plan, AnyError> {
             config.peer_listen = sockets.bind(&config.peer_listen, "peers").await?;
             nodes.push(compose::node_config(&config));
         }
-        Plan { config, nodes, sockets, tls: certificates }
+        ProcessPlan { config, nodes, sockets, tls: certificates }
     };
     protect(&plan);
     Ok(plan)
 }
 
-/// Puts TLS on the listeners that are to have it, and says which others can be overheard.
-fn protect(plan: &Plan) {
-    let Plan { config, sockets, tls, .. } = plan;
+/// Enables TLS on the configured listeners, and warns about exposed listeners without it.
+fn protect(plan: &ProcessPlan) {
+    let ProcessPlan { config, sockets, tls, .. } = plan;
     let mut listeners = vec![(Port::Admin, &config.admin_listen, "admin API"), (Port::Ops, &config.ops_listen, "ops")];
     if config.role.has_gateway() {
         listeners.push((Port::S3, &config.s3_listen, "S3"));
@@ -264,9 +264,9 @@ fn protect(plan: &Plan) {
     for (port, address, purpose) in listeners {
         match tls.server(port).filter(|_| config.tls.covers(port)) {
             Some(acceptor) => sockets.protect(address, acceptor),
-            // Metrics and health say nothing that is secret.
+            // Metrics and health contain no secrets.
             None if port == Port::Ops || address.is_empty() || peers::is_loopback(address) => {}
-            None => tracing::warn!(purpose, address, "this listener is not encrypted (tls-cert, tls-key)"),
+            None => tracing::warn!(purpose, address, "this listener is not encrypted; set tls-cert and tls-key"),
         }
     }
     match tls.peers() {
@@ -274,7 +274,7 @@ fn protect(plan: &Plan) {
         None if config.peer_listen.is_empty() || peers::is_loopback(&config.peer_listen) => {}
         None => tracing::warn!(
             address = config.peer_listen,
-            "what nodes say to each other is not encrypted (peer-cert, peer-key, peer-ca)"
+            "traffic between nodes is not encrypted; set peer-cert, peer-key and peer-ca"
         ),
     }
 }

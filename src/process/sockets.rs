@@ -1,5 +1,5 @@
-//! Every listening socket of the process is bound here, before anything else happens: a port that is in use is one
-//! clear line at once, and the ports are known before the parts that serve them start.
+//! All listening sockets are bound here before anything else starts. A port conflict is then reported immediately, and
+//! the components know their ports in advance.
 
 use std::collections::HashMap;
 use std::io;
@@ -22,11 +22,9 @@ pub struct Sockets {
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {address} for {purpose}: {}", reason(.error))]
 pub struct BindError {
-    /// The address.
     pub address: String,
-    /// What would be served there.
+    /// The service that would use the address.
     pub purpose: &'static str,
-    /// Why.
     pub error: io::Error,
 }
 
@@ -34,19 +32,18 @@ fn reason(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => "the port is in use".to_owned(),
         io::ErrorKind::AddrNotAvailable => "this machine does not have that address".to_owned(),
-        io::ErrorKind::PermissionDenied => "the port needs privileges".to_owned(),
+        io::ErrorKind::PermissionDenied => "binding this port requires privileges".to_owned(),
         _ => error.to_string(),
     }
 }
 
 impl Sockets {
-    /// Over a real network.
     pub fn new(net: Arc<dyn Net>) -> Self {
         Self { net, bound: Mutex::default() }
     }
 
-    /// Binds `address` and keeps the listener for the one who will ask for the returned address (which has the real
-    /// port where 0 was asked for).
+    /// Binds `address` and keeps the listener until it is requested by the returned address, in which port 0 is
+    /// replaced by the actual port.
     pub async fn bind(&self, address: &str, purpose: &'static str) -> Result<String, BindError> {
         let failed = |error| BindError { address: address.to_owned(), purpose, error };
         let listener = self.net.listen(address).await.map_err(failed)?;
@@ -58,7 +55,7 @@ impl Sockets {
         Ok(bound)
     }
 
-    /// From now on the listener bound for `address` speaks TLS.
+    /// Enables TLS on the listener bound for `address`.
     pub fn protect(&self, address: &str, acceptor: Arc<Acceptor>) {
         let mut bound = self.bound.lock();
         if let Some(inner) = bound.remove(address) {

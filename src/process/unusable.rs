@@ -1,5 +1,5 @@
-//! A data directory that cannot be used: whose it is, who asks, and the command that mends it. The trouble that people meet
-//! first when they mount a folder into a container.
+//! Explains why a data directory is unusable: its owner, the process's user, and the command that fixes it. This is the
+//! most common problem when a host directory is mounted into a container.
 
 use std::fmt::Write;
 use std::io;
@@ -12,33 +12,33 @@ use crate::process::container;
 
 /// What is known when a file or directory could not be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Facts {
-    /// What is there of the path: itself, or the nearest directory above.
+struct PathDiagnostics {
+    /// The path itself if it exists, otherwise its nearest existing ancestor.
     there: PathBuf,
     /// Its user, group and mode.
     owner: (u32, u32, u32),
-    /// The process's user and groups, its own first.
+    /// The process's user and groups, with the primary group first.
     process: (u32, Vec<u32>),
     /// Whether it runs in a container.
     contained: bool,
 }
 
-/// What the system said when `path` in the data directory `data` was used, and what to do, in one line.
+/// Describes an error on `path` in the data directory `data` and how to fix it, in one line.
 pub fn explain(data: &Path, path: &Path, error: &io::Error) -> String {
     let mut said = error.to_string();
-    if let Some(remedy) = Facts::look(path).and_then(|facts| facts.remedy(data, path, error.kind())) {
+    if let Some(remedy) = PathDiagnostics::look(path).and_then(|facts| facts.remedy(data, path, error.kind())) {
         write!(said, ": {remedy}").expect("writing to a string");
     }
     said
 }
 
-impl Facts {
-    fn look(path: &Path) -> Option<Facts> {
+impl PathDiagnostics {
+    fn look(path: &Path) -> Option<PathDiagnostics> {
         let above = path.ancestors().map(|path| if path.as_os_str().is_empty() { Path::new(".") } else { path });
         let (there, found) = above.into_iter().find_map(|path| Some((path, path.metadata().ok()?)))?;
         let mut groups = vec![getegid().as_raw()];
         groups.extend(getgroups().unwrap_or_default().into_iter().map(rustix::process::Gid::as_raw));
-        Some(Facts {
+        Some(PathDiagnostics {
             there: there.to_owned(),
             owner: (found.uid(), found.gid(), found.mode() & 0o7777),
             process: (geteuid().as_raw(), groups),
@@ -62,29 +62,30 @@ impl Facts {
         let (shown, there) = (data.display(), self.there.display());
         match kind {
             io::ErrorKind::ReadOnlyFilesystem if self.contained => Some(format!(
-                "there is no volume, and the container's own files are read-only; start it with `-v holdfast:{shown}`"
+                "no volume is mounted and the container's file system is read-only; start it with `-v \
+                 holdfast:{shown}`"
             )),
             io::ErrorKind::ReadOnlyFilesystem => Some(format!("the file system of {there} is mounted read-only")),
             io::ErrorKind::PermissionDenied if self.allows() => Some(format!(
-                "owner and mode of {there} allow it, so something else forbids it, such as SELinux (a folder that is \
-                 mounted into a container needs `:Z` behind it)"
+                "the owner and mode of {there} allow access, so something else denies it, such as SELinux (add `:Z` \
+                 to the container's bind mount)"
             )),
             io::ErrorKind::PermissionDenied => {
                 let ((owner, group, mode), (user, groups)) = (self.owner, &self.process);
                 let own = groups[0];
                 let mut text = format!(
-                    "{there} belongs to user {owner} and group {group} (mode {mode:03o}), and this process is user \
-                     {user} of group {own}; "
+                    "{there} belongs to user {owner} and group {group} (mode {mode:03o}), but this process runs as \
+                     user {user} of group {own}; "
                 );
                 let mended = match () {
                     () if self.contained => format!(
-                        "on the host, `sudo chown -R {user}:{own} FOLDER` mends it, where FOLDER is what is mounted at \
-                         {shown}; a named volume (`-v holdfast:{shown}`) needs none of this"
+                        "on the host, run `sudo chown -R {user}:{own} FOLDER`, where FOLDER is the directory mounted \
+                         at {shown}, or use a named volume (`-v holdfast:{shown}`)"
                     ),
                     () if self.there != path && !data.exists() => {
-                        format!("`sudo install -d -o {user} -g {own} {shown}` makes it")
+                        format!("create it with `sudo install -d -o {user} -g {own} {shown}`")
                     }
-                    () => format!("`sudo chown -R {user}:{own} {shown}` mends it"),
+                    () => format!("fix it with `sudo chown -R {user}:{own} {shown}`"),
                 };
                 text += &mended;
                 Some(text)
@@ -102,7 +103,7 @@ mod tests {
 
     fn remedy(owner: (u32, u32, u32), contained: bool, kind: io::ErrorKind) -> Option<String> {
         let data = Path::new("/");
-        let facts = Facts { there: data.to_owned(), owner, process: (1001, vec![0, 7]), contained };
+        let facts = PathDiagnostics { there: data.to_owned(), owner, process: (1001, vec![0, 7]), contained };
         facts.remedy(data, data, kind)
     }
 

@@ -1,9 +1,8 @@
-//! TOML and JSON as they were meant: what looks like a blank between two words is one, what cannot be seen there is nothing.
-//! Within a text it may be meant, or make a name match nothing: there it is refused.
+//! Normalizes TOML and JSON. Outside strings, Unicode spaces become plain spaces and invisible characters are removed.
+//! Inside strings they are rejected, because they may be intended or may silently keep a name from matching.
 
-use super::{Flaw, is_invisible, is_like_a_blank};
+use super::{TextProblem, is_invisible, is_like_a_blank};
 
-/// A language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Markup {
     /// RFC 8259.
@@ -13,7 +12,7 @@ pub enum Markup {
 }
 
 impl Markup {
-    /// What begins and ends texts, the longer ones first.
+    /// String delimiters, longest first.
     fn quotes(self) -> &'static [&'static str] {
         match self {
             Self::Json => &["\""],
@@ -22,8 +21,8 @@ impl Markup {
     }
 }
 
-/// The text without what only looks right; or where it is wrong, in bytes.
-pub fn plain(text: &str, markup: Markup) -> Result<String, (usize, Flaw)> {
+/// Returns the normalized text, or the byte offset of a problem.
+pub fn plain(text: &str, markup: Markup) -> Result<String, (usize, TextProblem)> {
     let mut plain = String::with_capacity(text.len());
     let mut rest = text;
     let mut within: Option<&str> = None;
@@ -41,7 +40,7 @@ pub fn plain(text: &str, markup: Markup) -> Result<String, (usize, Flaw)> {
                     rest = &rest[taken..];
                     continue;
                 } else if !c.is_ascii() {
-                    return Err((at, Flaw::Character(c)));
+                    return Err((at, TextProblem::Character(c)));
                 }
             }
             Some(quote) if rest.starts_with(quote) => {
@@ -51,9 +50,9 @@ pub fn plain(text: &str, markup: Markup) -> Result<String, (usize, Flaw)> {
             Some(quote) if c == '\\' && quote.starts_with('"') => {
                 taken += rest[taken..].chars().next().map_or(0, char::len_utf8);
             }
-            // Some scripts need joiners, and a blank of theirs is wide enough to be seen.
+            // Some scripts need joiners, and the ideographic space is wide enough to be visible.
             Some(_) if matches!(c, '\u{200c}' | '\u{200d}' | '\u{3000}') => {}
-            Some(_) if is_like_a_blank(c) || is_invisible(c) => return Err((at, Flaw::Hidden(c))),
+            Some(_) if is_like_a_blank(c) || is_invisible(c) => return Err((at, TextProblem::Hidden(c))),
             Some(_) => {}
         }
         plain.push_str(&rest[..taken]);

@@ -1,6 +1,6 @@
-//! Text files that people write: configuration, policies, secrets, certificates. Editors, shells and word processors leave
-//! traces in them. What is sure is taken as it was meant; what could mean two things is refused, with the character and its
-//! place.
+//! Reads hand-written text files: configuration, policies, secrets and certificates. Editors, shells and word
+//! processors leave artifacts in them. Unambiguous ones are corrected; ambiguous ones are rejected with the character
+//! and its position.
 //!
 //! ```text
 //!  bytes ─▶ text, without byte order mark ─┬▶ markup: TOML and JSON
@@ -16,88 +16,71 @@ pub mod size;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_gateway::policy::Place;
-use holdfast_gateway::xml::encoding::{self, Unreadable};
+use holdfast_gateway::policy::TextPosition;
+use holdfast_gateway::xml::encoding::{self, XmlEncodingError};
 use serde::{Deserialize, Deserializer};
 
 pub use markup::Markup;
 
 /// Reads a whole small file.
-pub type Read<'a> = &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>;
+pub type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>;
 
-/// Why a file cannot be taken; one line.
+/// A file is unreadable or malformed. Each message is one line.
 #[derive(Debug, thiserror::Error)]
-pub enum BadText {
-    /// It cannot be read.
+pub enum TextFileError {
     #[error("{}: {error}", path.display())]
-    Unreadable {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        error: io::Error,
-    },
-    /// Its encoding is none that is known.
+    Unreadable { path: PathBuf, error: io::Error },
     #[error("{}: {error}", path.display())]
-    Encoding {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        error: Unreadable,
-    },
-    /// Something in it is wrong.
+    Encoding { path: PathBuf, error: XmlEncodingError },
     #[error("{}, {place}: {flaw}", path.display())]
-    Flawed {
-        /// Which.
-        path: PathBuf,
-        /// Where.
-        place: Place,
-        /// What.
-        flaw: Flaw,
-    },
+    Flawed { path: PathBuf, place: TextPosition, flaw: TextProblem },
 }
 
-impl BadText {
+impl TextFileError {
     /// Whether there is no such file.
     pub fn is_absence(&self) -> bool {
         matches!(self, Self::Unreadable { error, .. } if error.kind() == io::ErrorKind::NotFound)
     }
 }
 
-/// What is wrong at some place of a file.
+/// A problem at a specific position in a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Flaw {
-    /// A byte of another encoding.
+pub enum TextProblem {
+    /// A byte that is not valid UTF-8.
     #[error("byte {:02X}{} is not UTF-8: save the file in UTF-8", .0, in_windows(*.0))]
     Byte(u8),
-    /// A character that looks like a blank, or like nothing, where it would count.
-    #[error("this looks like a blank or like nothing, but is U+{:04X}: remove it, or write \\u{:04x} if it is meant", u32::from(*.0), u32::from(*.0))]
+    /// An invisible or space-like character inside a string.
+    #[error(
+        "invisible or space-like character U+{:04X}: remove it, or write \\u{:04x} if it is intended",
+        u32::from(*.0), u32::from(*.0)
+    )]
     Hidden(char),
-    /// A character that markup does not know.
-    #[error("{:?} (U+{:04X}) cannot stand here{}", .0, u32::from(*.0), advice(*.0))]
+    /// A character that the syntax does not allow.
+    #[error("{:?} (U+{:04X}) is not allowed here{}", .0, u32::from(*.0), advice(*.0))]
     Character(char),
-    /// What a parser says.
+    /// An error from the parser.
     #[error("{0}")]
     Syntax(String),
-    /// A part of a PEM file that is none.
+    /// A malformed PEM block.
     #[error("{0}")]
     Pem(&'static str),
 }
 
-/// What a byte is in the encoding that Windows has for western Europe.
+/// Describes a byte as a Windows-1252 character.
 fn in_windows(byte: u8) -> String {
     if byte < 0xa0 { String::new() } else { format!(" ({:?} in Windows-1252)", char::from(byte)) }
 }
 
 fn advice(character: char) -> &'static str {
     match character {
-        '“' | '”' | '„' | '‟' | '«' | '»' => ": write \" in its place",
-        '‘' | '’' | '‚' | '‛' => ": write ' in its place",
-        '‐' | '‑' | '‒' | '–' | '—' | '−' => ": write - in its place",
+        '“' | '”' | '„' | '‟' | '«' | '»' => ": replace it with \"",
+        '‘' | '’' | '‚' | '‛' => ": replace it with '",
+        '‐' | '‑' | '‒' | '–' | '—' | '−' => ": replace it with -",
         _ => "",
     }
 }
 
-/// Whether a character looks like a blank without being one to a parser.
+/// Whether a character looks like a space but is not whitespace to a parser.
 fn is_like_a_blank(c: char) -> bool {
     c.is_whitespace() && !c.is_ascii()
 }
@@ -110,47 +93,47 @@ pub fn is_invisible(c: char) -> bool {
 /// The text of the file at `path`.
 ///
 /// # Errors
-/// If it cannot be read, is not there, or is in another encoding than Unicode's.
-pub fn read(path: &Path, read: Read<'_>) -> Result<String, BadText> {
+/// If the file is missing, unreadable or not in a Unicode encoding.
+pub fn read(path: &Path, read: ReadFile<'_>) -> Result<String, TextFileError> {
     text(path, &bytes(path, read)?)
 }
 
-fn bytes(path: &Path, read: Read<'_>) -> Result<Vec<u8>, BadText> {
-    let unreadable = |error| BadText::Unreadable { path: path.to_owned(), error };
+fn bytes(path: &Path, read: ReadFile<'_>) -> Result<Vec<u8>, TextFileError> {
+    let unreadable = |error| TextFileError::Unreadable { path: path.to_owned(), error };
     read(path).map_err(unreadable)?.ok_or_else(|| unreadable(crate::no_such_file()))
 }
 
-/// The text that these bytes of the file at `path` are.
-fn text(path: &Path, bytes: &[u8]) -> Result<String, BadText> {
+/// Decodes the content of the file at `path`.
+fn text(path: &Path, bytes: &[u8]) -> Result<String, TextFileError> {
     match encoding::of_json(bytes) {
-        // Line ends of old Macs.
+        // Classic Mac OS line endings.
         Ok(text) if !text.contains('\n') => Ok(text.replace('\r', "\n")),
         Ok(text) => Ok(text.into_owned()),
         Err(error) => Err(match std::str::from_utf8(bytes) {
-            Err(at) if error == Unreadable::Not("UTF-8") => {
+            Err(at) if error == XmlEncodingError::Not("UTF-8") => {
                 let valid = String::from_utf8_lossy(&bytes[..at.valid_up_to()]);
-                flawed(path, &valid, valid.len(), Flaw::Byte(bytes[at.valid_up_to()]))
+                flawed(path, &valid, valid.len(), TextProblem::Byte(bytes[at.valid_up_to()]))
             }
-            _ => BadText::Encoding { path: path.to_owned(), error },
+            _ => TextFileError::Encoding { path: path.to_owned(), error },
         }),
     }
 }
 
-/// Something is wrong at `offset` of the file's text.
-pub fn flawed(path: &Path, text: &str, offset: usize, flaw: Flaw) -> BadText {
-    BadText::Flawed { path: path.to_owned(), place: Place::of(text, offset), flaw }
+/// Builds the error for a problem at byte `offset` of the file's text.
+pub fn flawed(path: &Path, text: &str, offset: usize, flaw: TextProblem) -> TextFileError {
+    TextFileError::Flawed { path: path.to_owned(), place: TextPosition::of(text, offset), flaw }
 }
 
-/// The text of a TOML or JSON file, in which blanks between words are blanks.
+/// Reads a TOML or JSON file and normalizes its whitespace.
 ///
 /// # Errors
-/// As [`read`], and for characters within texts that nobody can see.
-pub fn markup(path: &Path, markup: Markup, from: Read<'_>) -> Result<String, BadText> {
+/// As [`read`], and for invisible characters inside strings.
+pub fn markup(path: &Path, markup: Markup, from: ReadFile<'_>) -> Result<String, TextFileError> {
     let text = read(path, from)?;
     markup::plain(&text, markup).map_err(|(offset, flaw)| flawed(path, &text, offset, flaw))
 }
 
-/// A time in TOML, where people leave the quotation marks out.
+/// Deserializes a TOML time, with or without quotation marks.
 pub fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "expected a time like 2027-01-31 or 2027-01-31T00:00:00Z")]
@@ -164,7 +147,7 @@ pub fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Err
     }))
 }
 
-/// Where the key `field` stands in the text of a TOML table.
+/// The byte offset of the key `field` in the text of a TOML table.
 pub fn toml_key(text: &str, field: &str) -> usize {
     let table = toml::de::DeTable::parse(text).ok();
     let place = table.as_ref().and_then(|table| table.get_ref().keys().find(|key| key.get_ref() == field));
@@ -174,19 +157,19 @@ pub fn toml_key(text: &str, field: &str) -> usize {
 /// Checks that the file's text is JSON.
 ///
 /// # Errors
-/// Where it is not, and why.
-pub fn json(path: &Path, text: &str) -> Result<(), BadText> {
+/// The position and cause of the syntax error.
+pub fn json(path: &Path, text: &str) -> Result<(), TextFileError> {
     let Err(error) = serde_json::from_str::<serde_json::Value>(text) else { return Ok(()) };
     let line: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let offset = text.floor_char_boundary(line + error.column().saturating_sub(1));
     let reason = error.to_string().replace(&format!(" at line {} column {}", error.line(), error.column()), "");
-    Err(flawed(path, text, offset, Flaw::Syntax(reason)))
+    Err(flawed(path, text, offset, TextProblem::Syntax(reason)))
 }
 
-/// What a TOML parser says of the file's text.
-pub fn toml(path: &Path, text: &str, error: &toml::de::Error) -> BadText {
+/// Converts an error of the TOML parser.
+pub fn toml(path: &Path, text: &str, error: &toml::de::Error) -> TextFileError {
     let reason = error.message().replace('\n', " ");
-    flawed(path, text, error.span().map_or(0, |span| span.start), Flaw::Syntax(reason))
+    flawed(path, text, error.span().map_or(0, |span| span.start), TextProblem::Syntax(reason))
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
-//! A secret in a file, without what editors, shells and `.env` files put around it.
+//! Reads a secret from a file, without the decoration that editors, shells and `.env` files add.
 
 use super::is_invisible;
 
-/// How names end that `.env` files have for secrets.
+/// Common suffixes of the names of secrets in `.env` files.
 const KINDS: [&str; 5] = ["KEY", "PASS", "PASSWORD", "SECRET", "TOKEN"];
 
-/// The secret that a file's text means: without blanks and line ends around it, quotation marks, and `NAME=`. Of several
-/// lines the one with a name of `names` counts.
+/// Extracts the secret from a file's text by removing surrounding whitespace, quotation marks and `NAME=`. If there are
+/// several lines, the one that assigns to one of `names` is used.
 pub fn meant<'a>(text: &'a str, names: &[String]) -> &'a str {
     let text = bare(text);
     let named = |line: &'a str| {
@@ -24,7 +24,7 @@ pub fn meant<'a>(text: &'a str, names: &[String]) -> &'a str {
     quoted.filter(|inner| !inner.is_empty()).unwrap_or(value)
 }
 
-/// The text of a file from which [`meant`] reads exactly `secret`, even if that has quotation marks or spaces around it.
+/// File content from which [`meant`] reads exactly `secret`, even if it is wrapped in quotation marks or spaces.
 pub fn protected(secret: &str, name: &str) -> String {
     if meant(secret, &[name.to_owned()]) == secret && bare(secret) == secret {
         secret.to_owned()
@@ -37,7 +37,7 @@ fn bare(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || is_invisible(c))
 }
 
-/// Whether this is what a variable with a secret is called, rather than the beginning of a secret.
+/// Whether `name` looks like the name of a secret variable rather than the start of a secret.
 fn is_a_name(name: &str) -> bool {
     let written = name.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit() || b == b'_');
     written && KINDS.iter().any(|kind| name.rsplit('_').next() == Some(kind))

@@ -1,6 +1,6 @@
 //! Amounts of bytes: `4096`, `500MB`, `10GiB`.
 
-/// How many bytes these are; `None`: that is no amount.
+/// Parses a size into bytes; `None` if it is invalid.
 pub fn bytes(text: &str) -> Option<u64> {
     let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let factor = match text[digits..].trim() {

@@ -39,23 +39,19 @@ fn what_may_be_meant_otherwise_is_refused_with_its_place() {
         (
             "{\"a\": \"x\u{a0}y\"}".into(),
             Markup::Json,
-            "f, line 1, character 9: this looks like a blank or like nothing, but is U+00A0: remove it, or write \\u00a0",
+            "f, line 1, character 9: invisible or space-like character U+00A0: remove it, or write \\u00a0",
         ),
         (
             "{\u{201c}a\u{201d}: 1}".into(),
             Markup::Json,
-            "f, line 1, character 2: '“' (U+201C) cannot stand here: write \" in",
+            "f, line 1, character 2: '“' (U+201C) is not allowed here: replace it with \"",
         ),
         (
             "a = 1\nb = \u{2018}x\u{2019}".into(),
             Markup::Toml,
-            "f, line 2, character 5: '‘' (U+2018) cannot stand here: write ' in",
+            "f, line 2, character 5: '‘' (U+2018) is not allowed here: replace it with '",
         ),
-        (
-            "a = '\u{200b}x'".into(),
-            Markup::Toml,
-            "f, line 1, character 6: this looks like a blank or like nothing, but is U+200B",
-        ),
+        ("a = '\u{200b}x'".into(), Markup::Toml, "f, line 1, character 6: invisible or space-like character U+200B"),
         (b"\xff\xfe\0\0a\0\0\0".to_vec(), Markup::Toml, "f: The document is encoded in UTF-32"),
     ] {
         let error = of(&bytes, language).unwrap_err();
@@ -123,11 +119,11 @@ fn certificates_are_found_however_they_were_copied() {
     assert_eq!(plain(BLOCK.repeat(2).as_bytes()), Ok(expected.repeat(2)));
     assert_eq!(plain(b"nothing"), Ok(String::new()));
     for (bytes, said) in [
-        (BLOCK.replace("-----BEGIN", "—–BEGIN"), "f, line 1, character 3: a certificate or key in PEM form has a line"),
-        (BLOCK.replace("END CERT", "END_CERT"), "f, line 1, character 1: what begins here does not end"),
-        (format!("{BLOCK}{}", &BLOCK[..40]), "f, line 5, character 1: what begins here does not end"),
-        (BLOCK.replace("Aa+", "Aä+"), "f, line 3, character 2: 'ä' (U+00E4) cannot stand here"),
-        (BLOCK.replace("CERT", "TRUSTED CERT"), "f, line 1, character 1: OpenSSL's own form"),
+        (BLOCK.replace("-----BEGIN", "—–BEGIN"), "f, line 1, character 3: malformed PEM boundary"),
+        (BLOCK.replace("END CERT", "END_CERT"), "f, line 1, character 1: unterminated PEM block"),
+        (format!("{BLOCK}{}", &BLOCK[..40]), "f, line 5, character 1: unterminated PEM block"),
+        (BLOCK.replace("Aa+", "Aä+"), "f, line 3, character 2: 'ä' (U+00E4) is not allowed here"),
+        (BLOCK.replace("CERT", "TRUSTED CERT"), "f, line 1, character 1: OpenSSL's trusted certificate format"),
     ] {
         let error = plain(bytes.as_bytes()).unwrap_err();
         assert!(error.starts_with(said), "{error}");

@@ -1,5 +1,5 @@
-//! The accepting side: a listener whose connections are TLS. The handshake is made by whoever first reads, so that a
-//! slow client holds up nobody's accepting, and must be over after ten seconds.
+//! The server side of TLS. The handshake runs on first use of the connection, so a slow client cannot block the accept
+//! loop. It times out after ten seconds.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use holdfast_wire::seam::{Accepted, Connection, Listener};
-use holdfast_wire::transport::Complaints;
+use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -21,24 +21,24 @@ use tokio_rustls::{Accept, TlsAcceptor};
 
 use super::explain::explain;
 
-const SHAKE_WITHIN: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a listener presents. Replaced while it runs; connections that are open stay as they are.
+/// A listener's TLS configuration. It can be replaced at run time without affecting open connections.
 pub struct Acceptor {
     purpose: &'static str,
-    /// Whether failed handshakes are worth a line: those of nodes are, those of the world's scanners are not.
+    /// Whether to log failed handshakes as warnings: useful for peers, but noise on public ports.
     loud: bool,
     current: RwLock<Arc<ServerConfig>>,
-    complaints: Complaints,
+    complaints: LogThrottle,
 }
 
 impl Acceptor {
-    /// For a listener with this purpose.
+    /// `purpose` names the listener in logs.
     pub fn new(purpose: &'static str, loud: bool, config: ServerConfig) -> Self {
-        Self { purpose, loud, current: RwLock::new(Arc::new(config)), complaints: Complaints::default() }
+        Self { purpose, loud, current: RwLock::new(Arc::new(config)), complaints: LogThrottle::default() }
     }
 
-    /// New connections get this from now on.
+    /// Uses `config` for new connections.
     pub fn replace(&self, config: ServerConfig) {
         *self.current.write() = Arc::new(config);
     }
@@ -46,7 +46,7 @@ impl Acceptor {
     fn failed(&self, from: SocketAddr, error: &io::Error) {
         let (purpose, reason) = (self.purpose, explain(error).unwrap_or_else(|| error.to_string()));
         if self.loud && explain(error).is_some() && self.complaints.is_news(&from.ip().to_string(), &reason) {
-            tracing::warn!(purpose, from = %from.ip(), reason, "a TLS connection was refused");
+            tracing::warn!(purpose, from = %from.ip(), reason, "rejected a TLS connection");
         } else {
             tracing::debug!(purpose, %from, reason, "a TLS handshake failed");
         }
@@ -55,17 +55,15 @@ impl Acceptor {
 
 /// A listener that speaks TLS.
 pub struct TlsListener {
-    /// The socket.
     pub inner: Box<dyn Listener>,
-    /// What it presents.
     pub acceptor: Arc<Acceptor>,
 }
 
 impl TlsListener {
     fn shake(&self, (stream, from): Accepted) -> Accepted {
         let shaking = TlsAcceptor::from(self.acceptor.current.read().clone()).accept(stream);
-        let state = State::Shaking(Box::new(shaking), Box::pin(sleep(SHAKE_WITHIN)));
-        (Box::new(Incoming { state, from, acceptor: self.acceptor.clone() }), from)
+        let state = HandshakeState::Shaking(Box::new(shaking), Box::pin(sleep(HANDSHAKE_TIMEOUT)));
+        (Box::new(IncomingTls { state, from, acceptor: self.acceptor.clone() }), from)
     }
 }
 
@@ -85,22 +83,22 @@ impl Listener for TlsListener {
 
 type Stream = TlsStream<Box<dyn Connection>>;
 
-enum State {
+enum HandshakeState {
     Shaking(Box<Accept<Box<dyn Connection>>>, Pin<Box<Sleep>>),
     Open(Box<Stream>),
     Failed,
 }
 
 /// A connection whose handshake may not have begun.
-struct Incoming {
-    state: State,
+struct IncomingTls {
+    state: HandshakeState,
     from: SocketAddr,
     acceptor: Arc<Acceptor>,
 }
 
-impl Incoming {
+impl IncomingTls {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut Stream>>> {
-        if let State::Shaking(shaking, deadline) = &mut self.state {
+        if let HandshakeState::Shaking(shaking, deadline) = &mut self.state {
             let shaken = match Pin::new(shaking).poll(cx) {
                 Poll::Ready(shaken) => shaken,
                 Poll::Pending => {
@@ -113,34 +111,34 @@ impl Incoming {
                     if self.acceptor.loud {
                         self.acceptor.complaints.settle(&self.from.ip().to_string());
                     }
-                    self.state = State::Open(Box::new(stream));
+                    self.state = HandshakeState::Open(Box::new(stream));
                 }
                 Err(error) => {
                     self.acceptor.failed(self.from, &error);
-                    self.state = State::Failed;
+                    self.state = HandshakeState::Failed;
                     return Poll::Ready(Err(error));
                 }
             }
         }
         match &mut self.state {
-            State::Open(stream) => Poll::Ready(Ok(Pin::new(&mut **stream))),
+            HandshakeState::Open(stream) => Poll::Ready(Ok(Pin::new(&mut **stream))),
             _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 }
 
-impl AsyncRead for Incoming {
+impl AsyncRead for IncomingTls {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = ready!(self.poll_open(cx)?).poll_read(cx, buffer);
         match read {
-            // Many clients hang up without saying goodbye. HTTP knows by itself where a message ends.
+            // Many clients close without `close_notify`. HTTP framing detects truncation anyway.
             Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             read => read,
         }
     }
 }
 
-impl AsyncWrite for Incoming {
+impl AsyncWrite for IncomingTls {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_open(cx)?).poll_write(cx, bytes)
     }
@@ -159,17 +157,17 @@ impl AsyncWrite for Incoming {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.state {
-            State::Open(stream) => Pin::new(&mut **stream).poll_flush(cx),
+            HandshakeState::Open(stream) => Pin::new(&mut **stream).poll_flush(cx),
             // Nothing has been written.
-            State::Shaking(..) | State::Failed => Poll::Ready(Ok(())),
+            HandshakeState::Shaking(..) | HandshakeState::Failed => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.state {
-            State::Open(stream) => Pin::new(&mut **stream).poll_shutdown(cx),
-            State::Shaking(..) | State::Failed => {
-                self.state = State::Failed;
+            HandshakeState::Open(stream) => Pin::new(&mut **stream).poll_shutdown(cx),
+            HandshakeState::Shaking(..) | HandshakeState::Failed => {
+                self.state = HandshakeState::Failed;
                 Poll::Ready(Ok(()))
             }
         }

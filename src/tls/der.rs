@@ -1,4 +1,5 @@
-//! What the TLS library does not tell of a certificate: from when until when it is valid, and whose it is (RFC 5280, 4.1).
+//! Parses the certificate fields that the TLS library does not expose: validity period, issuer and subject (RFC 5280,
+//! 4.1).
 
 use time::macros::format_description;
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
@@ -6,9 +7,7 @@ use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 /// First and last second of a certificate's validity, Unix time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// From.
     pub not_before: i64,
-    /// Until.
     pub not_after: i64,
 }
 
@@ -17,16 +16,14 @@ const VERSION: u8 = 0xa0;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
-/// Who made a certificate, and whose it is: names as they stand in it.
+/// The issuer and subject of a certificate, in DER.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Names<'a> {
-    /// Who made it.
     pub issuer: &'a [u8],
-    /// Whose it is.
     pub subject: &'a [u8],
 }
 
-/// The names in a DER certificate; `None` if it is none.
+/// The names in a DER certificate; `None` if it is malformed.
 pub fn names(certificate: &[u8]) -> Option<Names<'_>> {
     let (issuer, fields) = expect(from_issuer(certificate)?, SEQUENCE)?;
     let (_, fields) = expect(fields, SEQUENCE)?;
@@ -48,7 +45,7 @@ fn from_issuer(certificate: &[u8]) -> Option<&[u8]> {
     Some(fields)
 }
 
-/// The validity of a DER certificate; `None` if it is none.
+/// The validity of a DER certificate; `None` if it is malformed.
 pub fn validity(certificate: &[u8]) -> Option<Validity> {
     let (_, _, fields) = element(from_issuer(certificate)?)?;
     let (times, _) = expect(fields, SEQUENCE)?;
@@ -58,7 +55,7 @@ pub fn validity(certificate: &[u8]) -> Option<Validity> {
     Some(Validity { not_before, not_after: moment(tag, last)? })
 }
 
-/// Tag, content and what follows of the first element.
+/// Splits off the first element: its tag, its content and the remaining bytes.
 fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = bytes.split_first()?;
     let (&first, mut rest) = rest.split_first()?;
@@ -101,7 +98,7 @@ fn moment(tag: u8, text: &[u8]) -> Option<i64> {
     Some(PrimitiveDateTime::new(date, time).assume_utc().unix_timestamp())
 }
 
-/// A moment as people read it, `2026-11-20 14:56:37 UTC`.
+/// Formats a Unix time like `2026-11-20 14:56:37 UTC`.
 pub fn date(unix: i64) -> String {
     let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC");
     let moment = OffsetDateTime::from_unix_timestamp(unix).ok().and_then(|moment| moment.format(&format).ok());

@@ -1,4 +1,4 @@
-//! The connecting side.
+//! The client side of TLS.
 
 use std::io;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net};
-use holdfast_wire::transport::Complaints;
+use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -17,50 +17,55 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, Signatur
 use tokio_rustls::TlsConnector;
 
 use super::explain::explain;
-use super::{Material, client_builder, provider};
+use super::{CertificateMaterial, client_builder, provider};
 
-/// Whom this process believes when it connects, and what it shows. Replaced while it runs.
+/// The trusted CAs and client certificate for outgoing connections. They can be replaced at run time.
 pub struct Dialer {
     current: RwLock<Arc<ClientConfig>>,
-    complaints: Complaints,
+    complaints: LogThrottle,
 }
 
 impl Dialer {
-    /// Believes `roots`, and shows `own` if asked.
-    pub fn new(clock: &Arc<dyn Clock>, roots: Arc<RootCertStore>, own: Option<&Material>) -> Self {
+    /// Trusts `roots`, and presents `own` if the server requests a client certificate.
+    pub fn new(clock: &Arc<dyn Clock>, roots: Arc<RootCertStore>, own: Option<&CertificateMaterial>) -> Self {
         let current = RwLock::new(Arc::new(client_config(clock, roots, own)));
-        Self { current, complaints: Complaints::default() }
+        Self { current, complaints: LogThrottle::default() }
     }
 
-    /// New connections are made so from now on.
+    /// Uses `config` for new connections.
     pub fn replace(&self, config: ClientConfig) {
         *self.current.write() = Arc::new(config);
     }
 }
 
-/// A configuration that believes `roots`, and shows `own` if asked.
-pub fn client_config(clock: &Arc<dyn Clock>, roots: Arc<RootCertStore>, own: Option<&Material>) -> ClientConfig {
+/// A configuration that trusts `roots`, and presents `own` if the server requests a client certificate.
+pub fn client_config(
+    clock: &Arc<dyn Clock>,
+    roots: Arc<RootCertStore>,
+    own: Option<&CertificateMaterial>,
+) -> ClientConfig {
     let builder = client_builder(clock).with_root_certificates(roots);
     let mut config = match own {
         Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from((*own.key).clone()))),
         None => builder.with_no_client_auth(),
     };
-    // Connections are kept; a resumed one would not be judged by the present certificates.
+    // Connections are long-lived, and a resumed session would not be verified against the current certificates.
     config.resumption = Resumption::disabled();
     config
 }
 
-/// Believes everybody: for asking this machine how it is.
+/// Accepts any certificate. Only for health checks against the local machine.
 pub fn unverified(clock: &Arc<dyn Clock>) -> Dialer {
-    let builder = client_builder(clock).dangerous().with_custom_certificate_verifier(Arc::new(Anybody(provider())));
+    let builder =
+        client_builder(clock).dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider())));
     let current = RwLock::new(Arc::new(builder.with_no_client_auth()));
-    Dialer { current, complaints: Complaints::default() }
+    Dialer { current, complaints: LogThrottle::default() }
 }
 
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -95,9 +100,8 @@ impl ServerCertVerifier for Anybody {
     }
 }
 
-/// A network whose connections are TLS. It listens plainly: listeners are wrapped one by one.
+/// A network whose outgoing connections use TLS. Listeners are plain, and are wrapped individually.
 pub struct TlsNet {
-    /// The sockets.
     pub inner: Arc<dyn Net>,
     /// How connections are made.
     pub dialer: Arc<Dialer>,
@@ -117,7 +121,7 @@ impl Net for TlsNet {
                 Err(error) => {
                     let Some(reason) = explain(&error) else { return Err(error) };
                     if self.dialer.complaints.is_news(address, &reason) {
-                        tracing::warn!(address, reason, "no TLS connection can be made");
+                        tracing::warn!(address, reason, "failed to establish a TLS connection");
                     }
                     Err(io::Error::new(error.kind(), reason))
                 }
@@ -131,7 +135,7 @@ impl Net for TlsNet {
     }
 }
 
-/// The name that the certificate at `host:port` must bear.
+/// The name for which the certificate at `host:port` must be valid.
 pub fn server_name(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();

@@ -1,4 +1,4 @@
-//! Certificates and keys as files have them, judged before anything is served with them.
+//! Loads certificates and keys from files, and validates them before use.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,54 +8,41 @@ use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
 
-use super::{Pair, Sources, der, provider};
-use crate::text::{BadText, pem};
+use super::{CertKeyPair, Sources, der, provider};
+use crate::text::{TextFileError, pem};
 
-/// Why certificates cannot be used; one line each.
+/// A certificate or key cannot be used. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file that cannot be taken as it is.
     #[error(transparent)]
-    File(BadText),
-    /// A file without certificates.
-    #[error("{}: no certificate in PEM form (-----BEGIN CERTIFICATE-----)", .0.display())]
+    File(TextFileError),
+    #[error("{}: no certificate in PEM format (-----BEGIN CERTIFICATE-----)", .0.display())]
     NoCertificate(PathBuf),
-    /// A file without a key.
-    #[error("{}: no private key in PEM form (PKCS #8, PKCS #1 or SEC 1, not encrypted)", .0.display())]
+    #[error("{}: no private key in PEM format (unencrypted PKCS #8, PKCS #1 or SEC 1)", .0.display())]
     NoKey(PathBuf),
-    /// A key of another kind.
     #[error("{}: this kind of private key is not supported (use ECDSA P-256 or P-384, Ed25519, or RSA)", .0.display())]
     BadKey(PathBuf),
-    /// Not a certificate.
-    #[error("{}: a certificate in it is damaged", .0.display())]
+    #[error("{}: the file contains a malformed certificate", .0.display())]
     BadCertificate(PathBuf),
-    /// Key and certificate of two pairs.
     #[error("{} is not the key of the certificate in {}", pair.key.display(), pair.cert.display())]
-    Mismatch {
-        /// Both files.
-        pair: Pair,
-    },
-    /// Its time is over.
+    Mismatch { pair: CertKeyPair },
     #[error("{}: the certificate expired on {}; renew it", path.display(), der::date(*.on))]
     Expired {
-        /// The file.
         path: PathBuf,
-        /// When, Unix time.
+        /// Unix time, in seconds.
         on: i64,
     },
-    /// Its time has not come.
-    #[error("{}: the certificate is valid from {} only; is this machine's clock right?", path.display(), der::date(*.from))]
+    #[error("{}: the certificate is not valid until {}; check the system clock", path.display(), der::date(*.from))]
     NotYet {
-        /// The file.
         path: PathBuf,
-        /// From when, Unix time.
+        /// Unix time, in seconds.
         from: i64,
     },
 }
 
 /// A chain with its key.
 #[derive(Clone, Debug)]
-pub struct Material {
+pub struct CertificateMaterial {
     /// For the TLS library.
     pub key: Arc<CertifiedKey>,
     /// Last second of the chain's validity, Unix time.
@@ -73,13 +60,13 @@ pub fn certificates(sources: &Sources, path: &Path) -> Result<Vec<CertificateDer
     }
 }
 
-/// From when until when the first certificate of a file is valid.
+/// The validity period of the first certificate in a file.
 pub fn facts(sources: &Sources, path: &Path) -> Result<der::Validity, TlsError> {
     let first = certificates(sources, path)?.into_iter().next();
     first.and_then(|first| der::validity(&first)).ok_or_else(|| TlsError::BadCertificate(path.to_owned()))
 }
 
-/// The certificate of the key first, then those of its issuers one by one: as clients want them, whatever order a file has.
+/// Sorts a chain as clients expect it: the key's own certificate first, then each issuer in turn.
 fn in_order(mut chain: Vec<CertificateDer<'static>>, key: &Arc<dyn SigningKey>) -> Vec<CertificateDer<'static>> {
     let is_own = |certificate: &CertificateDer<'static>| {
         CertifiedKey::new(vec![certificate.clone()], key.clone()).keys_match().is_ok()
@@ -97,9 +84,9 @@ fn in_order(mut chain: Vec<CertificateDer<'static>>, key: &Arc<dyn SigningKey>) 
     ordered
 }
 
-impl Material {
-    /// Reads and judges a pair.
-    pub fn load(sources: &Sources, pair: &Pair) -> Result<Material, TlsError> {
+impl CertificateMaterial {
+    /// Reads and validates a certificate chain and its key.
+    pub fn load(sources: &Sources, pair: &CertKeyPair) -> Result<CertificateMaterial, TlsError> {
         let chain = certificates(sources, &pair.cert)?;
         let text = pem::read(&pair.key, &|path| file::read(&*sources.files, path)).map_err(TlsError::File)?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| TlsError::NoKey(pair.key.clone()))?;
@@ -119,7 +106,7 @@ impl Material {
         }
         let key = CertifiedKey::new(in_order(chain, &key), key);
         match key.keys_match() {
-            Ok(()) => Ok(Material { key: Arc::new(key), not_after }),
+            Ok(()) => Ok(CertificateMaterial { key: Arc::new(key), not_after }),
             Err(rustls::Error::InconsistentKeys(_)) => Err(TlsError::Mismatch { pair: pair.clone() }),
             Err(_) => Err(TlsError::BadCertificate(pair.cert.clone())),
         }

@@ -1,19 +1,19 @@
-//! TLS for every port: what a listener presents, what nodes demand of one another, and files that are rotated while
-//! the process runs. The other crates see plain [`Connection`](holdfast_wire::seam::Connection)s.
+//! TLS for all ports: server certificates, mutual TLS between nodes, and reloading of rotated files. The other crates
+//! see plain [`Connection`](holdfast_wire::seam::Connection)s.
 //!
 //! ```text
 //! tls-cert, tls-key              S3, console, admin and ops listeners; `tls-plain` names those that stay plain
-//! peer-cert, peer-key, peer-ca   between nodes and from gateways to nodes: both sides show a certificate of the CA.
-//!                                The proof of the cluster's secret goes on inside.
+//! peer-cert, peer-key, peer-ca   between nodes and from gateways to nodes: mutual TLS with certificates of the CA.
+//!                                Authentication with the cluster secret runs inside it.
 //! ```
-//! TLS 1.2 and 1.3 only. Certificates are judged by the clock seam; randomness is the crypto library's own.
+//! TLS 1.2 and 1.3 only. Certificates are validated against the clock seam; randomness comes from the crypto library.
 
 mod accept;
 mod der;
 mod dial;
 mod explain;
+mod external;
 mod material;
-mod outside;
 mod reload;
 mod trust;
 
@@ -34,8 +34,8 @@ pub use accept::{Acceptor, TlsListener};
 pub use der::date;
 pub use dial::{Dialer, TlsNet, server_name, unverified};
 pub use explain::certificate;
-pub use material::{Material, TlsError, certificates, facts};
-pub use outside::Outside;
+pub use external::ExternalNets;
+pub use material::{CertificateMaterial, TlsError, certificates, facts};
 pub use reload::Tls;
 pub use trust::{authorities, system_authorities};
 
@@ -43,32 +43,27 @@ const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// A certificate chain and its private key, both PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair {
+pub struct CertKeyPair {
     /// The chain, the listener's own certificate first.
     pub cert: PathBuf,
-    /// The key.
     pub key: PathBuf,
 }
 
-/// What nodes show each other, and whom they believe.
+/// The files for mutual TLS between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTls {
     /// This process's certificate.
-    pub pair: Pair,
-    /// The authorities.
+    pub pair: CertKeyPair,
+    /// CA bundle for verifying peers.
     pub ca: PathBuf,
 }
 
 /// Listeners that clients and people use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Port {
-    /// S3.
     S3,
-    /// The admin API.
     Admin,
-    /// Metrics and health.
     Ops,
-    /// The web console.
     Console,
 }
 
@@ -78,14 +73,13 @@ impl Port {
         [("s3", Port::S3), ("admin", Port::Admin), ("ops", Port::Ops), ("console", Port::Console)];
 }
 
-/// What a process is told about TLS.
+/// The TLS settings of a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsConfig {
-    /// For all of them.
-    pub server: Option<Pair>,
+    /// The certificate of the S3, console, admin and ops listeners.
+    pub server: Option<CertKeyPair>,
     /// Listeners that stay plain although there is a certificate.
     pub plain: Vec<Port>,
-    /// Between nodes.
     pub peers: Option<PeerTls>,
 }
 
@@ -96,7 +90,7 @@ impl TlsConfig {
     }
 }
 
-/// What does the arithmetic.
+/// The cryptography provider.
 #[expect(
     deprecated,
     reason = "key exchange that resists quantum computers comes with aws-lc-rs, whose C takes minutes to build"
@@ -105,7 +99,7 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// The clock seam as the TLS library asks for it.
+/// Adapts the clock seam to the TLS library.
 struct SeamTime(Arc<dyn Clock>);
 
 impl fmt::Debug for SeamTime {
@@ -132,12 +126,10 @@ fn client_builder(clock: &Arc<dyn Clock>) -> ConfigBuilder<ClientConfig, WantsVe
         .expect("the provider has suites for both versions")
 }
 
-/// What everything here reads and judges by.
+/// The file system and clock used to load and validate certificates.
 #[derive(Clone)]
 pub struct Sources {
-    /// Where certificates are.
     pub files: Arc<dyn Files>,
-    /// When it is.
     pub clock: Arc<dyn Clock>,
 }
 

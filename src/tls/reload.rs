@@ -1,6 +1,6 @@
-//! Everything that a process does with TLS, and the watch over its files: whoever rotates them (cert-manager, OpenShift,
-//! `holdfast certs`, a person) tells nobody. A pair that cannot be used, or not yet (a key is replaced a moment after
-//! its certificate), leaves the old one in place.
+//! The TLS state of a process. Its files are polled, because the tools that rotate them (cert-manager, OpenShift,
+//! `holdfast certs`) send no notification. If a new pair is unusable, for example because the key is replaced a moment
+//! after its certificate, the old pair stays in use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,10 +17,10 @@ use xxhash_rust::xxh3::Xxh3;
 use super::accept::Acceptor;
 use super::dial::{Dialer, client_config};
 use super::trust::{PeerVerifier, authorities};
-use super::{Material, Pair, PeerTls, Port, Sources, TlsConfig, TlsError, server_builder};
+use super::{CertKeyPair, CertificateMaterial, PeerTls, Port, Sources, TlsConfig, TlsError, server_builder};
 
-/// Between looks at the files.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Interval for polling the files.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 const S3_ALPN: &[&str] = &["h2", "http/1.1"];
 const HTTP1_ALPN: &[&str] = &["http/1.1"];
@@ -29,29 +29,29 @@ const HTTP1_ALPN: &[&str] = &["http/1.1"];
 pub struct Tls {
     sources: Sources,
     server: Option<Server>,
-    peers: Option<Peers>,
+    peers: Option<PeerTlsState>,
 }
 
 struct Server {
-    pair: Pair,
+    pair: CertKeyPair,
     /// HTTP/2 and HTTP/1.1.
     s3: Arc<Acceptor>,
-    /// HTTP/1.1 alone: all that the admin API and the ops listener speak.
+    /// HTTP/1.1 only, for the admin API and the ops listener.
     http1: Arc<Acceptor>,
     tickets: Arc<dyn ProducesTickets>,
     not_after: AtomicI64,
 }
 
-struct Peers {
+struct PeerTlsState {
     tls: PeerTls,
     acceptor: Arc<Acceptor>,
     dialer: Arc<Dialer>,
     not_after: AtomicI64,
 }
 
-/// Until when a certificate in use is valid.
+/// The expiry of a certificate in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expiry {
+pub struct CertificateExpiry {
     /// `server` or `peers`.
     pub purpose: &'static str,
     /// Unix time, seconds.
@@ -63,7 +63,7 @@ impl Tls {
     pub fn load(config: &TlsConfig, sources: Sources) -> Result<Tls, TlsError> {
         let server = config.server.as_ref().map(|pair| {
             let tickets = Ticketer::new().map_err(|_| TlsError::BadKey(pair.key.clone()))?;
-            let material = Material::load(&sources, pair)?;
+            let material = CertificateMaterial::load(&sources, pair)?;
             let acceptor =
                 |alpn| Arc::new(Acceptor::new("clients", false, server_config(&sources, &material, &tickets, alpn)));
             let (s3, http1) = (acceptor(S3_ALPN), acceptor(HTTP1_ALPN));
@@ -71,11 +71,11 @@ impl Tls {
             Ok(Server { pair: pair.clone(), s3, http1, tickets, not_after })
         });
         let peers = config.peers.as_ref().map(|tls| {
-            let (material, roots) = (Material::load(&sources, &tls.pair)?, authorities(&sources, &tls.ca)?);
+            let (material, roots) = (CertificateMaterial::load(&sources, &tls.pair)?, authorities(&sources, &tls.ca)?);
             let acceptor = Acceptor::new("peers", true, peer_config(&sources, tls, &material)?);
             let dialer = Dialer::new(&sources.clock, roots, Some(&material));
             let not_after = AtomicI64::new(material.not_after);
-            Ok(Peers { tls: tls.clone(), acceptor: Arc::new(acceptor), dialer: Arc::new(dialer), not_after })
+            Ok(PeerTlsState { tls: tls.clone(), acceptor: Arc::new(acceptor), dialer: Arc::new(dialer), not_after })
         });
         Ok(Tls { server: server.transpose()?, peers: peers.transpose()?, sources })
     }
@@ -96,9 +96,12 @@ impl Tls {
         self.peers.as_ref().map(|peers| peers.dialer.clone())
     }
 
-    /// Until when the certificates in use are valid.
-    pub fn expiries(&self) -> Vec<Expiry> {
-        let of = |purpose, not_after: &AtomicI64| Expiry { purpose, not_after: not_after.load(Ordering::Relaxed) };
+    /// The expiry of each certificate in use.
+    pub fn expiries(&self) -> Vec<CertificateExpiry> {
+        let of = |purpose, not_after: &AtomicI64| CertificateExpiry {
+            purpose,
+            not_after: not_after.load(Ordering::Relaxed),
+        };
         let server = self.server.iter().map(|server| of("server", &server.not_after));
         server.chain(self.peers.iter().map(|peers| of("peers", &peers.not_after))).collect()
     }
@@ -107,20 +110,20 @@ impl Tls {
     pub fn metrics(&self) -> String {
         const NAME: &str = "holdfast_certificate_expiry_timestamp_seconds";
         let mut page = String::new();
-        for (at, Expiry { purpose, not_after }) in self.expiries().into_iter().enumerate() {
+        for (at, CertificateExpiry { purpose, not_after }) in self.expiries().into_iter().enumerate() {
             if at == 0 {
-                page += &format!("# HELP {NAME} Until when a certificate in use is valid.\n# TYPE {NAME} gauge\n");
+                page += &format!("# HELP {NAME} Expiry of a certificate in use, Unix time.\n# TYPE {NAME} gauge\n");
             }
             page += &format!("{NAME}{{purpose=\"{purpose}\"}} {not_after}\n");
         }
         page
     }
 
-    /// Takes over rotated files, for ever.
+    /// Reloads rotated files. Runs forever.
     pub async fn watch(&self) {
         let mut seen = (self.server_print(), self.peers_print());
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let now = (self.server_print(), self.peers_print());
             if now.0 != seen.0
                 && let Some(server) = &self.server
@@ -141,13 +144,15 @@ impl Tls {
     }
 
     fn peers_print(&self) -> Option<u64> {
-        self.peers.as_ref().map(|Peers { tls, .. }| print(&self.sources, &[&tls.pair.cert, &tls.pair.key, &tls.ca]))
+        self.peers
+            .as_ref()
+            .map(|PeerTlsState { tls, .. }| print(&self.sources, &[&tls.pair.cert, &tls.pair.key, &tls.ca]))
     }
 }
 
 impl Server {
     fn reload(&self, sources: &Sources) -> Result<i64, TlsError> {
-        let material = Material::load(sources, &self.pair)?;
+        let material = CertificateMaterial::load(sources, &self.pair)?;
         self.s3.replace(server_config(sources, &material, &self.tickets, S3_ALPN));
         self.http1.replace(server_config(sources, &material, &self.tickets, HTTP1_ALPN));
         self.not_after.store(material.not_after, Ordering::Relaxed);
@@ -155,9 +160,10 @@ impl Server {
     }
 }
 
-impl Peers {
+impl PeerTlsState {
     fn reload(&self, sources: &Sources) -> Result<i64, TlsError> {
-        let (material, roots) = (Material::load(sources, &self.tls.pair)?, authorities(sources, &self.tls.ca)?);
+        let (material, roots) =
+            (CertificateMaterial::load(sources, &self.tls.pair)?, authorities(sources, &self.tls.ca)?);
         self.acceptor.replace(peer_config(sources, &self.tls, &material)?);
         self.dialer.replace(client_config(&sources.clock, roots, Some(&material)));
         self.not_after.store(material.not_after, Ordering::Relaxed);
@@ -168,17 +174,17 @@ impl Peers {
 fn took_over(purpose: &'static str, result: Result<i64, TlsError>) {
     match result {
         Ok(not_after) => {
-            tracing::info!(purpose, valid_until = super::date(not_after), "took over rotated certificates")
+            tracing::info!(purpose, valid_until = super::date(not_after), "reloaded rotated certificates")
         }
         Err(error) => {
-            tracing::warn!(purpose, %error, "rotated certificates cannot be used: the old ones stay in use");
+            tracing::warn!(purpose, %error, "failed to load rotated certificates; keeping the old ones");
         }
     }
 }
 
 fn server_config(
     sources: &Sources,
-    material: &Material,
+    material: &CertificateMaterial,
     tickets: &Arc<dyn ProducesTickets>,
     alpn: &[&str],
 ) -> ServerConfig {
@@ -189,18 +195,18 @@ fn server_config(
     config
 }
 
-fn peer_config(sources: &Sources, tls: &PeerTls, material: &Material) -> Result<ServerConfig, TlsError> {
+fn peer_config(sources: &Sources, tls: &PeerTls, material: &CertificateMaterial) -> Result<ServerConfig, TlsError> {
     let verifier = PeerVerifier::new(authorities(sources, &tls.ca)?, &tls.ca)?;
     let resolver = Arc::new(SingleCertAndKey::from((*material.key).clone()));
     let builder = server_builder(&sources.clock).with_client_cert_verifier(Arc::new(verifier));
     let mut config = builder.with_cert_resolver(resolver);
-    // Whoever has lost the authority's trust does not come back on an old session.
+    // No session resumption: a peer that is no longer trusted must not reconnect with an old session.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)
 }
 
-/// Changes when any of the files does; a file that cannot be read has a print, too.
+/// A fingerprint that changes when any of the files changes or becomes unreadable.
 fn print(sources: &Sources, paths: &[&std::path::PathBuf]) -> u64 {
     let mut print = Xxh3::new();
     for path in paths {

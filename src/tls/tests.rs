@@ -1,4 +1,4 @@
-//! Handshakes over sockets: who gets through, and that rotated files are taken over without disturbing anybody.
+//! Handshakes over real sockets: which peers are accepted, and that reloading does not disturb open connections.
 
 use std::io;
 
@@ -30,14 +30,14 @@ impl Ca {
         self.dir.path().join(name)
     }
 
-    fn issue(&self, name: &str, host: &str, last_year: i32, usage: Vec<rcgen::ExtendedKeyUsagePurpose>) -> Pair {
+    fn issue(&self, name: &str, host: &str, last_year: i32, usage: Vec<rcgen::ExtendedKeyUsagePurpose>) -> CertKeyPair {
         let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
         params.extended_key_usages = usage;
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        let pair = Pair { cert: self.path(&format!("{name}.crt")), key: self.path(&format!("{name}.key")) };
+        let pair = CertKeyPair { cert: self.path(&format!("{name}.crt")), key: self.path(&format!("{name}.key")) };
         std::fs::write(&pair.cert, certificate.pem()).unwrap();
         std::fs::write(&pair.key, key.serialize_pem()).unwrap();
         pair
@@ -62,7 +62,7 @@ async fn listen(acceptor: Arc<Acceptor>) -> (TlsListener, String) {
     (TlsListener { inner, acceptor }, address)
 }
 
-/// Both sides say a word; what the dialling one heard.
+/// Exchanges one message each way, and returns what the client received.
 async fn talk(from: &Tls, listener: &TlsListener, address: &str) -> io::Result<String> {
     let net = TlsNet { inner: Arc::new(TcpNet), dialer: from.dialer().unwrap() };
     let serving = async {
@@ -124,17 +124,17 @@ async fn a_certificate_for_another_name_is_named() {
 fn bad_files_are_refused_in_one_line() {
     let ours = Ca::new();
     let (a, b) = (ours.issue("a", "a", 2100, Vec::new()), ours.issue("b", "b", 2100, Vec::new()));
-    let refusal = |pair: Pair| {
+    let refusal = |pair: CertKeyPair| {
         let config = TlsConfig { server: Some(pair), ..TlsConfig::default() };
         let text = Tls::load(&config, sources()).err().unwrap().to_string();
         assert!(!text.contains('\n'), "{text}");
         text
     };
-    assert!(refusal(Pair { key: b.key.clone(), ..a.clone() }).contains("is not the key of"));
+    assert!(refusal(CertKeyPair { key: b.key.clone(), ..a.clone() }).contains("is not the key of"));
     assert!(refusal(ours.issue("old", "a", 2021, Vec::new())).contains("expired on 2021-01-01 00:00:00 UTC"));
-    assert!(refusal(Pair { cert: a.key.clone(), ..a.clone() }).contains("no certificate"));
-    assert!(refusal(Pair { key: a.cert.clone(), ..a.clone() }).contains("no private key"));
-    assert!(refusal(Pair { key: ours.path("nowhere"), ..a.clone() }).contains("nowhere"));
+    assert!(refusal(CertKeyPair { cert: a.key.clone(), ..a.clone() }).contains("no certificate"));
+    assert!(refusal(CertKeyPair { key: a.cert.clone(), ..a.clone() }).contains("no private key"));
+    assert!(refusal(CertKeyPair { key: ours.path("nowhere"), ..a.clone() }).contains("nowhere"));
     let early = Sources { clock: Arc::new(Stopped), ..sources() };
     let config = TlsConfig { server: Some(a), ..TlsConfig::default() };
     assert!(Tls::load(&config, early).err().unwrap().to_string().contains("clock"));
@@ -193,7 +193,7 @@ async fn rotated_files_are_taken_over_and_open_connections_go_on() {
         tokio::time::sleep(LOOKS).await;
         let (second, ..) = presented(&listener, &address, &ours).await;
         assert_ne!(second, first, "the new certificate is shown");
-        assert_eq!(tls.expiries(), [reload::Expiry { purpose: "server", not_after: 3_786_912_000 }]);
+        assert_eq!(tls.expiries(), [reload::CertificateExpiry { purpose: "server", not_after: 3_786_912_000 }]);
         near.write_all(b"y").await.unwrap();
         assert_eq!(far.read_u8().await.unwrap(), b'y', "the old connection goes on");
     };
@@ -223,11 +223,11 @@ fn a_chain_is_shown_in_its_order_whatever_order_the_file_has() {
     let own_pem = own.signed_by(&own_key, &middle).unwrap().pem();
 
     let dir = tempfile::tempdir().unwrap();
-    let pair = Pair { cert: dir.path().join("chain.pem"), key: dir.path().join("own.key") };
+    let pair = CertKeyPair { cert: dir.path().join("chain.pem"), key: dir.path().join("own.key") };
     std::fs::write(&pair.key, own_key.serialize_pem()).unwrap();
     let load = |parts: [&String; 3]| {
         std::fs::write(&pair.cert, format!("\u{feff}{}{}{}", parts[0], parts[1], parts[2])).unwrap();
-        Material::load(&sources(), &pair).unwrap().key.cert.clone()
+        CertificateMaterial::load(&sources(), &pair).unwrap().key.cert.clone()
     };
     let right = load([&own_pem, &middle_pem, &root_pem]);
     assert_eq!(right.len(), 3);

@@ -1,4 +1,4 @@
-//! Whom a process believes.
+//! Trusted certificate authorities (CAs).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use super::material::{TlsError, certificates};
 use super::{Sources, provider};
 
-/// The authorities of a PEM file.
+/// Loads a CA bundle from a PEM file.
 pub fn authorities(sources: &Sources, path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(sources, path)? {
@@ -23,11 +23,11 @@ pub fn authorities(sources: &Sources, path: &Path) -> Result<Arc<RootCertStore>,
     Ok(Arc::new(roots))
 }
 
-/// Where distributions keep the authorities that programs believe: Debian, Red Hat, and openSUSE.
+/// Paths of the system CA bundle on Debian, Red Hat and openSUSE.
 const SYSTEM: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"];
 
-/// The system's authorities; `None` where it has none. Those that cannot be read are left out.
+/// Loads the system CA bundle, skipping unparsable certificates; `None` if there is none.
 pub fn system_authorities(sources: &Sources) -> Option<Arc<RootCertStore>> {
     let found = SYSTEM.iter().find_map(|path| certificates(sources, Path::new(path)).ok())?;
     let mut roots = RootCertStore::empty();
@@ -35,9 +35,9 @@ pub fn system_authorities(sources: &Sources) -> Option<Arc<RootCertStore>> {
     (good > 0).then(|| Arc::new(roots))
 }
 
-/// Believes peers whose certificate the authorities have signed. Authorities that issue for services (OpenShift's
-/// service CA) mark their certificates for servers only; a node dials with the certificate that it serves with, so such
-/// a mark is good enough: that it is a node, and of this cluster, the proof of the secret shows.
+/// Accepts peers whose certificate is signed by a trusted CA. Some CAs, such as OpenShift's service CA, issue
+/// certificates for server use only. A node uses the same certificate as client and server, so these are accepted too;
+/// the cluster secret proves that the peer belongs to this cluster.
 #[derive(Debug)]
 pub struct PeerVerifier {
     clients: Arc<dyn ClientCertVerifier>,
@@ -46,7 +46,6 @@ pub struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    /// Over authorities.
     pub fn new(roots: Arc<RootCertStore>, path: &Path) -> Result<Self, TlsError> {
         let provider = provider();
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())

@@ -29,7 +29,7 @@ class Single:
         with container(f"{self.project}-dev", "--publish", "127.0.0.1:19010:9000", IMAGE, "dev") as name:
             until("dev is ready", lambda: "Copy and paste" in docker("logs", name))
             said = docker("logs", name)
-            assert len(re.findall("data goes with the container", said)) == 1, said
+            assert len(re.findall("data is deleted with the container", said)) == 1, said
             pasted = said.split("Copy and paste:\n\n")[1].split("\n\n")[0].replace(":9000", ":19010")
             # One of the commands is kept where AWS's tools look for their settings.
             answered = run("bash", "-euc", pasted, env={"AWS_CONFIG_FILE": str(self.directory / "aws.config")})
@@ -54,7 +54,7 @@ class Single:
         finally:
             run(*as_root, "rm", "-r", str(data))
         said = docker("run", "--rm", *hardened, IMAGE, "dev", fails=True)
-        assert "there is no volume" in said and "-v holdfast:/data" in said, said
+        assert "no volume is mounted" in said and "-v holdfast:/data" in said, said
 
     def full(self):
         """A container with a full volume refuses writes, and says why."""

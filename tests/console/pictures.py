@@ -88,7 +88,7 @@ def everything(world, page, request):
     page.reload()
     settle(page)
     failing = re.compile(r"/(s3\?|v1/|buckets$|activity($|\?))")
-    page.route(failing, lambda route: route.fulfill(status=503, json={"error": "the cluster does not answer now: try again"}))
+    page.route(failing, lambda route: route.fulfill(status=503, json={"error": "the cluster is temporarily unavailable; try again"}))
     tour("error", places)
     named(page, "button", "Sign out").click()
     page.get_by_label("Secret key").wait_for()

@@ -35,7 +35,7 @@ def a_wrong_secret_is_refused(world):
     page = world.blank()
     page.goto(world.given.console)
     sign_in(page, {**KEYS, "aws_secret_access_key": "wrong"})
-    expect(page.get_by_role("alert")).to_contain_text("do not belong together")
+    expect(page.get_by_role("alert")).to_contain_text("secret key is incorrect")
     sign_in(page, KEYS)
     expect(named(page, "heading", "Buckets")).to_be_visible()
     page.reload()
@@ -51,7 +51,7 @@ def older_trust_policies_let_nobody_in_and_the_one_shown_does(world):
     role(root, "programs", policy(trusts("*"), *(trusts({"Federated": name}, condition) for condition in loose)))
     visit(world, page, sub="17", preferred_username="ann")
     role(root, "anns", named(page, "dialog", "No role lets ann in").locator("pre").text_content())
-    for claims, why in [({"nonce": "another"}, "another sign-in"), ({"aud": "sts.amazonaws.com"}, "another audience")]:
+    for claims, why in [({"nonce": "another"}, "a different sign-in"), ({"aud": "sts.amazonaws.com"}, "a different audience")]:
         visit(world, page, sub="17", **claims)
         expect(page.get_by_role("alert")).to_contain_text(why)
     page.goto(f"{world.given.console}/?code=unasked&state=unasked")

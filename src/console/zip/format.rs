@@ -1,4 +1,4 @@
-//! The bytes of a zip archive that is written once, front to back: uncompressed, Zip64 throughout. Pure.
+//! Encodes a streamed zip archive: uncompressed and always Zip64. Does no I/O.
 //!
 //! ```text
 //! (local header, content, data descriptor)…  central header…  Zip64 end  Zip64 locator  end
@@ -16,10 +16,10 @@ const MADE_ON_UNIX: u16 = (3 << 8) | VERSION;
 const FLAGS: u16 = (1 << 3) | (1 << 11);
 const STORED: u16 = 0;
 const ZIP64_EXTRA: u16 = 1;
-/// In place of a number that stands in a Zip64 field.
-const ELSEWHERE: u32 = u32::MAX;
+/// Placeholder for a value that is stored in a Zip64 field.
+const ZIP64_MARKER: u32 = u32::MAX;
 
-/// An archive under way.
+/// An archive being written.
 #[derive(Default)]
 pub struct Archive {
     offset: u64,
@@ -27,8 +27,8 @@ pub struct Archive {
     directory: Vec<u8>,
 }
 
-/// An entry under way.
-pub struct Entry {
+/// An entry being written.
+pub struct ZipEntry {
     name: String,
     modified: u32,
     offset: u64,
@@ -36,8 +36,8 @@ pub struct Entry {
     crc: Digest,
 }
 
-impl Entry {
-    /// Counts content that goes out.
+impl ZipEntry {
+    /// Adds content to the size and checksum.
     pub fn update(&mut self, content: &[u8]) {
         self.size += content.len() as u64;
         self.crc.update(content);
@@ -55,8 +55,8 @@ impl Entry {
         out.put_u16_le(STORED);
         out.put_u32_le(self.modified);
         out.put_u32_le(crc);
-        out.put_u32_le(ELSEWHERE);
-        out.put_u32_le(ELSEWHERE);
+        out.put_u32_le(ZIP64_MARKER);
+        out.put_u32_le(ZIP64_MARKER);
         out.put_u16_le(self.name.len() as u16);
         out.put_u16_le(4 + size_of_val(zip64) as u16);
     }
@@ -70,10 +70,10 @@ impl Entry {
 }
 
 impl Archive {
-    /// Begins an entry, whose name is shorter than 64 KiB; what stands before its content.
-    pub fn begin(&mut self, name: String, modified: OffsetDateTime) -> (Entry, Bytes) {
+    /// Begins an entry and returns its local header. The name must be shorter than 64 KiB.
+    pub fn begin(&mut self, name: String, modified: OffsetDateTime) -> (ZipEntry, Bytes) {
         let crc = Digest::new(CrcAlgorithm::Crc32IsoHdlc);
-        let entry = Entry { name, modified: dos_time(modified), offset: self.offset, size: 0, crc };
+        let entry = ZipEntry { name, modified: dos_time(modified), offset: self.offset, size: 0, crc };
         let mut out = b"PK\x03\x04".to_vec();
         entry.describe(&mut out, 0, &[0, 0]);
         entry.name_and_extra(&mut out, &[0, 0]);
@@ -81,8 +81,8 @@ impl Archive {
         (entry, out.into())
     }
 
-    /// What stands behind its content.
-    pub fn end(&mut self, entry: Entry) -> Bytes {
+    /// Ends an entry and returns its data descriptor.
+    pub fn end(&mut self, entry: ZipEntry) -> Bytes {
         let (crc, zip64) = (entry.crc.finalize() as u32, [entry.size, entry.size, entry.offset]);
         let mode: u32 = if entry.name.ends_with('/') { 0o040_755 } else { 0o100_644 };
         let central = &mut self.directory;
@@ -91,7 +91,7 @@ impl Archive {
         entry.describe(central, crc, &zip64);
         central.put_bytes(0, 6); // No comment, the first disk, no internal attributes.
         central.put_u32_le(mode << 16);
-        central.put_u32_le(ELSEWHERE);
+        central.put_u32_le(ZIP64_MARKER);
         entry.name_and_extra(central, &zip64);
 
         let mut out = b"PK\x07\x08".to_vec();
@@ -103,12 +103,12 @@ impl Archive {
         out.into()
     }
 
-    /// Bytes that are held until the end.
+    /// Size of the central directory, which stays in memory until the end.
     pub fn held(&self) -> usize {
         self.directory.len()
     }
 
-    /// What stands behind the last entry.
+    /// Returns the central directory and the end records.
     pub fn finish(self) -> Bytes {
         let Self { offset, entries, directory: mut out } = self;
         let size = out.len() as u64;
@@ -126,7 +126,7 @@ impl Archive {
 
         out.put_slice(b"PK\x05\x06");
         out.put_bytes(0, 4);
-        out.put_bytes(0xFF, 12); // Counts, size and offset stand above.
+        out.put_bytes(0xFF, 12); // Counts, size and offset are in the Zip64 record.
         out.put_u16_le(0);
         out.into()
     }

@@ -1,9 +1,9 @@
-//! A folder as a zip, streamed one object after the other. If a read breaks off, so does the connection: nobody takes half for
-//! the whole.
+//! Streams a folder as a zip archive, one object at a time. If a read fails midway, the connection is aborted so that a
+//! partial archive cannot be mistaken for a complete one.
 //!
 //! ```text
 //! NAME/…             the folder
-//! NAME-renamed/…     objects whose keys are no safe paths, like `a/../b`
+//! NAME-renamed/…     objects whose keys are not safe paths, like `a/../b`
 //! NAME-PROBLEMS.txt  last, if there are any: what could not be read, and what was renamed
 //! ```
 
@@ -13,43 +13,48 @@ mod source;
 use std::error::Error;
 
 use bytes::Bytes;
-use holdfast_gateway::http::Answer;
+use holdfast_gateway::http::FrontendBody;
 use http::{HeaderValue, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use time::OffsetDateTime;
 
-use self::format::{Archive, Entry};
-use self::source::Page;
-pub use self::source::Source;
-use super::reply::Refused;
+use self::format::{Archive, ZipEntry};
+use self::source::FolderPage;
+pub use self::source::ZipSource;
+use super::reply::ConsoleError;
 use super::ticket::{attachment, file_name, is_hidden};
 
-/// The most that one download holds in memory, bytes: the names of some 250,000 objects.
+/// Memory limit of one download, in bytes: enough for the names of about 250,000 objects.
 const HELD_MAX: usize = 32 << 20;
 
-type Broken = Box<dyn Error + Send + Sync>;
+type ZipError = Box<dyn Error + Send + Sync>;
 
 struct Zip {
-    source: Source,
+    source: ZipSource,
     prefix: String,
     name: String,
     now: OffsetDateTime,
-    page: Page,
+    page: FolderPage,
     archive: Archive,
-    reading: Option<Reading>,
+    reading: Option<OpenZipEntry>,
     renamed: usize,
     problems: String,
 }
 
-struct Reading {
-    entry: Entry,
-    body: Answer,
+struct OpenZipEntry {
+    entry: ZipEntry,
+    body: FrontendBody,
     size: Option<u64>,
 }
 
-/// Everything below `prefix`. Who may not list it is refused before the first byte.
-pub async fn answer(source: Source, bucket: &str, prefix: String, now_ms: u64) -> Result<Response<Answer>, Refused> {
+/// Streams all objects under `prefix`. A user who may not list it gets an error before the first byte.
+pub async fn answer(
+    source: ZipSource,
+    bucket: &str,
+    prefix: String,
+    now_ms: u64,
+) -> Result<Response<FrontendBody>, ConsoleError> {
     let page = source.list(&prefix, None).await?;
     // A colon would name a drive.
     let name = Some(file_name(&format!("{bucket}/{prefix}")).replace(':', "-")).filter(|name| is_safe(name));
@@ -59,7 +64,7 @@ pub async fn answer(source: Source, bucket: &str, prefix: String, now_ms: u64) -
     let (archive, problems) = Default::default();
     let zip = Zip { source, prefix, name, now, page, archive, reading: None, renamed: 0, problems };
     let frames = futures::stream::try_unfold(Some(zip), |zip| async move {
-        let Some(mut zip) = zip else { return Ok::<_, Broken>(None) };
+        let Some(mut zip) = zip else { return Ok::<_, ZipError>(None) };
         Ok(Some(match zip.next().await? {
             Some(bytes) => (Frame::data(bytes), Some(zip)),
             None => (Frame::data(zip.finish()), None),
@@ -72,8 +77,8 @@ pub async fn answer(source: Source, bucket: &str, prefix: String, now_ms: u64) -
 }
 
 impl Zip {
-    /// The next bytes; `None`: every object has gone out.
-    async fn next(&mut self) -> Result<Option<Bytes>, Broken> {
+    /// The next chunk; `None` once all objects have been sent.
+    async fn next(&mut self) -> Result<Option<Bytes>, ZipError> {
         let Some(mut reading) = self.reading.take() else { return Ok(self.open().await.map_err(|refused| refused.1)?) };
         match reading.body.frame().await {
             Some(frame) => {
@@ -82,13 +87,15 @@ impl Zip {
                 self.reading = Some(reading);
                 Ok(Some(content))
             }
-            None if reading.size.is_some_and(|size| size != reading.entry.size()) => Err("an object broke off".into()),
+            None if reading.size.is_some_and(|size| size != reading.entry.size()) => {
+                Err("an object ended before its declared length".into())
+            }
             None => Ok(Some(self.archive.end(reading.entry))),
         }
     }
 
     /// Begins the next object that can be read.
-    async fn open(&mut self) -> Result<Option<Bytes>, Refused> {
+    async fn open(&mut self) -> Result<Option<Bytes>, ConsoleError> {
         loop {
             let Some((key, modified)) = self.page.objects.pop_front() else {
                 let Some(token) = self.page.next.take() else { return Ok(None) };
@@ -96,7 +103,8 @@ impl Zip {
                 continue;
             };
             if self.archive.held() + self.problems.len() > HELD_MAX {
-                self.problems += &format!("{key:?} and all behind it are missing: too many objects for one archive\n");
+                self.problems +=
+                    &format!("{key:?} and all later objects are missing: too many objects for one archive\n");
                 return Ok(None);
             }
             let (head, body) = self.source.read(&key).await?.into_parts();
@@ -107,7 +115,7 @@ impl Zip {
             let size = head.headers.get(header::CONTENT_LENGTH).and_then(|size| size.to_str().ok()?.parse().ok());
             let path = self.path(&key, size);
             let (entry, before) = self.archive.begin(path, modified);
-            self.reading = Some(Reading { entry, body, size });
+            self.reading = Some(OpenZipEntry { entry, body, size });
             return Ok(Some(before));
         }
     }
@@ -120,7 +128,7 @@ impl Zip {
         }
         self.renamed += 1;
         let path = format!("{}-renamed/{}-{}", self.name, self.renamed, file_name(key));
-        self.problems += &format!("{key:?} is no safe path: it is saved as {path}\n");
+        self.problems += &format!("{key:?} is not a safe path and was saved as {path}\n");
         path
     }
 
@@ -134,7 +142,7 @@ impl Zip {
     }
 }
 
-/// Whether a part of a path leads downwards and reads as it is written. Windows drops dots and spaces at the end.
+/// Whether a path segment stays inside the folder and has no hidden characters. Windows drops trailing dots and spaces.
 fn is_safe(part: &str) -> bool {
     !part.trim_end_matches(['.', ' ']).is_empty() && !part.contains(is_hidden)
 }

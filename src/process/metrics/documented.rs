@@ -1,4 +1,5 @@
-//! docs/metrics.md, the dashboard and the alerts are held to what is exported, and the runbooks to the alerts.
+//! Checks docs/metrics.md, the dashboard and the alerts against the exported metrics, and the runbooks against the
+//! alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,13 +14,13 @@ const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 const ALERTS: &str = include_str!("../../../observability/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../observability/dashboard.json");
 
-/// What only a process with TLS exports; `tests/tests/e2e/tls.rs` reads it there.
+/// Exported only by a process with TLS; `tests/tests/e2e/tls.rs` covers it.
 const CERTIFICATES: &str = "holdfast_certificate_expiry_timestamp_seconds";
 
 /// Type and help of every family, by name.
 fn exported() -> BTreeMap<String, (String, String)> {
     let pages = [
-        page("0", Some(Process::default()), Some(&Status::of(&healthy()))),
+        page("0", Some(ProcessStats::default()), Some(&ClusterStatus::of(&healthy()))),
         nodes(&[]),
         router(&RouterMetrics::default()),
         cache(&[]),

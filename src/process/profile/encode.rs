@@ -1,31 +1,30 @@
-//! A profile in pprof's form (`profile.proto` of github.com/google/pprof), by hand: the few fields that are used.
+//! Encodes the pprof format (`profile.proto` of github.com/google/pprof) by hand, with only the fields that are used.
 //!
 //! ```text
-//! profile    1 kind of value … · 2 sample … · 4 location … · 5 function … · 6 text … · 7 frames to drop · 10 duration (ns)
-//!            11 kind of period · 12 period
+//! profile    1 kind of value … · 2 sample … · 4 location … · 5 function … · 6 text … · 7 frames to drop
+//!            10 duration (ns) · 11 kind of period · 12 period
 //! kind       1 what · 2 unit                        (numbers of texts; text 0 is empty)
 //! sample     1 location, leaf first … · 2 value …   (packed)
 //! location   1 id · 3 address · 4 line, innermost first (1 function, 2 line) …
-//! function   1 id · 2 name · 4 file                (3, the linker's name, is left out: where both are alike, names are cut as C++'s)
+//! function   1 id · 2 name · 4 file                (no 3, the linker name: if it equals 2, names are cut as in C++)
 //! ```
 
 use std::collections::BTreeMap;
 
 use crate::process::protobuf::{bytes, message, packed, varint_field};
 
-/// A place in a program.
+/// A stack frame.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Frame {
-    /// The function.
+pub struct StackFrame {
     pub function: String,
-    /// Its file; empty: not known.
+    /// Empty if unknown.
     pub file: String,
-    /// The line; 0: not known.
+    /// 0 if unknown.
     pub line: u32,
 }
 
 /// What a value counts, and in which unit.
-pub type Kind = (&'static str, &'static str);
+pub type SampleType = (&'static str, &'static str);
 
 /// A profile under construction.
 #[derive(Debug)]
@@ -33,14 +32,14 @@ pub struct Profile {
     texts: BTreeMap<String, u64>,
     ordered: Vec<String>,
     functions: BTreeMap<(String, String), u64>,
-    locations: BTreeMap<Vec<Frame>, u64>,
+    locations: BTreeMap<Vec<StackFrame>, u64>,
     samples: Vec<u8>,
     described: Vec<u8>,
 }
 
 impl Profile {
-    /// Without samples; each sample has a value of each kind, and there is one per `period`.
-    pub fn new(kinds: &[Kind], period: (Kind, u64), duration_ns: u64) -> Self {
+    /// Creates an empty profile. Each sample has one value of each kind, and one sample is taken per `period`.
+    pub fn new(kinds: &[SampleType], period: (SampleType, u64), duration_ns: u64) -> Self {
         let mut profile = Self {
             texts: BTreeMap::new(),
             ordered: Vec::new(),
@@ -72,7 +71,7 @@ impl Profile {
         number
     }
 
-    fn kind(&mut self, (what, unit): Kind) -> Vec<u8> {
+    fn kind(&mut self, (what, unit): SampleType) -> Vec<u8> {
         let (what, unit) = (self.text(what), self.text(unit));
         message(|out| {
             varint_field(out, 1, what);
@@ -88,8 +87,8 @@ impl Profile {
         self
     }
 
-    /// Adds a sample: the places of its stack, leaf first, each with what was inlined there, innermost first.
-    pub fn add(&mut self, stack: Vec<Vec<Frame>>, values: &[u64]) {
+    /// Adds a sample. The stack is leaf first, and each location lists its inlined frames, innermost first.
+    pub fn add(&mut self, stack: Vec<Vec<StackFrame>>, values: &[u64]) {
         let ids: Vec<u64> = stack
             .into_iter()
             .map(|place| {
@@ -104,14 +103,13 @@ impl Profile {
         bytes(&mut self.samples, 2, &sample);
     }
 
-    /// The bytes.
     pub fn finish(mut self) -> Vec<u8> {
         let mut out = std::mem::take(&mut self.described);
         out.append(&mut self.samples);
         for (place, id) in std::mem::take(&mut self.locations) {
             let lines: Vec<(u64, u32)> = place
                 .into_iter()
-                .map(|Frame { function, file, line }| {
+                .map(|StackFrame { function, file, line }| {
                     let next = self.functions.len() as u64 + 1;
                     (*self.functions.entry((function, file)).or_insert(next), line)
                 })
@@ -152,7 +150,7 @@ mod tests {
     #[test]
     fn a_profile_is_these_bytes() {
         let mut profile = Profile::new(&[("a", "b")], (("c", "b"), 9), 7).without("d");
-        let frame = Frame { function: "f".to_owned(), file: "g".to_owned(), line: 3 };
+        let frame = StackFrame { function: "f".to_owned(), file: "g".to_owned(), line: 3 };
         profile.add(vec![vec![frame.clone()]], &[5]);
         profile.add(vec![vec![frame]], &[6]);
         let expected: &[&[u8]] = &[

@@ -1,6 +1,5 @@
-//! Who holds the memory that is in use: jemalloc remembers the stack of an allocation every 512 KiB or so. Whether it does is
-//! decided before `main`: a process that is to serve profiles starts itself anew with the setting, so that one that is not
-//! pays nothing.
+//! Heap profiles: jemalloc records the stack of one allocation about every 512 KiB. Sampling must be enabled before
+//! `main`, so a process that serves profiles re-executes itself with the setting, and other processes pay nothing.
 
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char, c_void};
@@ -11,35 +10,31 @@ use std::process::Command;
 
 use rustix::fs::MemfdFlags;
 
-use super::encode::{Frame, Profile};
+use super::encode::{Profile, StackFrame};
 
 /// The variable that jemalloc reads.
 const VARIABLE: &str = "_RJEM_MALLOC_CONF";
 const SETTING: &str = "prof:true,prof_active:true,lg_prof_sample:19";
-/// Functions of the allocator: who called it is of interest.
+/// The allocator's own functions, which are hidden so that their callers show.
 const ALLOCATOR: &str = ".*tikv_jemallocator::Jemalloc.*|.*__(rust|rg|rdl)_(re)?alloc.*|_rjem_.*|prof_backtrace_impl";
-/// A dump that is longer is not believed, bytes.
+/// Maximum size of a dump that is read, in bytes.
 const DUMP_MAX: u64 = 256 << 20;
 
 /// Why there is no heap profile.
 #[derive(Debug, thiserror::Error)]
-pub enum NoHeap {
-    /// The allocator does not sample.
-    #[error("the allocator does not sample: it was told to do otherwise by _RJEM_MALLOC_CONF")]
+pub enum HeapProfileError {
+    #[error("heap sampling is disabled by _RJEM_MALLOC_CONF")]
     Off,
-    /// It could not write its dump.
-    #[error("the allocator cannot dump: error {0}")]
+    #[error("the allocator failed to write a heap dump: error {0}")]
     Dump(i32),
-    /// The dump could not be read.
-    #[error("the dump cannot be read: {0}")]
+    #[error("failed to read the heap dump: {0}")]
     Read(#[from] io::Error),
-    /// It is in another form.
-    #[error("the dump is in another form than jemalloc's heap_v2")]
+    #[error("the heap dump is not in jemalloc's heap_v2 format")]
     Form,
 }
 
-/// Sees to it that allocations are sampled: returns at once if they are, and otherwise becomes the same program with
-/// the same arguments, whose allocator is told to. Nothing may have been started yet.
+/// Ensures that allocations are sampled. Returns immediately if the allocator is already configured; otherwise
+/// re-executes the program with the same arguments and sampling enabled. Call it before starting anything else.
 pub fn prepare() -> io::Result<()> {
     if std::env::var_os(VARIABLE).is_some() {
         return Ok(());
@@ -52,10 +47,9 @@ pub fn prepare() -> io::Result<()> {
     Err(again.args(arguments).env(VARIABLE, SETTING).exec())
 }
 
-/// The profile of now.
-pub fn profile() -> Result<Vec<u8>, NoHeap> {
+pub fn profile() -> Result<Vec<u8>, HeapProfileError> {
     if !read::<bool>(c"opt.prof").unwrap_or(false) {
-        return Err(NoHeap::Off);
+        return Err(HeapProfileError::Off);
     }
     encode(&dump()?)
 }
@@ -71,8 +65,8 @@ fn read<T: Copy + Default>(name: &CStr) -> Result<T, i32> {
     if code == 0 { Ok(value) } else { Err(code) }
 }
 
-/// jemalloc's own dump, by way of a file in memory: the root file system may be read-only.
-fn dump() -> Result<String, NoHeap> {
+/// Gets jemalloc's dump through an in-memory file, because the root file system may be read-only.
+fn dump() -> Result<String, HeapProfileError> {
     let file = rustix::fs::memfd_create("holdfast-heap", MemfdFlags::CLOEXEC).map_err(io::Error::from)?;
     let path = CString::new(format!("/proc/self/fd/{}", file.as_raw_fd())).map_err(io::Error::from)?;
     let mut name: *const c_char = path.as_ptr();
@@ -88,7 +82,7 @@ fn dump() -> Result<String, NoHeap> {
         )
     };
     if code != 0 {
-        return Err(NoHeap::Dump(code));
+        return Err(HeapProfileError::Dump(code));
     }
     let len = rustix::fs::fstat(&file).map_err(io::Error::from)?.st_size as u64;
     let mut bytes = vec![0; len.min(DUMP_MAX) as usize];
@@ -100,33 +94,34 @@ fn dump() -> Result<String, NoHeap> {
         }
     }
     bytes.truncate(at);
-    String::from_utf8(bytes).map_err(|_| NoHeap::Form)
+    String::from_utf8(bytes).map_err(|_| HeapProfileError::Form)
 }
 
 /// `heap_v2/INTERVAL`, then per stack `@ ADDRESS…` and a line `  t*: OBJECTS: BYTES [ALL OBJECTS: ALL BYTES]`.
-fn encode(dump: &str) -> Result<Vec<u8>, NoHeap> {
+fn encode(dump: &str) -> Result<Vec<u8>, HeapProfileError> {
     let mut lines = dump.lines();
     let interval: u64 = lines
         .next()
         .and_then(|line| line.strip_prefix("heap_v2/"))
         .and_then(|text| text.parse().ok())
-        .ok_or(NoHeap::Form)?;
+        .ok_or(HeapProfileError::Form)?;
     let kinds = [("inuse_objects", "count"), ("inuse_space", "bytes")];
     let mut profile = Profile::new(&kinds, (("space", "bytes"), interval), 0).without(ALLOCATOR);
-    let mut known: BTreeMap<usize, Vec<Frame>> = BTreeMap::new();
+    let mut known: BTreeMap<usize, Vec<StackFrame>> = BTreeMap::new();
     let mut stack: Option<Vec<usize>> = None;
     for line in lines {
         if line.starts_with("MAPPED_LIBRARIES") {
             break;
         }
         if let Some(addresses) = line.strip_prefix('@') {
-            let address =
-                |text: &str| usize::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| NoHeap::Form);
+            let address = |text: &str| {
+                usize::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| HeapProfileError::Form)
+            };
             stack = Some(addresses.split_whitespace().map(address).collect::<Result<_, _>>()?);
         } else if let Some(counts) = line.trim_start().strip_prefix("t*:")
             && let Some(addresses) = stack.take()
         {
-            let (objects, bytes) = counts_of(counts).ok_or(NoHeap::Form)?;
+            let (objects, bytes) = counts_of(counts).ok_or(HeapProfileError::Form)?;
             let place = |address: &usize| known.entry(*address).or_insert_with(|| resolve(*address)).clone();
             let places: Vec<_> = addresses.iter().map(place).collect();
             let (objects, bytes) = scaled(objects, bytes, interval);
@@ -142,8 +137,8 @@ fn counts_of(text: &str) -> Option<(u64, u64)> {
     Some((objects.trim().parse().ok()?, bytes.trim().parse().ok()?))
 }
 
-/// What the samples stand for: an allocation of S bytes is sampled with the probability 1 - e^(-S / interval)
-/// (jemalloc's `prof_unbias`; the same as pprof does for its own heap samples).
+/// Scales samples to estimated totals: an allocation of S bytes is sampled with probability 1 - e^(-S / interval)
+/// (jemalloc's `prof_unbias`; pprof does the same for its own heap samples).
 fn scaled(objects: u64, bytes: u64, interval: u64) -> (u64, u64) {
     if objects == 0 || interval == 0 {
         return (objects, bytes);
@@ -154,18 +149,18 @@ fn scaled(objects: u64, bytes: u64, interval: u64) -> (u64, u64) {
 }
 
 /// The functions at a return address, innermost first.
-fn resolve(address: usize) -> Vec<Frame> {
+fn resolve(address: usize) -> Vec<StackFrame> {
     let mut frames = Vec::new();
-    // It looks at the byte before, where the call is.
+    // `resolve` looks up the preceding byte, which is in the call instruction.
     backtrace::resolve(std::ptr::without_provenance_mut(address), |symbol| {
-        frames.push(Frame {
+        frames.push(StackFrame {
             function: symbol.name().map_or_else(|| format!("{address:#x}"), |name| format!("{name:#}")),
             file: symbol.filename().map_or(String::new(), |file| file.display().to_string()),
             line: symbol.lineno().unwrap_or_default(),
         });
     });
     if frames.is_empty() {
-        frames.push(Frame { function: format!("{address:#x}"), ..Frame::default() });
+        frames.push(StackFrame { function: format!("{address:#x}"), ..StackFrame::default() });
     }
     frames
 }
@@ -185,7 +180,7 @@ mod tests {
         let holds = |text: &[u8]| profile.windows(text.len()).any(|window| window == text);
         assert!(holds(b"counts_of") && holds(b"inuse_space") && holds(b"0x1"));
         for bad in ["", "heap_v1/1", "heap_v2/x", "heap_v2/1\n@ 0xzz\n", "heap_v2/1\n@ 0x1\n t*: x: 1 [0: 0]"] {
-            assert!(matches!(encode(bad), Err(NoHeap::Form)), "{bad:?}");
+            assert!(matches!(encode(bad), Err(HeapProfileError::Form)), "{bad:?}");
         }
     }
 

@@ -1,10 +1,10 @@
-//! CPU and heap profiles of the running process, in the form that `go tool pprof` and Grafana read. Off unless configured, and
-//! then only for whoever has the admin token: names of functions and what they cost are nobody else's business, and
-//! making a profile costs something itself. One at a time, each bounded.
+//! CPU and heap profiles of the running process, in the format that `go tool pprof` and Grafana read. They are disabled
+//! by default and require the admin token, because they reveal internals and cost CPU. Only one profile is taken at a
+//! time, and its duration is limited.
 //!
 //! ```text
 //! GET /debug/pprof/profile?seconds=30   where CPU time goes during that time (1 to 60 seconds)
-//! GET /debug/pprof/heap                 who holds the memory that is in use, sampled every 512 KiB
+//! GET /debug/pprof/heap                 live allocations, sampled every 512 KiB
 //! ```
 
 mod cpu;
@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 
 use crate::admin::bearer;
 use crate::config::Secret;
-use crate::http::{Content, error};
+use crate::http::{HttpBody, error};
 
 #[cfg(not(feature = "jemalloc"))]
 use no_heap as heap;
@@ -31,7 +31,7 @@ pub use heap::prepare;
 const SECONDS: u64 = 30;
 const SECONDS_MAX: u64 = 60;
 
-/// Makes profiles for those who may have them.
+/// Serves profiles to clients that have the admin token.
 pub struct Profiles {
     token: Secret,
     turn: Semaphore,
@@ -39,33 +39,31 @@ pub struct Profiles {
 
 /// Why there is no profile.
 #[derive(Debug, thiserror::Error)]
-pub enum NoProfile {
-    /// The CPU's.
-    #[error("no CPU profile: {0}")]
+pub enum ProfileError {
+    #[error("CPU profiling failed: {0}")]
     Cpu(#[from] pprof::Error),
-    /// The heap's.
-    #[error("no heap profile: {0}")]
-    Heap(#[from] heap::NoHeap),
-    /// Its thread died.
-    #[error("no profile: {0}")]
+    #[error("heap profiling failed: {0}")]
+    Heap(#[from] heap::HeapProfileError),
+    /// The profiling thread panicked.
+    #[error("profiling failed: {0}")]
     Thread(#[from] tokio::task::JoinError),
 }
 
 impl Profiles {
-    /// For whoever has `token`.
     pub fn new(token: Secret) -> Self {
         Self { token, turn: Semaphore::new(1) }
     }
 
-    /// Answers a request under `/debug/pprof/`.
-    pub async fn answer(&self, uri: &Uri, headers: &HeaderMap) -> Response<Content> {
+    /// Handles a request under `/debug/pprof/`.
+    pub async fn answer(&self, uri: &Uri, headers: &HeaderMap) -> Response<HttpBody> {
         if !bearer(headers).is_some_and(|given| self.token.is(given)) {
-            let mut refusal = error(StatusCode::UNAUTHORIZED, "profiles need the admin token (HOLDFAST_ADMIN_TOKEN)");
+            let mut refusal =
+                error(StatusCode::UNAUTHORIZED, "profiles require the admin token (HOLDFAST_ADMIN_TOKEN)");
             refusal.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
             return refusal;
         }
         let Ok(_turn) = self.turn.try_acquire() else {
-            return error(StatusCode::TOO_MANY_REQUESTS, "a profile is being made already: one at a time");
+            return error(StatusCode::TOO_MANY_REQUESTS, "another profile is in progress; try again later");
         };
         let made = match uri.path() {
             "/debug/pprof/profile" => match seconds(uri) {
@@ -73,14 +71,14 @@ impl Profiles {
                 None => return error(StatusCode::BAD_REQUEST, "seconds: expected a whole number from 1 to 60"),
             },
             "/debug/pprof/heap" => match tokio::task::spawn_blocking(heap::profile).await {
-                Ok(made) => made.map_err(NoProfile::from),
+                Ok(made) => made.map_err(ProfileError::from),
                 Err(error) => Err(error.into()),
             },
-            _ => return error(StatusCode::NOT_FOUND, "there are /debug/pprof/profile and /debug/pprof/heap"),
+            _ => return error(StatusCode::NOT_FOUND, "not found; use /debug/pprof/profile or /debug/pprof/heap"),
         };
         match made {
             Ok(bytes) => {
-                let mut response = Response::new(Content::Whole(bytes.into()));
+                let mut response = Response::new(HttpBody::Whole(bytes.into()));
                 let kind = HeaderValue::from_static("application/octet-stream");
                 response.headers_mut().insert(header::CONTENT_TYPE, kind);
                 response

@@ -1,4 +1,4 @@
-//! Where spans come from: events of one target, which every part of the process tells when a span has ended.
+//! Collects spans from the events that components emit under one target when a span ends.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,27 +13,22 @@ use tracing_subscriber::layer::Context;
 /// A span that has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpanRecord {
-    /// The trace's id.
     pub trace: u128,
-    /// Its own id.
     pub span: u64,
-    /// Its parent's; 0: none.
+    /// ID of the parent span; 0 if there is none.
     pub parent: u64,
-    /// Its name.
     pub name: String,
-    /// Whether it answers; else it asks.
+    /// Whether this is a server span rather than a client span.
     pub server: bool,
     /// When it ended, Unix milliseconds.
     pub ended_ms: u64,
-    /// How long it took.
     pub micros: u64,
-    /// Whether it failed.
     pub failed: bool,
     /// The S3 request's id.
     pub request: Option<u64>,
-    /// The HTTP status of the answer.
+    /// The HTTP status of the response.
     pub status: Option<u64>,
-    /// The node that was asked.
+    /// The node that the request was sent to.
     pub node: Option<u64>,
 }
 
@@ -44,7 +39,7 @@ pub struct Spans {
 }
 
 impl Spans {
-    /// Puts them into `queue`, as long as there is room.
+    /// Sends spans to `queue`, and drops them when it is full.
     pub fn new(queue: mpsc::Sender<SpanRecord>, clock: Arc<dyn Clock>) -> Self {
         Self { queue, clock }
     }
@@ -54,7 +49,7 @@ impl<S: Subscriber> Layer<S> for Spans {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut record = SpanRecord { ended_ms: self.clock.unix_millis(), ..SpanRecord::default() };
         event.record(&mut record);
-        // A collector that does not keep up loses some: requests do not wait for it.
+        // Drop spans if the collector falls behind, so that requests never wait for it.
         let _ = self.queue.try_send(record);
     }
 }
@@ -97,7 +92,7 @@ impl Visit for SpanRecord {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::context::{Ended, RequestTag, SPANS, Side, Trace};
+    use holdfast_wire::context::{FinishedSpan, RequestTag, SPANS, SpanSide, Trace};
     use holdfast_wire::seam::SystemClock;
     use tracing_subscriber::filter::Targets;
     use tracing_subscriber::layer::SubscriberExt;
@@ -110,11 +105,11 @@ mod tests {
         let spans = Spans::new(sender, Arc::new(SystemClock));
         let only = Targets::new().with_target(SPANS, tracing::Level::INFO);
         let subscriber = tracing_subscriber::registry().with(spans.with_filter(only));
-        let ended = Ended {
+        let ended = FinishedSpan {
             own: Trace { id: 1 << 100, span: 2 },
             parent: 3,
             name: "GetObject",
-            side: Side::Server,
+            side: SpanSide::Server,
             began: tokio::time::Instant::now(),
             failed: true,
             request: Some(RequestTag(4)),

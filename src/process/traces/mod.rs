@@ -1,6 +1,6 @@
-//! Spans of traced requests on their way to a collector: OTLP over HTTP in protobuf, behind the standard `OTEL_…`
-//! variables. Off unless an endpoint is named. What a collector does not take in time is dropped, and counted in the
-//! log: nothing waits for it.
+//! Exports spans to an OpenTelemetry collector: OTLP over HTTP with protobuf, configured by the standard `OTEL_…`
+//! variables. Disabled unless an endpoint is set. Spans that the collector does not accept in time are dropped and
+//! counted in the log; requests never wait for it.
 
 mod layer;
 mod protobuf;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_wire::seam::Net;
-use holdfast_wire::transport::Complaints;
+use holdfast_wire::transport::LogThrottle;
 use http::{Request, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
@@ -20,28 +20,28 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub use layer::{SpanRecord, Spans};
-pub use settings::{Settings, settings};
+pub use settings::{OtlpSettings, settings};
 
-/// Of an answer of the collector's this much is read.
-const ANSWER_MAX: usize = 64 << 10;
-/// How long the last spans may take when the process stops.
-const FLUSH_WITHIN: Duration = Duration::from_secs(2);
+/// Maximum number of bytes read from the collector's response.
+const RESPONSE_MAX: usize = 64 << 10;
+/// Timeout for flushing the last spans at shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Sends spans. Its task.
+/// The task that sends spans to the collector.
 pub struct Exporter {
-    settings: Settings,
+    settings: OtlpSettings,
     queue: mpsc::Receiver<SpanRecord>,
-    complaints: Complaints,
+    complaints: LogThrottle,
 }
 
-/// The listening and the sending half.
-pub fn exporter(settings: Settings, clock: std::sync::Arc<dyn holdfast_wire::seam::Clock>) -> (Spans, Exporter) {
+/// Creates the layer that collects spans and the exporter that sends them.
+pub fn exporter(settings: OtlpSettings, clock: std::sync::Arc<dyn holdfast_wire::seam::Clock>) -> (Spans, Exporter) {
     let (sender, queue) = mpsc::channel(settings.queue);
-    (Spans::new(sender, clock), Exporter { settings, queue, complaints: Complaints::default() })
+    (Spans::new(sender, clock), Exporter { settings, queue, complaints: LogThrottle::default() })
 }
 
 impl Exporter {
-    /// Sends what comes until `stop`, then what is left.
+    /// Exports spans until `stop`, then flushes the rest.
     pub async fn run(mut self, net: std::sync::Arc<dyn Net>, stop: CancellationToken) {
         let mut batch = Vec::new();
         loop {
@@ -51,7 +51,7 @@ impl Exporter {
                 received = self.queue.recv_many(&mut batch, room) => received > 0,
             };
             if more && batch.len() < self.settings.batch {
-                // Others may come: one request is better than many.
+                // Wait for more spans to fill the batch.
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = sleep(self.settings.delay) => {}
@@ -63,12 +63,12 @@ impl Exporter {
                 batch.push(record);
             }
             if !batch.is_empty() {
-                let limit = if stop.is_cancelled() { FLUSH_WITHIN } else { self.settings.timeout };
+                let limit = if stop.is_cancelled() { FLUSH_TIMEOUT } else { self.settings.timeout };
                 let sent = timeout(limit, self.send(&*net, &batch)).await;
-                match sent.unwrap_or_else(|_| Err(format!("no answer within {limit:?}"))) {
+                match sent.unwrap_or_else(|_| Err(format!("no response within {limit:?}"))) {
                     Ok(()) => self.complaints.settle("collector"),
                     Err(why) if self.complaints.is_news("collector", &why) => {
-                        tracing::warn!(endpoint = %self.settings.url, spans = batch.len(), why, "spans are lost");
+                        tracing::warn!(endpoint = %self.settings.url, spans = batch.len(), why, "failed to export spans; dropping them");
                     }
                     Err(_) => {}
                 }
@@ -96,9 +96,9 @@ impl Exporter {
         let exchange = async {
             let answer = sender.send_request(request).await.map_err(|error| error.to_string())?;
             let status = answer.status();
-            // Read, so that the collector does not take it for an abort; what is in it helps nobody here.
-            Limited::new(answer.into_body(), ANSWER_MAX).collect().await.ok();
-            if status.is_success() { Ok(()) } else { Err(format!("the collector answers {status}")) }
+            // Drain the body so that the collector does not see an aborted request. Its content is not needed.
+            Limited::new(answer.into_body(), RESPONSE_MAX).collect().await.ok();
+            if status.is_success() { Ok(()) } else { Err(format!("the collector responded with {status}")) }
         };
         tokio::pin!(exchange);
         tokio::select! {

@@ -1,4 +1,4 @@
-//! The `OTEL_…` variables, as the OpenTelemetry specification has them. What is asked for and not there is refused by name.
+//! The `OTEL_…` variables of the OpenTelemetry specification. An unsupported value is an error that names the variable.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,45 +9,47 @@ use percent_encoding::percent_decode_str;
 
 /// How spans are exported.
 #[derive(Clone, Debug)]
-pub struct Settings {
-    /// Where to: scheme, host and path.
+pub struct OtlpSettings {
+    /// The collector's endpoint: scheme, host and path.
     pub url: Uri,
     /// `host:port`
     pub address: String,
     /// For the `Host` header.
     pub host: String,
-    /// Whether by TLS, and whom to believe then.
+    /// CA bundle for verifying the collector; `None` for plain HTTP.
     pub authority: Option<PathBuf>,
-    /// Sent along.
+    /// Additional request headers.
     pub headers: Vec<(HeaderName, HeaderValue)>,
-    /// What this process is.
+    /// Resource attributes that describe this process.
     pub resource: Vec<(String, String)>,
-    /// Which requests.
     pub sampling: Sampling,
-    /// For one export.
+    /// Timeout of one export.
     pub timeout: Duration,
-    /// Between two exports.
+    /// Delay between two exports.
     pub delay: Duration,
-    /// Spans that may wait.
+    /// Maximum number of queued spans.
     pub queue: usize,
-    /// Spans in one export.
+    /// Maximum number of spans in one export.
     pub batch: usize,
 }
 
-/// A variable that cannot be followed.
+/// An invalid or unsupported variable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name}: {found:?} {why}")]
-pub struct BadSetting {
+pub struct OtlpSettingError {
     name: &'static str,
     found: String,
     why: &'static str,
 }
 
-/// Reads variables.
 pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// What the environment says of a process named `instance` of this `version`; `None`: nothing is exported.
-pub fn settings(variables: Variables<'_>, instance: &str, version: &str) -> Result<Option<Settings>, BadSetting> {
+/// Reads the settings for the process `instance` of this `version`; `None` if export is disabled.
+pub fn settings(
+    variables: Variables<'_>,
+    instance: &str,
+    version: &str,
+) -> Result<Option<OtlpSettings>, OtlpSettingError> {
     let set = |name: &'static str| variables(name).filter(|value| !value.is_empty());
     let off = set("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let endpoint = match set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") {
@@ -64,7 +66,7 @@ pub fn settings(variables: Variables<'_>, instance: &str, version: &str) -> Resu
     let Some((name, endpoint)) = endpoint else { return Ok(None) };
     for name in ["OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"] {
         if let Some(protocol) = set(name).filter(|protocol| protocol != "http/protobuf") {
-            return Err(bad(name, &protocol, "is not spoken here: http/protobuf (port 4318 of most collectors) is"));
+            return Err(bad(name, &protocol, "is not supported; use http/protobuf (port 4318 on most collectors)"));
         }
     }
     let not_a_url = || bad(name, &endpoint, "is not http://HOST[:PORT] or https://…");
@@ -78,7 +80,11 @@ pub fn settings(variables: Variables<'_>, instance: &str, version: &str) -> Resu
     let address = if url.port().is_some() { host.clone() } else { format!("{host}:{port}") };
     let certificate = set("OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE").or_else(|| set("OTEL_EXPORTER_OTLP_CERTIFICATE"));
     if secure && certificate.is_none() {
-        return Err(bad(name, &endpoint, "needs OTEL_EXPORTER_OTLP_CERTIFICATE: the authority to believe, PEM"));
+        return Err(bad(
+            name,
+            &endpoint,
+            "requires OTEL_EXPORTER_OTLP_CERTIFICATE, a CA bundle (PEM) for the collector",
+        ));
     }
     let millis = |name: &'static str, default: u64| match set(name) {
         None => Ok(Duration::from_millis(default)),
@@ -112,11 +118,11 @@ pub fn settings(variables: Variables<'_>, instance: &str, version: &str) -> Resu
         None => pairs("OTEL_EXPORTER_OTLP_HEADERS", set("OTEL_EXPORTER_OTLP_HEADERS"))?,
     };
     let headers = headers.into_iter().map(|(key, value)| {
-        // A header may be a token: it is not shown.
-        let unfit = || bad("OTEL_EXPORTER_OTLP_HEADERS", &key, "is no header, or its value cannot stand in one");
+        // The value may be a token, so it is not shown.
+        let unfit = || bad("OTEL_EXPORTER_OTLP_HEADERS", &key, "is not a valid header name, or has an invalid value");
         Ok((HeaderName::try_from(&key).map_err(|_| unfit())?, HeaderValue::try_from(value).map_err(|_| unfit())?))
     });
-    Ok(Some(Settings {
+    Ok(Some(OtlpSettings {
         address,
         host,
         authority: certificate.filter(|_| secure).map(PathBuf::from),
@@ -131,11 +137,11 @@ pub fn settings(variables: Variables<'_>, instance: &str, version: &str) -> Resu
     }))
 }
 
-fn bad(name: &'static str, found: &str, why: &'static str) -> BadSetting {
-    BadSetting { name, found: found.to_owned(), why }
+fn bad(name: &'static str, found: &str, why: &'static str) -> OtlpSettingError {
+    OtlpSettingError { name, found: found.to_owned(), why }
 }
 
-fn sampling(sampler: Option<String>, argument: Option<String>) -> Result<Sampling, BadSetting> {
+fn sampling(sampler: Option<String>, argument: Option<String>) -> Result<Sampling, OtlpSettingError> {
     let ratio = || match &argument {
         None => Ok(1.0),
         Some(text) => match text.parse::<f64>() {
@@ -152,13 +158,13 @@ fn sampling(sampler: Option<String>, argument: Option<String>) -> Result<Samplin
         "always_on" => 1.0,
         "always_off" => 0.0,
         "traceidratio" => ratio()?,
-        _ => return Err(bad("OTEL_TRACES_SAMPLER", &name, "is no sampler that is known here")),
+        _ => return Err(bad("OTEL_TRACES_SAMPLER", &name, "is not a supported sampler")),
     };
     Ok(Sampling { ratio, by_parent })
 }
 
 /// `key=value,…`, percent-encoded.
-fn pairs(name: &'static str, text: Option<String>) -> Result<Vec<(String, String)>, BadSetting> {
+fn pairs(name: &'static str, text: Option<String>) -> Result<Vec<(String, String)>, OtlpSettingError> {
     let text = text.unwrap_or_default();
     let decoded = |part: &str| percent_decode_str(part.trim()).decode_utf8_lossy().into_owned();
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
@@ -176,7 +182,7 @@ mod tests {
 
     use super::*;
 
-    fn of(pairs: &[(&str, &str)]) -> Result<Option<Settings>, BadSetting> {
+    fn of(pairs: &[(&str, &str)]) -> Result<Option<OtlpSettings>, OtlpSettingError> {
         let map: HashMap<_, _> = pairs.iter().copied().collect();
         settings(&|name| map.get(name).map(|value| (*value).to_owned()), "n1", "0.1.0")
     }

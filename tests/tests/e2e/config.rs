@@ -62,7 +62,7 @@ const TABLE: &[Row] = &[
     row(&[], "SERVER --config typo.toml", 2, "unknown key `shard`"),
     row(&[], "SERVER --config section.toml", 2, "unknown key `s3`"),
     row(&[], "SERVER --config syntax.toml", 2, "line 2"),
-    row(&[], "SERVER --config type.toml", 2, "`shards` takes text, a number"),
+    row(&[], "SERVER --config type.toml", 2, "`shards` must be a string, a number"),
     row(&[], "SERVER --config binary.toml", 2, "not encoded in UTF-16"),
     row(&[], "SERVER --config latin.toml", 2, "latin.toml, line 2, character 10: byte F6 ('ö' in Windows-1252)"),
     row(&[], "SERVER --config curly.toml", 2, "curly.toml, line 1, character 8: '“' (U+201C) cannot stand here"),
@@ -103,7 +103,7 @@ const TABLE: &[Row] = &[
         &[("HOLDFAST_CLUSTER_SECRET", "sixteen-letters!"), ("HOLDFAST_CLUSTER_SECRET_FILE", "secret")],
         "SERVER",
         2,
-        "set one",
+        "set only one",
     ),
     row(&[("HOLDFAST_CLUSTER_SECRET_FILE", "nowhere")], "SERVER", 2, "HOLDFAST_CLUSTER_SECRET_FILE = nowhere"),
     row(&[("HOLDFAST_CLUSTER_SECRET_FILE", "directory")], "SERVER", 2, "HOLDFAST_CLUSTER_SECRET_FILE = directory"),
@@ -118,7 +118,7 @@ const TABLE: &[Row] = &[
     row(&[], "SERVER --index redis://host", 2, "'--index'"),
     // Profiles.
     row(&[("HOLDFAST_PROFILES", "yes")], "SERVER", 2, "HOLDFAST_PROFILES: expected true or false"),
-    row(&[("HOLDFAST_PROFILES", "true")], "SERVER", 2, "admin_token is required: profiles are for those who have it"),
+    row(&[("HOLDFAST_PROFILES", "true")], "SERVER", 2, "admin_token is required: profiles is enabled"),
     // Logging.
     row(&[], "SERVER --log-format xml", 2, "--log-format: expected json, text or auto"),
     row(&[], "SERVER --log holdfast=loud", 2, "loud"),
@@ -139,7 +139,7 @@ const TABLE: &[Row] = &[
     row(&[], "server --data data --s3-listen 127.0.0.1:PORT", 2, "for S3: the port is in use"),
     row(&[], "server --data data --s3-listen 192.0.2.1:0", 2, "this machine does not have that address"),
     row(&[], "server --data binary.toml/data", 2, "binary.toml/data"),
-    row(&[], "server --data taken", 2, "another process uses it"),
+    row(&[], "server --data taken", 2, "in use by another process"),
     row(&[], "server --data newer", 2, "a newer version of Holdfast wrote it"),
     row(&[], "server --data damaged", 2, "identity: damaged"),
     // The command line's own side.
@@ -255,7 +255,7 @@ fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
                 clock.jump(-40 * 365 * 86_400)?;
                 let env = clock.env();
                 let env: Vec<_> = env.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-                refused(&env, "clock", "this machine's clock says 198")?;
+                refused(&env, "clock", "the system clock is wrong (198")?;
                 fault::state("–", "a clock forty years behind at a start", &Outcome::Installed("1986".to_owned()))?;
             }
             Err(error) => {

@@ -285,7 +285,7 @@ async fn a_proxy_is_believed_by_its_secret_alone() {
 
         trust(json!("*")).await?;
         let refused = enter(basic("kube:admin", SECRET)).await.err().expect("a role that does not name the proxy");
-        assert!(refused.to_string().contains("No role lets"), "{refused}");
+        assert!(refused.to_string().contains("No role trusts"), "{refused}");
         trust(json!({ "Federated": "oauth-proxy" })).await?;
         let admin = enter(basic("kube:admin", SECRET)).await?;
         assert_eq!(admin.status(Method::GET, "session").await?, 200);
@@ -293,7 +293,7 @@ async fn a_proxy_is_believed_by_its_secret_alone() {
             [String::new(), basic("kube:admin", ""), basic("kube:admin", &SECRET.to_uppercase()), basic("eve", SECRET)]
         {
             assert_eq!(admin.with(Method::GET, "session", "authorization", &wrong).await?, 401, "{wrong}");
-            assert!(enter(wrong).await.is_err_and(|refused| refused.to_string().contains("No proxy vouches")));
+            assert!(enter(wrong).await.is_err_and(|refused| refused.to_string().contains("did not authenticate")));
         }
         let other = json!({ "role": "staff/eve", "action": "s3:GetObject", "resource": "b/k" });
         assert_eq!(admin.call(Method::POST, "explain", other).await?.status(), 403);

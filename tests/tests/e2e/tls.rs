@@ -166,7 +166,7 @@ async fn a_cluster_with_tls_on_every_port() {
         node.start()?;
         let probe = || async {
             let log = secured.cluster.nodes().next().map(|node| node.log_tail(400)).unwrap_or_default();
-            let said = log.lines().filter(|line| line.contains("authority that is not trusted here")).count();
+            let said = log.lines().filter(|line| line.contains("issued by a CA that is not trusted")).count();
             if (1..=2).contains(&said) { Ok(()) } else { Err(format!("said {said} times")) }
         };
         wait::until("a word on the stranger", WITHIN, probe).await?;

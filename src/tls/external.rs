@@ -1,8 +1,8 @@
-//! How systems are reached that are not part of the cluster, and whom to believe there.
+//! Connections to systems outside the cluster, and the CAs trusted for them.
 
 use std::sync::Arc;
 
-use holdfast_gateway::remote::Reach;
+use holdfast_gateway::remote::RemoteNets;
 use holdfast_wire::seam::Net;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
@@ -10,30 +10,31 @@ use rustls::pki_types::pem::PemObject;
 
 use super::{Dialer, Sources, TlsNet, system_authorities};
 
-/// Over this network, with the certificates that files and clocks vouch for.
-pub struct Outside {
-    /// The sockets.
+/// Connects to remote stores, with or without TLS.
+pub struct ExternalNets {
     pub net: Arc<dyn Net>,
-    /// Where the system's authorities are.
+    /// Used to load the system's trust store.
     pub sources: Sources,
 }
 
-impl Reach for Outside {
+impl RemoteNets for ExternalNets {
     fn plain(&self) -> Arc<dyn Net> {
         self.net.clone()
     }
 
     fn secure(&self, ca: Option<&str>) -> Result<Arc<dyn Net>, String> {
         let roots = match ca {
-            None => system_authorities(&self.sources).ok_or("this system has no authorities: name one")?,
+            None => {
+                system_authorities(&self.sources).ok_or("no system CA bundle was found; specify a CA certificate")?
+            }
             Some(text) => {
                 let mut roots = RootCertStore::empty();
                 for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
-                    let certificate = certificate.map_err(|_| "its authority is no certificate in PEM form")?;
-                    roots.add(certificate).map_err(|_| "the certificate of its authority is damaged")?;
+                    let certificate = certificate.map_err(|_| "the CA certificate is not in PEM format")?;
+                    roots.add(certificate).map_err(|_| "the CA certificate is malformed")?;
                 }
                 if roots.is_empty() {
-                    return Err("its authority is no certificate in PEM form".to_owned());
+                    return Err("the CA certificate is not in PEM format".to_owned());
                 }
                 Arc::new(roots)
             }
