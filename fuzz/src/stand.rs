@@ -14,13 +14,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::auth::{Buckets, RootKey, Secret};
+use holdfast_gateway::auth::{BucketSource, RootKey, SigningSecret};
 use holdfast_gateway::http::{Gateway, GatewayConfig};
 use holdfast_gateway::s3::replica::Replica;
 use holdfast_gateway::s3::{S3Config, S3Service};
-use holdfast_wire::seam::{Clock, Connection, Listener, Net, Random, Seams, SystemClock, Turns};
+use holdfast_wire::seam::{Clock, Connection, Listener, Net, Random, Scheduler, Seams, SystemClock};
 use holdfast_wire::service::Service;
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::{Builder, Runtime};
@@ -28,7 +28,6 @@ use tokio::sync::{Notify, mpsc};
 
 /// The root key of the stand.
 pub const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
-/// Its secret.
 pub const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 /// The domain under which buckets are hosts.
 pub const DOMAIN: &str = "s3.test";
@@ -42,7 +41,6 @@ pub fn now() -> i64 {
     (SystemClock.unix_millis() / 1000) as i64
 }
 
-/// The gateway.
 pub struct Stand {
     runtime: Runtime,
     door: mpsc::UnboundedSender<Line>,
@@ -50,14 +48,12 @@ pub struct Stand {
     _gateway: Gateway,
 }
 
-/// An answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// Its status; 0: there was none.
     pub status: u16,
     /// Its headers, names in lower case.
     pub headers: Vec<(String, String)>,
-    /// Its body.
     pub body: Vec<u8>,
 }
 
@@ -88,7 +84,7 @@ impl Answer {
 struct Dialed(Replica);
 
 impl Dial for Dialed {
-    fn dial(&self, _: Target) -> Arc<dyn Service> {
+    fn dial(&self, _: PeerTarget) -> Arc<dyn Service> {
         Arc::new(self.0.clone())
     }
 }
@@ -153,14 +149,14 @@ impl Stand {
 }
 
 async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gateway {
-    let root = RootKey::new(ACCESS_KEY, Secret::new(SECRET_KEY)).expect("a sound key");
+    let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).expect("a sound key");
     let net = Arc::new(Door(Mutex::new(Some(callers))));
     let seams =
-        Seams { net, clock: Arc::new(SystemClock), random: Arc::new(Counted::default()), turns: Turns::default() };
+        Seams { net, clock: Arc::new(SystemClock), random: Arc::new(Counted::default()), turns: Scheduler::default() };
     let local: Arc<dyn Service> = Arc::new(replica.clone());
     let membership = Membership::start_with(Arc::new(Dialed(replica)), Some(local), Vec::new(), seams.clone());
     let router = Router::new(membership, seams.clone(), RouterOptions::default());
-    let buckets: Arc<dyn Buckets> = Arc::new(router.clone());
+    let buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
     let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
     let config = GatewayConfig { domains: vec![DOMAIN.to_owned()], ..GatewayConfig::new("stand", root) };
     let starting = Gateway::start(config, seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());

@@ -22,10 +22,10 @@ const MIB: u64 = 1 << 20;
 /// The load generator of Holdfast.
 #[derive(Parser)]
 struct Arguments {
-    /// Instead of the cases: one of these figures.
+    /// Run this benchmark instead of the standard cases.
     #[arg(value_enum)]
     figure: Option<Figure>,
-    /// Where the picture goes.
+    /// File to write the chart to.
     #[arg(long, default_value = "docs/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
@@ -46,22 +46,22 @@ struct Arguments {
     /// `x-holdfast-ack` of every request: majority, leader or all.
     #[arg(long)]
     ack: Option<String>,
-    /// Shard groups.
+    /// Number of shards.
     #[arg(long, default_value_t = 4)]
     shards: u32,
     /// Environment of the servers, `NAME=VALUE`.
     #[arg(long = "env")]
     environment: Vec<String>,
-    /// Leave out what moves 64 MiB objects.
+    /// Skip the cases with 64 MiB objects.
     #[arg(long)]
     no_large: bool,
-    /// Do not start with the floors.
+    /// Skip measuring the machine's baseline speeds.
     #[arg(long)]
     no_floors: bool,
-    /// Another `holdfast` program: both get every case in turns, and only their ratio is printed.
+    /// Compare with another `holdfast` binary, alternating between the two for each case.
     #[arg(long)]
     against: Option<PathBuf>,
-    /// Turns of each, where several are compared.
+    /// Rounds per binary or store in a comparison.
     #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
     turns: usize,
 }
@@ -69,11 +69,11 @@ struct Arguments {
 /// What is shown.
 #[derive(Clone, Copy, ValueEnum)]
 enum Figure {
-    /// Latency with each cache, as a picture.
+    /// Plot the read latency of each cache tier.
     Cache,
-    /// CPU time beside Garage and Ceph, where they are installed, and beside the floor.
+    /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
     Peers,
-    /// CPU time in a cluster that holds a hundred times as much as another.
+    /// Compare CPU time with a cluster that holds a hundred times as much data.
     Scale,
 }
 
@@ -254,7 +254,7 @@ async fn against(mut own: Bench, mut other: Bench, cases: &[Case], turns: usize)
             });
         }
         if let Some(row) = rows.iter().flat_map(|(own, other)| [own, other]).find(|row| row.wrong + row.errors > 0) {
-            println!("{}: not every answer was right: {:?}", case.name(), row.first_error);
+            println!("{}: some responses were wrong: {:?}", case.name(), row.first_error);
         }
         println!("{}", Comparison::new(case.name(), rows));
     }

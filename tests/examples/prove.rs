@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use holdfast_tests::prove::ledger::Ledger;
 use holdfast_tests::prove::seeds::Wanted;
-use holdfast_tests::prove::{HarnessError, fuzz, page, real, seeds, teeth};
+use holdfast_tests::prove::{HarnessError, fuzz, page, planted_bugs, real, seeds};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -17,14 +17,14 @@ enum Part {
 }
 
 #[derive(Parser)]
-#[command(about = "Proves what can be proven, and writes the figures down")]
+#[command(about = "Run the long reliability tests and record their results")]
 struct Arguments {
-    /// What to run; nothing: everything
+    /// Parts to run (default: all)
     parts: Vec<Part>,
-    /// Runs of simulated clusters, over all scenarios; those that an earlier call has made are counted
+    /// Number of simulation runs over all scenarios, including those of earlier invocations
     #[arg(long, default_value_t = 3000)]
     runs: u64,
-    /// CPU seconds that this call may spend on them
+    /// CPU seconds that this invocation may spend on simulation runs
     #[arg(long, default_value_t = 14400.0, env = "SIM_CPU_SECONDS")]
     cpu_seconds: f64,
     /// The first seed
@@ -36,10 +36,10 @@ struct Arguments {
     /// Rounds of faults in each test of real processes
     #[arg(long, default_value_t = 12, env = "TEST_ROUNDS")]
     rounds: u64,
-    /// Run these modules of tests of real processes only
+    /// Run only these suites of real fault tests
     #[arg(long)]
     suites: Vec<String>,
-    /// The fuzz targets, as `.ci/fuzz build` makes them
+    /// The fuzz binary that `.ci/fuzz build` builds
     #[arg(long)]
     fuzz_program: Option<PathBuf>,
     /// Seconds for each fuzz target
@@ -48,7 +48,7 @@ struct Arguments {
     /// Plant these bugs only
     #[arg(long)]
     planted: Vec<String>,
-    /// The page to write into
+    /// Markdown page to write the results into
     #[arg(long)]
     write: Option<PathBuf>,
 }
@@ -58,7 +58,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("prove: nothing is proven: {error}");
+            eprintln!("prove: harness error: {error}");
             ExitCode::from(2)
         }
     }
@@ -80,8 +80,8 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     }
     let mut sound = true;
     if wanted(Part::Teeth) {
-        let shown = |bites: &[teeth::Bite]| write("teeth", &page::teeth(bites));
-        let bites = teeth::bite(&sim, &arguments.planted, &mut ledger, shown)?;
+        let shown = |bites: &[planted_bugs::Bite]| write("teeth", &page::teeth(bites));
+        let bites = planted_bugs::bite(&sim, &arguments.planted, &mut ledger, shown)?;
         sound &= bites.iter().all(|bite| bite.found.is_some());
         show("teeth", page::teeth(&bites))?;
     }
@@ -93,7 +93,7 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
         sound &= missing == 0 && sums.values().all(|sum| sum.violations.is_empty());
         show("seeds", page::seeds(&sums, arguments.safety))?;
         if missing > 0 {
-            println!("{missing} of {runs} runs are missing: {budget} CPU seconds are spent; call again to go on");
+            println!("{missing} of {runs} runs remain: the budget of {budget} CPU seconds is spent; rerun to continue");
         }
     }
     if wanted(Part::Real) {

@@ -10,7 +10,7 @@ use clap::Parser;
 use holdfast_tests::sim::custody::Demand;
 use holdfast_tests::sim::run::{Options, run};
 use holdfast_tests::sim::scenario::Scenario;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 /// CPU seconds after which a run stands still: no time passes in it for a loop that waits for nothing. The longest that
@@ -38,23 +38,23 @@ pub unsafe extern "C" fn getrandom(buffer: *mut u8, len: usize, _flags: u32) -> 
 }
 
 #[derive(Parser)]
-#[command(about = "Runs whole clusters in simulated time")]
+#[command(about = "Run whole clusters in simulated time")]
 struct Arguments {
-    /// One of `tests/src/sim/scenario.rs` in lower case (kill, power, partition, mixed, …), several with commas, or all
+    /// Comma-separated scenarios from `tests/src/sim/scenario.rs` (kill, power, partition, mixed, …), or `all`
     scenario: String,
     /// The first seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// So many seeds from there; each run is a process of its own
+    /// Number of consecutive seeds; each runs in its own process
     #[arg(long, default_value_t = 1)]
     seeds: u64,
     /// Length of the safety phase, simulated seconds
     #[arg(long, default_value_t = 12)]
     safety: u64,
-    /// Replicas
+    /// Number of storage nodes
     #[arg(long, default_value_t = 3)]
     nodes: usize,
-    /// Begin no further run after so many seconds of CPU time
+    /// Start no further run after this many CPU seconds
     #[arg(long)]
     budget: Option<u64>,
     /// A bug to plant, in a build with the feature `planted-faults`
@@ -63,7 +63,7 @@ struct Arguments {
     /// Plant `vote-early`, which leaders of older releases have, and demand only that the last copy of each blob stays
     #[arg(long)]
     old_leaders: bool,
-    /// Where to write the trace
+    /// File to write the trace to
     #[arg(long)]
     trace: Option<std::path::PathBuf>,
 }
@@ -75,8 +75,8 @@ fn main() -> ExitCode {
     // SAFETY: no other thread runs yet.
     unsafe { std::env::set_var("HOLDFAST_PLANTED", planted.join(",")) };
     for wanted in planted {
-        if !Fault::ALL.iter().any(|(name, fault)| *name == wanted && fault.is_planted()) {
-            eprintln!("sim: this build has no bug {wanted:?}");
+        if !PlantedBug::ALL.iter().any(|(name, fault)| *name == wanted && fault.is_planted()) {
+            eprintln!("sim: this build has no planted bug {wanted:?}");
             return ExitCode::from(2);
         }
     }
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
         names => names.split(',').map(Scenario::of).collect::<Option<_>>().unwrap_or_default(),
     };
     if scenarios.is_empty() {
-        eprintln!("sim: there is no scenario {}", arguments.scenario);
+        eprintln!("sim: unknown scenario {}", arguments.scenario);
         return ExitCode::from(2);
     }
     if scenarios.len() > 1 || arguments.seeds > 1 {
@@ -93,7 +93,7 @@ fn main() -> ExitCode {
     }
     let limit = Rlimit { current: Some(STANDS_STILL), maximum: Some(STANDS_STILL + 1) };
     if let Err(error) = setrlimit(Resource::Cpu, limit) {
-        eprintln!("sim: no limit of CPU time: {error}");
+        eprintln!("sim: failed to limit CPU time: {error}");
     }
     ENTROPY.store(arguments.seed, Ordering::Relaxed);
     let options = Options {

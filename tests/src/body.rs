@@ -19,23 +19,13 @@ const HEAD: usize = 8 + 8 + 8 + 32;
 pub enum BodyFault {
     /// The reader was told another length.
     #[error("{got} bytes instead of {want}")]
-    Length {
-        /// Bytes expected.
-        want: u64,
-        /// Bytes received.
-        got: u64,
-    },
+    Length { want: u64, got: u64 },
     /// The head is not one of ours.
     #[error("no body of this test")]
     NotOurs,
     /// The head names another body.
     #[error("body {got} instead of {want}")]
-    Other {
-        /// Id expected.
-        want: u64,
-        /// Id found.
-        got: u64,
-    },
+    Other { want: u64, got: u64 },
     /// The hash in the head is not that of the bytes.
     #[error("body {id}: wrong bytes")]
     Hash {

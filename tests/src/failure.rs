@@ -12,7 +12,6 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// In words.
     #[track_caller]
     pub fn new(what: impl Into<String>) -> Self {
         Self { what: what.into(), at: Location::caller() }

@@ -9,7 +9,6 @@ use crate::skip::{Need, skip};
 /// Begins every line about a fault.
 pub const MARK: &str = "FAULT ";
 
-/// The outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was there, by this evidence.

@@ -25,7 +25,6 @@ pub struct Line {
 pub struct Panel {
     /// What is shown, with its unit.
     pub title: String,
-    /// The lines.
     pub lines: Vec<Line>,
 }
 

@@ -57,7 +57,7 @@ impl RedisServer {
         assert!(self.run(), "redis-server does not start again");
     }
 
-    /// `SIGKILL`.
+    /// Kills the server with `SIGKILL`.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             // A stopped process dies of it as well.
@@ -71,7 +71,7 @@ impl RedisServer {
         self.signal("-STOP");
     }
 
-    /// `SIGCONT`.
+    /// Resumes the server with `SIGCONT`.
     pub fn resume(&self) {
         self.signal("-CONT");
     }

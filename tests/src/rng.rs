@@ -1,6 +1,5 @@
 //! A small seeded generator (splitmix64), so that a run can be repeated from its seed.
 
-/// The generator.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 
@@ -34,7 +33,7 @@ impl Rng {
         &of[self.below(of.len() as u64) as usize]
     }
 
-    /// `len` bytes.
+    /// Returns `len` random bytes.
     pub fn bytes(&mut self, len: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(len + 8);
         while bytes.len() < len {

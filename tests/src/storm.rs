@@ -123,7 +123,7 @@ impl Storm {
         println!("{report}");
         match report.passed() {
             true => Ok(finished.statuses),
-            false => Err(Failure::new(format!("it is not what was promised:\n{report}"))),
+            false => Err(Failure::new(format!("the history violates an invariant:\n{report}"))),
         }
     }
 }

@@ -10,11 +10,11 @@ const CHECKSUMS: [&str; 10] =
 /// How a body is carried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// `STREAMING-AWS4-HMAC-SHA256-PAYLOAD`
+    /// Signed chunks without a trailer: `STREAMING-AWS4-HMAC-SHA256-PAYLOAD`.
     Signed,
-    /// `STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER`
+    /// Signed chunks and a signed trailer: `STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER`.
     SignedTrailer,
-    /// `STREAMING-UNSIGNED-PAYLOAD-TRAILER`
+    /// Unsigned chunks with a trailer: `STREAMING-UNSIGNED-PAYLOAD-TRAILER`.
     UnsignedTrailer,
     /// Not in chunks, its hash under the signature.
     Hashed,
@@ -48,9 +48,7 @@ impl Mode {
 /// What the chunks of one body hang on.
 #[derive(Clone, Debug)]
 pub struct Chain {
-    /// The mode.
     pub mode: Mode,
-    /// Who signs.
     pub scope: Scope,
     /// The signature of the head.
     pub seed: String,

@@ -1,15 +1,12 @@
 //! A request of HTTP/1.1 as RFC 9112 has it, read strictly.
 
-/// A request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
-    /// Method.
     pub method: String,
     /// Path and query as they stand in the request line.
     pub target: String,
     /// Headers in order; names in lower case, values without spaces around them.
     pub headers: Vec<(String, String)>,
-    /// The body.
     pub body: Vec<u8>,
 }
 

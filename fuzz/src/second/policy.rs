@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use holdfast_gateway::policy::Facts;
+use holdfast_gateway::policy::ConditionFacts;
 use serde_json::Value;
 
 /// What is known of a request: keys in lower case.
@@ -12,15 +12,13 @@ use serde_json::Value;
 pub struct Request {
     /// The user; `None`: nobody signed.
     pub user: Option<&'static str>,
-    /// The action.
     pub action: &'static str,
-    /// The resource.
     pub resource: &'static str,
     /// Values by key.
     pub facts: BTreeMap<&'static str, Vec<String>>,
 }
 
-impl Facts for Request {
+impl ConditionFacts for Request {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
         Some(self.facts.get(key)?.iter().map(|value| Cow::Borrowed(value.as_str())).collect())
     }

@@ -7,20 +7,16 @@ use super::http::{Request, decoded};
 /// What a signature is made with.
 #[derive(Clone, Debug)]
 pub struct Scope {
-    /// Access key.
     pub access: String,
-    /// Secret.
     pub secret: String,
-    /// `YYYYMMDDTHHMMSSZ`
+    /// The signing time, as `YYYYMMDDTHHMMSSZ`.
     pub time: String,
-    /// Region.
     pub region: String,
-    /// Service.
     pub service: String,
 }
 
 impl Scope {
-    /// `date/region/service/aws4_request`
+    /// The credential scope, as `date/region/service/aws4_request`.
     pub fn text(&self) -> String {
         format!("{}/{}/{}/aws4_request", self.time.get(..8).unwrap_or(""), self.region, self.service)
     }

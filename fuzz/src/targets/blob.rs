@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arbitrary::Unstructured;
 use bytes::Bytes;
 use futures::StreamExt;
-use holdfast_replica::blob::format::{Footer, Summing, footer_len, len_in};
+use holdfast_replica::blob::format::{Footer, FooterBuilder, footer_len, len_in};
 use holdfast_replica::blob::{BlobError, BlobOptions, BlobStore};
 use holdfast_replica::file::SimulatedFiles;
 use holdfast_wire::id::{BlobId, GroupId};
@@ -20,7 +20,6 @@ const GROUP: GroupId = GroupId(3);
 const ID: BlobId = BlobId(0x1234_5678_9abc_def0);
 const OTHER: BlobId = BlobId(7);
 
-/// The target.
 pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let _ = if u.ratio(1, 3).unwrap_or(true) { footers(&mut u) } else { files(&mut u) };
@@ -29,7 +28,7 @@ pub fn run(data: &[u8]) {
 /// Footers out of arbitrary bytes, and out of true ones that were changed.
 fn footers(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let body = vec![u.arbitrary::<u8>()?; *one(u, &[0, 1, 100, 65_535, 65_536, 65_537, 140_000])?];
-    let mut summing = Summing::new(ID);
+    let mut summing = FooterBuilder::new(ID);
     let cut = u.int_in_range(0..=body.len())?;
     summing.update(&body[..cut]);
     summing.update(&body[cut..]);

@@ -67,7 +67,6 @@ fn cut<'a>(mut bytes: &'a [u8], places: &[usize]) -> Vec<&'a [u8]> {
     pieces
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let Ok(case) = case(&mut Unstructured::new(data)) else { return };
     let scope = scope(0);

@@ -125,7 +125,6 @@ fn body(fields: &[(String, String)], file: &[u8]) -> Vec<u8> {
     body
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let Ok((fields, file)) = form(&mut Unstructured::new(data)) else { return };
     let mut request = Request { method: "POST".to_owned(), target: "/bucket".to_owned(), ..Request::default() };

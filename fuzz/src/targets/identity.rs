@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use arbitrary::Unstructured;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use holdfast_gateway::sts::jwt::{Identity, KeySet, claimed_issuer, verify};
+use holdfast_gateway::sts::jwt::{KeySet, TokenIdentity, claimed_issuer, verify};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
@@ -43,7 +43,7 @@ impl Provider {
     }
 }
 
-fn accepted(token: &str, keys: &KeySet) -> Option<Identity> {
+fn accepted(token: &str, keys: &KeySet) -> Option<TokenIdentity> {
     let identity = verify(token, keys, ISSUER, &[AUDIENCE.to_owned()], NOW_S as u64 * 1000).ok();
     let issuer = claimed_issuer(token).ok();
     assert!(identity.is_none() || issuer.as_deref() == Some(ISSUER), "the token would go to another provider: {token}");

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arbitrary::Unstructured;
 use bytes::Bytes;
-use holdfast_replica::file::{Cut, Files, SimulatedFiles};
+use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
 use holdfast_replica::log::{Log, LogEntry, LogError, LogOptions};
 use holdfast_replica::position::{Ballot, Position};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -143,7 +143,6 @@ async fn write(files: &SimulatedFiles, steps: &[Step]) -> (Log, Vec<State>) {
     (log, history)
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let _ = judge(&mut u);
@@ -161,7 +160,7 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         if closed {
             log.close().await;
         } else {
-            files.power_cut(Cut::Clean);
+            files.power_cut(PowerCut::Clean);
             drop(log);
         }
         let paths = segments(&files);

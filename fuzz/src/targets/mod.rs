@@ -1,4 +1,4 @@
-//! All targets.
+//! The list of fuzz targets, and helpers for generating and damaging their inputs.
 
 mod blob;
 mod chunked;

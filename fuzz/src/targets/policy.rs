@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use arbitrary::Unstructured;
-use holdfast_gateway::policy::{Caller, Policy, PolicySet, Question, evaluate};
+use holdfast_gateway::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
 use serde_json::{Value, json};
 
 use super::{Edit, one, word};
@@ -148,7 +148,6 @@ fn request(u: &mut Unstructured<'_>) -> arbitrary::Result<Request> {
     Ok(request)
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let _ = if u.ratio(1, 3).unwrap_or(true) { texts(&mut u) } else { decisions(&mut u) };
@@ -206,7 +205,7 @@ fn texts(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         let caller = request.user.map_or(Caller::Anonymous, Caller::User);
         let long = format!("arn:aws:s3:::b/{}", "a".repeat(1024));
         for resource in [request.resource, &long] {
-            let question = Question { action: request.action, resource, caller, facts: &request };
+            let question = AccessQuery { action: request.action, resource, caller, facts: &request };
             let first = evaluate(&question, &policies).is_allowed();
             assert_eq!(first, evaluate(&question, &policies).is_allowed(), "{text}");
         }
@@ -239,7 +238,7 @@ fn decisions(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let policies =
         PolicySet { identity: &ours, session: &limits, bucket: compiled.as_ref(), owner, granted, restricted: false };
     let caller = request.user.map_or(Caller::Anonymous, Caller::User);
-    let question = Question { action: request.action, resource: request.resource, caller, facts: &request };
+    let question = AccessQuery { action: request.action, resource: request.resource, caller, facts: &request };
     let decision = evaluate(&question, &policies);
     let expected = allowed(&identity, &session, bucket.as_ref(), owner || granted, &request);
     let shown = || format!("{identity:?} {session:?} {bucket:?} {request:?}");

@@ -48,7 +48,6 @@ fn tags(u: &mut Unstructured<'_>) -> arbitrary::Result<(String, Vec<(bool, Strin
     Ok((written.collect::<Vec<_>>().join(", "), list))
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let _ = judge(&mut Unstructured::new(data));
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arbitrary::Unstructured;
 use holdfast_gateway::guard::host::Domains;
-use holdfast_gateway::guard::{self, Inspected};
+use holdfast_gateway::guard::{self, InspectedRequest};
 use holdfast_gateway::limits::Limits;
 use parking_lot::Mutex;
 use s3s::access::{S3Access, S3AccessContext};
@@ -187,7 +187,6 @@ fn named(host: &str, path: &str) -> (Option<String>, Option<String>) {
     }
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let Ok(Some(request)) = request(&mut Unstructured::new(data)) else { return };
     thread_local!(static SERVICE: (Recorder, Domains, S3Service) = {
@@ -198,7 +197,9 @@ pub fn run(data: &[u8]) {
     });
     SERVICE.with(|(recorder, domains, service)| {
         let (parts, ()) = request.into_parts();
-        let Ok(Inspected { operation, .. }) = guard::inspect(&parts, domains, &Limits::default()) else { return };
+        let Ok(InspectedRequest { operation, .. }) = guard::inspect(&parts, domains, &Limits::default()) else {
+            return;
+        };
         let bucket = guard::bucket(&parts, domains);
         let shown = format!("{} {} {:?}", parts.method, parts.uri, parts.headers);
         let host = parts.headers["host"].to_str().expect("it was made so").to_owned();

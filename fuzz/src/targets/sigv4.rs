@@ -134,7 +134,6 @@ fn case(u: &mut Unstructured<'_>) -> arbitrary::Result<Case> {
     Ok(Case { request, edits: (0..count).map(|_| Edit::of(u, len)).collect::<arbitrary::Result<_>>()? })
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let Ok(Case { request, edits }) = case(&mut Unstructured::new(data)) else { return };
     let mut bytes = request.bytes();

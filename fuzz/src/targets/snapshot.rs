@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arbitrary::Unstructured;
 use bytes::Bytes;
 use holdfast_replica::index::command::{Command, Envelope};
-use holdfast_replica::index::engine::Memory;
-use holdfast_replica::index::{Entry, Index};
+use holdfast_replica::index::engine::MemoryEngine;
+use holdfast_replica::index::{CommittedEntry, Index};
 use holdfast_replica::position::Position;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, RequestId};
@@ -35,13 +35,13 @@ fn bucket() -> Bucket {
 }
 
 fn index() -> Index {
-    Index::open(Arc::new(Memory::new()), GROUP).expect("an empty engine")
+    Index::open(Arc::new(MemoryEngine::new()), GROUP).expect("an empty engine")
 }
 
 fn apply(index: &Index, number: u64, command: Command) {
     let envelope = Envelope { request: Some(RequestId(number.into())), now_ms: 1000 + number, command };
     let position = Position { term: 1, node: NodeId(1), index: number };
-    index.apply(position, Entry::Command(&envelope.encode())).expect("memory does not fail");
+    index.apply(position, CommittedEntry::Command(&envelope.encode())).expect("memory does not fail");
 }
 
 /// A group that has seen some writes.
@@ -88,7 +88,6 @@ fn rows(index: &Index) -> Vec<Bytes> {
     index.snapshot().chunks().collect::<Result<_, _>>().expect("memory does not fail")
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let _ = judge(&mut Unstructured::new(data));
 }

@@ -6,7 +6,6 @@ use holdfast_wire::request::ListFrom;
 
 use super::Edit;
 
-/// The target.
 pub fn run(data: &[u8]) {
     let _ = judge(&mut Unstructured::new(data));
 }

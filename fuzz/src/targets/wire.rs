@@ -9,7 +9,7 @@ use holdfast_wire::frame::{Framer, Unframer};
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::fuzzing::{Frame, Kind, join, split};
+use holdfast_wire::transport::fuzzing::{Frame, FrameKind, join, split};
 use holdfast_wire::transport::{decode, encode};
 
 use super::{Edit, one, wait};
@@ -29,7 +29,6 @@ fn pieces(u: &mut Unstructured<'_>, bytes: &[u8]) -> arbitrary::Result<Vec<Bytes
     Ok(bytes.chunks(size).map(Bytes::copy_from_slice).collect())
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let _ = match u.int_in_range(0..=3).unwrap_or(0) {
@@ -41,8 +40,16 @@ pub fn run(data: &[u8]) {
 }
 
 fn shared(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
-    const KINDS: [Kind; 8] =
-        [Kind::Ask, Kind::Answer, Kind::Refusal, Kind::TooLong, Kind::Cancel, Kind::GoAway, Kind::Ping, Kind::Pong];
+    const KINDS: [FrameKind; 8] = [
+        FrameKind::Ask,
+        FrameKind::Answer,
+        FrameKind::Refusal,
+        FrameKind::TooLong,
+        FrameKind::Cancel,
+        FrameKind::GoAway,
+        FrameKind::Ping,
+        FrameKind::Pong,
+    ];
     let (mut frames, mut bytes) = (Vec::new(), BytesMut::new());
     for _ in 0..u.int_in_range(0..=4)? {
         let (path, head, payload) = (some(u, 40)?, some(u, 80)?, some(u, 80)?);

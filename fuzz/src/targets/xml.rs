@@ -203,7 +203,6 @@ fn request(method: &str, target: &str, body: Vec<u8>) -> Bytes {
     request.bytes().into()
 }
 
-/// The target.
 pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let Ok(&(method, target, names)) = one(&mut u, &KINDS) else { return };

@@ -59,7 +59,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
         }
         gateway.terminate(READY_WITHIN).await?;
     }
-    let build = if cfg!(debug_assertions) { "An unoptimised build: only to try it. " } else { "" };
+    let build = if cfg!(debug_assertions) { "Unoptimised build, not representative. " } else { "" };
     Ok(bars::svg(&groups, &format!("{build}Median of GETs by one client, caches warm; everything on one machine.")))
 }
 
@@ -152,7 +152,7 @@ async fn median(
 fn sound(outcome: &load::Outcome) -> Result<(), Box<dyn Error>> {
     match outcome.errors + outcome.wrong {
         0 => Ok(()),
-        wrong => Err(format!("{wrong} answers were not right: {:?}", outcome.first_error).into()),
+        wrong => Err(format!("{wrong} responses were wrong: {:?}", outcome.first_error).into()),
     }
 }
 

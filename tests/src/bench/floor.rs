@@ -17,7 +17,6 @@ const SPAN: Duration = Duration::from_secs(1);
 const BLOCK: usize = 4096;
 const ROOM: usize = 16 << 20;
 
-/// The floors.
 #[derive(Clone, Debug, Serialize)]
 pub struct Floors {
     /// 4 KiB appends with fdatasync each, to a file that grows, per second.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crc_fast::CrcAlgorithm;
-use holdfast_replica::file::{ALIGNED, Files, Open, RealFiles};
+use holdfast_replica::file::{ALIGNED, Files, OpenMode, RealFiles};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use rustix::time::{ClockId, clock_gettime};
@@ -52,7 +52,7 @@ impl Steps {
         let (send, receive) = loopback(&piece)?;
         let path = dir.join("least-read");
         std::fs::write(&path, piece.repeat(AMOUNT * MIB / PIECE))?;
-        let (file, mut buffer) = (RealFiles.open(&path, Open::Read)?, piece.clone());
+        let (file, mut buffer) = (RealFiles.open(&path, OpenMode::Read)?, piece.clone());
         std::fs::remove_file(path)?;
         Ok(Self {
             md5: per_mib(|_| Ok(fast_md5::digest(black_box(&piece))))?,
@@ -88,7 +88,7 @@ impl Steps {
         let (count, began) = ((AMOUNT * MIB / size).clamp(1, 100), cpu_us());
         for number in 0..count {
             let staged = dir.path().join("staged");
-            let file = RealFiles.open(&staged, Open::Create)?;
+            let file = RealFiles.open(&staged, OpenMode::Create)?;
             (0..size).step_by(MIB).try_for_each(|at| file.write_direct_at(run, at as u64))?;
             file.write_all_at(&run[..100], size as u64)?;
             file.sync_data()?;
@@ -104,7 +104,7 @@ impl fmt::Display for Steps {
         let Self { request, md5, crc32c, crc64, send, receive, read, .. } = self;
         write!(
             f,
-            "µs of CPU: a bare request {request:.0}; a MiB: MD5 {md5:.0}, CRC-32C {crc32c:.0}, CRC-64 {crc64:.0}, "
+            "µs of CPU: bare request {request:.0}; per MiB: MD5 {md5:.0}, CRC-32C {crc32c:.0}, CRC-64 {crc64:.0}, "
         )?;
         write!(f, "sent {send:.0}, received {receive:.0}, read from the page cache {read:.0}")
     }

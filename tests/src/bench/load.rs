@@ -33,7 +33,6 @@ pub enum Kind {
     Delete,
     /// Get whole objects.
     Get,
-    /// Head objects.
     Head,
     /// List everything, page by page, each client from the start.
     List,
@@ -41,10 +40,8 @@ pub enum Kind {
     Mixed,
 }
 
-/// One measurement.
 #[derive(Clone, Debug)]
 pub struct Case {
-    /// What.
     pub kind: Kind,
     /// Bytes of an object.
     pub size: u64,
@@ -52,21 +49,20 @@ pub struct Case {
     pub clients: u32,
     /// Objects to choose from.
     pub objects: u64,
-    /// How long.
     pub span: Duration,
     /// Ends earlier, after so many operations.
     pub operations: Option<u64>,
 }
 
 impl Case {
-    /// `put-4KiB-32`
+    /// The operation, size and client count, such as `put-4KiB-32`.
     pub fn name(&self) -> String {
         let kind = format!("{:?}", self.kind).to_lowercase();
         format!("{kind}-{}-{}", size_name(self.size), self.clients)
     }
 }
 
-/// `4KiB`, `64MiB`.
+/// Formats a size, such as `4KiB` or `64MiB`.
 pub fn size_name(size: u64) -> String {
     match size {
         0 => "0".into(),
@@ -83,7 +79,7 @@ pub struct Outcome {
     pub operations: u64,
     /// Bytes of objects moved.
     pub bytes: u64,
-    /// Keys listed.
+    /// The number of keys that listings returned.
     pub keys: u64,
     /// Operations that did not succeed, and the first reason.
     pub errors: u64,
@@ -93,7 +89,7 @@ pub struct Outcome {
     pub wrong: u64,
     /// Time from the first operation to the last.
     pub elapsed: Duration,
-    /// µs.
+    /// Request latencies, in microseconds.
     pub latency: Histogram<u64>,
 }
 
@@ -102,9 +98,7 @@ pub struct Outcome {
 pub struct Target {
     /// `host:port` of every gateway.
     pub gateways: Vec<String>,
-    /// Credentials.
     pub keys: Keys,
-    /// The bucket.
     pub bucket: String,
     /// Objects are spread over so many buckets; from the second on their number follows the name.
     pub buckets: u64,

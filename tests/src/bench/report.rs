@@ -14,7 +14,7 @@ use crate::bench::meter::Usage;
 pub struct Cost {
     /// Counters before, per process.
     pub before: Vec<Usage>,
-    /// Counters after.
+    /// The resource counters after the case has run.
     pub after: Vec<Usage>,
     /// Bytes that reached the block device meanwhile, from whomever.
     pub written: Option<u64>,
@@ -25,7 +25,7 @@ pub struct Cost {
 /// Figures of one case.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// `put-4KiB-32`
+    /// The name of the case, such as `put-4KiB-32`.
     pub case: String,
     /// Operations that succeeded.
     pub operations: u64,
@@ -35,7 +35,6 @@ pub struct Row {
     pub mib_per_s: f64,
     /// Keys listed per second.
     pub keys_per_s: f64,
-    /// Median, ms.
     pub p50_ms: f64,
     /// 99th percentile, ms.
     pub p99_ms: f64,
@@ -116,7 +115,7 @@ impl Idle {
 pub struct Report {
     /// The machine's floors.
     pub floors: Floors,
-    /// At rest.
+    /// Resource usage without any load.
     pub idle: Idle,
     /// Case by case.
     pub rows: Vec<Row>,

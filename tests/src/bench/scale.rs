@@ -32,7 +32,7 @@ pub const SHAPES: [Shape; 3] = [
 ];
 
 /// The head of the table.
-pub const HEAD: &str = "µs of CPU an operation: with a hundredth → with all (ratio)\n\n\
+pub const HEAD: &str = "µs of CPU per operation: 1 % of the data → all data (ratio)\n\n\
     | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
 
 /// Prints the line of a shape, and with one bucket what a split of its shard costs.
@@ -87,7 +87,7 @@ async fn split(cluster: &Cluster, shards: u32, target: &mut Target) -> Measured<
         let said = command(&[&shard, "--dry-run"]).await?;
         holder = holder.or((!said.contains("about 0 ")).then_some((shard, said)));
     }
-    let (shard, halves) = holder.ok_or("no shard holds anything")?;
+    let (shard, halves) = holder.ok_or("all shards are empty")?;
     let rest = async {
         tokio::time::sleep(Duration::from_secs(10)).await;
         Ok(())
@@ -96,7 +96,7 @@ async fn split(cluster: &Cluster, shards: u32, target: &mut Target) -> Measured<
     let began = Instant::now();
     let during = p99_ms(target, command(&[&shard])).await?;
     Ok(format!(
-        "  {}: {:.0?}, the cut {:?} ms; p99 of a 4 KiB PUT {during:.1} ms, before {before:.1}",
+        "  {}: {:.0?}, cutover {:?} ms; p99 of a 4 KiB PUT {during:.1} ms, before {before:.1}",
         halves.trim(),
         began.elapsed(),
         cluster.cuts()

@@ -18,9 +18,8 @@ const MAKERS: u64 = 32;
 
 /// Where load goes, and who pays for it.
 pub struct Subject {
-    /// Where.
     pub target: Target,
-    /// Who.
+    /// The server processes whose resource usage is measured.
     pub pids: Vec<u32>,
 }
 
@@ -73,7 +72,7 @@ impl Subject {
         let outcome = load.await;
         let Outcome { errors, wrong, first_error, .. } = &outcome;
         if errors + wrong > 0 {
-            return Err(format!("{}: {wrong} wrong answers, {errors} errors: {first_error:?}", case.name()).into());
+            return Err(format!("{}: {wrong} wrong responses, {errors} errors: {first_error:?}", case.name()).into());
         }
         Ok(Row::new(case, &outcome, &Cost { before, after: self.usage()?, ..Cost::default() }))
     }

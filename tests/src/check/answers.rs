@@ -1,15 +1,19 @@
-//! C8 and C9: that everything can be read once everything has healed, and that clients were told nothing on the way that
-//! no fault excuses.
+//! The *liveness* and *availability* checks: every key is readable after recovery, and clients got no error that the
+//! injected faults do not explain.
 
 use super::CheckResult;
 use crate::history::statuses::{Asked, Statuses, Told};
 
-/// C8: of so many keys none is left that cannot be read after healing.
+/// Checks that every key is readable after recovery.
 pub fn liveness(read: u64, unread: &[String]) -> CheckResult {
-    CheckResult::of(read, Vec::new(), unread.iter().map(|key| format!("cannot be read after healing: {key}")).collect())
+    CheckResult::of(
+        read,
+        Vec::new(),
+        unread.iter().map(|key| format!("cannot be read after recovery: {key}")).collect(),
+    )
 }
 
-/// C9: no answer but those that the state of a key explains, and 503.
+/// Checks that every response is a 503 or is explained by the key's state.
 pub fn availability(statuses: &Statuses) -> CheckResult {
     let (mut answers, mut odd) = (0, Vec::new());
     for (told, count) in statuses.iter() {

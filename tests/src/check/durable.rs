@@ -1,11 +1,11 @@
-//! C1: what was acknowledged and not superseded is there at the end, and what was deleted stays away.
+//! The *durable* check: every acknowledged write that was not superseded is present at the end, and deleted objects do
+//! not reappear.
 //!
 //! Looks at the last read of each key, which must have started after everything acknowledged had ended.
 
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record, Seen};
 
-/// The check.
 pub fn check(history: &History) -> CheckResult {
     let (mut checked, mut doubts, mut violations) = (0, Vec::new(), Vec::new());
     for (key, records) in history.by_key() {
@@ -63,7 +63,7 @@ fn present(records: &[&Record], seen: &Seen) -> Result<(), String> {
     let Some((record, write)) =
         records.iter().find_map(|r| r.as_write().filter(|write| write.write == seen.write).map(|write| (*r, write)))
     else {
-        return Err(format!("holds {}, which nobody wrote", seen.write));
+        return Err(format!("holds {}, which was never written", seen.write));
     };
     if !record.may_have_applied() {
         return Err(format!("holds {}, whose write had failed", seen.write));
@@ -78,7 +78,7 @@ fn present(records: &[&Record], seen: &Seen) -> Result<(), String> {
         return Err(format!("{} has {} bytes instead of {}", seen.write, seen.size, write.size));
     }
     if write.etag.as_ref().is_some_and(|etag| *etag != seen.etag) {
-        return Err(format!("{} has entity tag {} instead of {:?}", seen.write, seen.etag, write.etag));
+        return Err(format!("{} has ETag {} instead of {:?}", seen.write, seen.etag, write.etag));
     }
     match &seen.fault {
         None => Ok(()),

@@ -1,5 +1,5 @@
-//! C5: every byte served with a 200 is the byte that was written, size and entity tag are the written object's, and no
-//! body is accepted that was tampered with on its way.
+//! The *integrity* check: every 200 response has the bytes, size and ETag that were written, and no body that was
+//! tampered with in transit is accepted.
 
 use std::collections::HashMap;
 
@@ -32,11 +32,11 @@ pub fn check(history: &History) -> CheckResult {
             found(&format!("{} bytes instead of {}", seen.size, write.size));
         }
         if write.etag.as_ref().is_some_and(|etag| *etag != seen.etag) {
-            found(&format!("entity tag {} instead of {:?}", seen.etag, write.etag));
+            found(&format!("ETag {} instead of {:?}", seen.etag, write.etag));
         }
     }
     let none = checked == 0 && reads > 0;
-    let doubts = none.then(|| format!("none of {reads} reads found what somebody wrote")).into_iter().collect();
+    let doubts = none.then(|| format!("none of {reads} reads returned a written object")).into_iter().collect();
     CheckResult::of(checked, doubts, violations).beside(strange)
 }
 

@@ -1,5 +1,5 @@
-//! C2: each key is a linearizable register with compare-and-set and delete, trusting nothing from the server.
-//! [`search`](super::search) looks for an order.
+//! The *linearizable* check: each key is a linearizable register with compare-and-set and delete. It trusts nothing
+//! that the server reports. [`search`](super::search) looks for a valid order.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,7 +1,7 @@
-//! C4: listings. L1: every key that was certainly there during the whole listing is in it. L2: no key that was
-//! certainly absent during all of it is in it. L3: UTF-8 byte order, no duplicates, common prefixes exact. L4: pages
-//! neither skip nor repeat (a listing is recorded as one operation over all its pages, so L1–L3 say it). L5 is in
-//! [`page`](super::page).
+//! The *lists* check. A listing contains every key that certainly existed throughout it, and no key that was certainly
+//! absent throughout it. Keys are in UTF-8 byte order without duplicates, and common prefixes are exact. A listing is
+//! recorded as one operation over all its pages, so this also shows that pagination skips and repeats nothing.
+//! [`page`](super::page) checks single pages.
 
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record};
@@ -22,7 +22,10 @@ pub fn check(history: &History) -> CheckResult {
         };
         faults.iter().for_each(|fault| found(fault.clone()));
         for names in [keys, prefixes] {
-            names.windows(2).filter(|pair| pair[0] >= pair[1]).for_each(|pair| found(format!("L3: {pair:?}")));
+            names
+                .windows(2)
+                .filter(|pair| pair[0] >= pair[1])
+                .for_each(|pair| found(format!("out of order: {pair:?}")));
         }
         let mut roll_up = std::collections::BTreeMap::<String, Vec<&str>>::new();
         for (key, records) in by_key.range(listing.key.as_str()..).take_while(|(key, _)| key.starts_with(&listing.key))
@@ -30,32 +33,32 @@ pub fn check(history: &History) -> CheckResult {
             let listed = keys.binary_search_by(|listed| listed.as_str().cmp(key)).is_ok();
             if let Some(prefix) = common_prefix(key, &listing.key, delimiter.as_deref()) {
                 if listed {
-                    found(format!("L3: {key} belongs under {prefix}"));
+                    found(format!("{key} belongs under {prefix}"));
                 }
                 roll_up.entry(prefix).or_default().push(key);
                 continue;
             }
             if !listed && certainly_present(records, listing) {
-                found(format!("L1: {key} is missing"));
+                found(format!("{key} is missing"));
             }
             if listed && certainly_absent(records, listing) {
-                found(format!("L2: {key} should not be there"));
+                found(format!("{key} should be absent"));
             }
         }
         for (prefix, under) in &roll_up {
             let listed = prefixes.contains(prefix);
             if !listed && under.iter().any(|key| certainly_present(&by_key[*key], listing)) {
-                found(format!("L1: common prefix {prefix} is missing"));
+                found(format!("common prefix {prefix} is missing"));
             }
             if listed && under.iter().all(|key| certainly_absent(&by_key[*key], listing)) {
-                found(format!("L2: nothing is under common prefix {prefix}"));
+                found(format!("no key is under common prefix {prefix}"));
             }
         }
         for stray in keys.iter().filter(|key| !by_key.contains_key(key.as_str())) {
-            found(format!("L2: nobody wrote {stray}"));
+            found(format!("{stray} was never written"));
         }
         for stray in prefixes.iter().filter(|prefix| !roll_up.contains_key(prefix.as_str())) {
-            found(format!("L2: nothing makes common prefix {stray}"));
+            found(format!("no key has common prefix {stray}"));
         }
     }
     let none = checked == 0 && unanswered > 0;

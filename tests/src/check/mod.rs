@@ -65,26 +65,26 @@ impl Report {
     /// everything else had ended; they are part of `history` too.
     pub fn of(history: &History) -> Self {
         Self(vec![
-            ("C1 durable", durable::check(history)),
-            ("C2 linearizable", linear::check(history, search::STEPS)),
-            ("C2 versions", versions::check(history, search::STEPS)),
-            ("C3 order by index", order::check(history)),
-            ("C4 lists", list::check(history)),
-            ("C4 pages", page::check(history)),
-            ("C5 integrity", integrity::check(history)),
+            ("durable", durable::check(history)),
+            ("linearizable", linear::check(history, search::STEPS)),
+            ("versions", versions::check(history, search::STEPS)),
+            ("order by index", order::check(history)),
+            ("lists", list::check(history)),
+            ("pages", page::check(history)),
+            ("integrity", integrity::check(history)),
         ])
     }
 
     /// Adds those that look at the replicas once everything has calmed down.
     pub fn and_replicas(&mut self, replicas: &[replicas::Replica]) {
-        self.0.push(("C6 agreement", replicas::agreement(replicas)));
-        self.0.push(("C7 sound", replicas::sound(replicas)));
+        self.0.push(("agreement", replicas::agreement(replicas)));
+        self.0.push(("sound", replicas::sound(replicas)));
     }
 
     /// Adds those that look at what clients were told, and at what could not be read `of` so many keys after healing.
     pub fn and_answers(&mut self, statuses: &Statuses, of: u64, unread: &[String]) {
-        self.0.push(("C8 liveness", answers::liveness(of, unread)));
-        self.0.push(("C9 availability", answers::availability(statuses)));
+        self.0.push(("liveness", answers::liveness(of, unread)));
+        self.0.push(("availability", answers::availability(statuses)));
     }
 
     /// Whether all passed.
@@ -192,9 +192,10 @@ mod tests {
     fn a_report_says_what_was_not_decided() {
         let results =
             [CheckResult::of(3, Vec::new(), Vec::new()), CheckResult::of(3, Vec::new(), Vec::new()).beside(2)];
-        let report = Report(results.map(|result| ("C4", result)).into());
+        let report = Report(results.map(|result| ("lists", result)).into());
         assert!(report.passed());
-        let said: Vec<String> = report.to_string().lines().map(|line| line["C4".len()..].trim().to_owned()).collect();
+        let said: Vec<String> =
+            report.to_string().lines().map(|line| line["lists".len()..].trim().to_owned()).collect();
         assert_eq!(said, ["passed (3 checked)", "passed (3 checked, 2 undecided)"]);
         let doubt = CheckResult::of(3, vec!["why".to_owned()], Vec::new());
         assert_eq!(doubt.clone().beside(2), doubt);

@@ -1,5 +1,5 @@
-//! C3: time respects the log. `x-holdfast-seq` is the place in its group's log that a write or delete got, or up to
-//! which the replica that answered a read had applied. Hence, over any length of history, in O(n log n):
+//! The *order by index* check: log order respects real time. `x-holdfast-seq` is the log index (the "place") of a write
+//! or delete, or the applied index of the replica that served a read. This allows checking in O(n log n) that:
 //!
 //! - one place belongs to one write, and a key lives in one group, or later in one that was split off it;
 //! - whatever ended before an operation started has a lower place in the group than a write, and none above a read;
@@ -34,7 +34,7 @@ pub fn check(history: &History) -> CheckResult {
     for (key, records) in history.by_key() {
         undecided += values(key, &records, &mut violations);
     }
-    let doubts = if placed.is_empty() { vec!["nothing carries x-holdfast-seq".to_owned()] } else { Vec::new() };
+    let doubts = if placed.is_empty() { vec!["no response has x-holdfast-seq".to_owned()] } else { Vec::new() };
     CheckResult::of(placed.len() as u64, doubts, violations).beside(undecided)
 }
 
@@ -55,7 +55,7 @@ fn uniqueness(placed: &[(&Record, Seq)], violations: &mut Vec<String>) {
         let moved = |pair: &&[(u64, GroupId)]| pair[0].1 != pair[1].1;
         let torn = |pair: &&[(u64, GroupId)]| pair[1].1 < pair[0].1 || pair[0].0 == pair[1].0;
         if let Some([(at, from), (_, to)]) = places.windows(2).filter(moved).find(torn) {
-            violations.push(format!("{key} lives in groups {from} and {to} at place {at}"));
+            violations.push(format!("{key} is in groups {from} and {to} at index {at}"));
         }
     }
 }
@@ -80,7 +80,7 @@ fn real_time(group: GroupId, mut records: Vec<(&Record, u64)>, violations: &mut 
         };
         if late {
             violations.push(format!(
-                "group {group}: {} {:?} of client {} started at {} ns and has place {index}, but {highest} was known \
+                "group {group}: {} {:?} of client {} started at {} ns and has index {index}, but {highest} was known \
                  at {} ns ({} {:?})",
                 record.key, record.op, record.client, record.start, earlier.end, earlier.key, earlier.op
             ));
@@ -113,7 +113,7 @@ fn values(key: &str, records: &[&Record], violations: &mut Vec<String>) -> u64 {
                 undecided += 1;
             } else {
                 violations.push(format!(
-                    "{key}: a read at place {} of client {} ({}..{} ns) found nothing, but {:?} has place {at}",
+                    "{key}: a read at index {} of client {} ({}..{} ns) found nothing, but {:?} has index {at}",
                     seq.index, record.client, record.start, record.end, change.op
                 ));
             }
@@ -126,12 +126,12 @@ fn values(key: &str, records: &[&Record], violations: &mut Vec<String>) -> u64 {
         };
         if written > seq.index {
             violations
-                .push(format!("{key}: a read at place {} saw write {} of place {written}", seq.index, seen.write));
+                .push(format!("{key}: a read at index {} saw write {} of index {written}", seq.index, seen.write));
         } else if let Some((between, change)) = changes.range(..=seq.index).next_back().filter(|(at, _)| **at > written)
         {
             violations.push(format!(
-                "{key}: a read at place {} of client {} ({}..{} ns) saw write {} of place {written}, but {:?} has \
-                 place {between}",
+                "{key}: a read at index {} of client {} ({}..{} ns) saw write {} of index {written}, but {:?} has \
+                 index {between}",
                 seq.index, record.client, record.start, record.end, seen.write, change.op
             ));
         }

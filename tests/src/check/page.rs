@@ -1,7 +1,6 @@
-//! L5: a page of one shard shows that shard as it was at one place of its log, and at one between the page's question
-//! and its answer. Places are those that writes and deletes were answered with (`x-holdfast-seq`); a change whose place is
-//! not known may have any that its time allows, and its key may be either way from there to the next change that is
-//! certainly later.
+//! The *pages* check: a page from one shard shows that shard at one log index between the request and the response.
+//! The indexes come from the responses to writes and deletes (`x-holdfast-seq`). A change with an unknown index may
+//! have any index that its timing allows, and its key may be in either state until the next certainly later change.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +33,7 @@ pub fn check(history: &History) -> CheckResult {
                 None => undecided += 1,
                 Some(Ok(())) => checked += 1,
                 Some(Err(what)) => {
-                    violations.push(format!("L5: list {:?} {}..{} ns: {what}", listing.key, page.start, page.end));
+                    violations.push(format!("list {:?} {}..{} ns: {what}", listing.key, page.start, page.end));
                 }
             }
         }
@@ -194,9 +193,7 @@ fn judge(
         let listed = page.entries.iter().find(|(listed, _)| listed == name).map(|(_, etag)| etag.as_str());
         let fits = both(&possible, &key.places_of(listed, page.end));
         if fits.is_empty() {
-            return Some(Err(format!(
-                "{name} is shown as {listed:?}, which it was at none of the places {possible:?}"
-            )));
+            return Some(Err(format!("{name} is shown as {listed:?}, which matches none of the indexes {possible:?}")));
         }
         possible = fits;
     }

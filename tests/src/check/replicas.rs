@@ -1,9 +1,8 @@
-//! C6 and C7: what the replicas of a cluster hold once everything has calmed down, and whether each data directory is
-//! sound.
+//! The *agreement* and *sound* checks: replicas hold the same state after recovery, and every data directory is intact.
 
 use std::collections::BTreeMap;
 
-use holdfast_replica::verify::{Report, State};
+use holdfast_replica::verify::{ReplicaDigest, VerifyReport};
 
 use super::CheckResult;
 
@@ -15,17 +14,17 @@ pub struct Replica {
     /// What is wrong with its data directory, a sentence each.
     pub problems: Vec<String>,
     /// What its members have applied.
-    pub states: Vec<State>,
+    pub states: Vec<ReplicaDigest>,
 }
 
 impl Replica {
     /// From a check of its data directory.
-    pub fn new(node: &str, report: Report) -> Self {
+    pub fn new(node: &str, report: VerifyReport) -> Self {
         Self { node: node.to_owned(), problems: report.problems, states: report.states }
     }
 }
 
-/// C6: replicas that have applied as much hold the same. A group of which no two could be compared is a doubt.
+/// Checks that replicas at the same applied index have the same state. A group without such a pair is undecided.
 pub fn agreement(replicas: &[Replica]) -> CheckResult {
     let mut groups: BTreeMap<_, BTreeMap<u64, Vec<(&str, u64)>>> = BTreeMap::new();
     for replica in replicas {
@@ -48,7 +47,7 @@ pub fn agreement(replicas: &[Replica]) -> CheckResult {
             }
         }
         if compared == before && members > 1 {
-            doubts.push(format!("no two members of group {group} have applied as much: {places:?}"));
+            doubts.push(format!("no two members of group {group} have the same applied index: {places:?}"));
         }
     }
     if replicas.len() > 1 && compared == 0 && doubts.is_empty() {
@@ -57,7 +56,7 @@ pub fn agreement(replicas: &[Replica]) -> CheckResult {
     CheckResult::of(compared, doubts, violations)
 }
 
-/// C7: every data directory is sound.
+/// Checks that every data directory is intact.
 pub fn sound(replicas: &[Replica]) -> CheckResult {
     let problems = replicas.iter().flat_map(|replica| {
         let node = &replica.node;
@@ -74,7 +73,8 @@ mod tests {
     use crate::check::example::passed;
 
     fn replica(node: &str, states: &[(u32, u64, u64)]) -> Replica {
-        let states = states.iter().map(|&(group, applied, hash)| State { group: GroupId(group), applied, hash });
+        let states =
+            states.iter().map(|&(group, applied, hash)| ReplicaDigest { group: GroupId(group), applied, hash });
         Replica { node: node.to_owned(), problems: Vec::new(), states: states.collect() }
     }
 

@@ -24,7 +24,7 @@ pub(super) trait Model {
     /// Whether this may come next.
     fn allows(&self, state: &Self::State, step: &Self::Step) -> bool;
 
-    /// Does it.
+    /// Applies the step to the state.
     fn change(&self, state: &mut Self::State, step: &Self::Step);
 
     /// Whether it changes nothing, whatever the state.
@@ -34,7 +34,6 @@ pub(super) trait Model {
     fn needs_unseen(&self, step: &Self::Step) -> bool;
 }
 
-/// An operation.
 pub(super) struct Item<'a, Step> {
     pub step: Step,
     pub start: u64,
@@ -194,7 +193,7 @@ impl<'a, M: Model> Search<'a, M> {
     fn explain(&self, taken: &Taken, state: &M::State) -> String {
         let open = self.items.iter().enumerate().filter(|(at, _)| !taken.has(*at)).take(6);
         let open: Vec<String> = open.map(|(_, item)| format!("[{:?}]", item.said)).collect();
-        format!("no order explains it; with the key at {state:?} none of these can be next: {}", open.join(" "))
+        format!("no valid order exists; with the key at {state:?} none of these can be next: {}", open.join(" "))
     }
 }
 

@@ -1,7 +1,7 @@
-//! C2 for buckets that keep versions: each key is a linearizable stack of versions from whose middle some are taken
-//! away. A listing shows the whole of it, and a read one version or the newest, with the bytes that were written.
-//! [`search`](super::search) looks for an order; since everything is listed at the end, that nothing acknowledged is lost
-//! and nothing removed is back (C1) follows from there being one.
+//! The *versions* check, for versioned buckets: each key is a linearizable stack from which any version can be removed.
+//! A listing shows the whole stack, and a read returns the requested or newest version with the written bytes.
+//! [`search`](super::search) looks for a valid order. Everything is listed at the end, so such an order also shows that
+//! no acknowledged version is lost and no deleted one reappears.
 
 use std::collections::{HashMap, HashSet};
 
@@ -63,7 +63,7 @@ struct Names<'a> {
 }
 
 impl Model for Names<'_> {
-    /// Oldest first.
+    /// The versions of a key, oldest first.
     type State = Vec<Version>;
     type Step = Step;
 
@@ -125,7 +125,7 @@ impl<'a> Names<'a> {
         for (at, record) in records.iter().enumerate() {
             let mut object = |id: &'a str, etag: &str| match names.etags.get(etag) {
                 Some(write) => name(id, Version::Object(*write)),
-                None => Err(format!("{id} has the entity tag {etag}, which nobody wrote")),
+                None => Err(format!("{id} has the ETag {etag}, which was never written")),
             };
             match (&record.op, &record.outcome) {
                 (Op::Put { etag, .. }, Outcome::Made(id)) => object(id, etag)?,
@@ -190,7 +190,7 @@ impl<'a> Names<'a> {
                 (Op::Mark, _) => Step::Add(if known { Version::Marker(at) } else { Version::SomeMarker }),
                 // Clients remove what has an id that is known.
                 (Op::Remove(id), _) => {
-                    let version = *self.ids.get(id.as_str()).ok_or(format!("{id} is nobody's"))?;
+                    let version = *self.ids.get(id.as_str()).ok_or(format!("no write created {id}"))?;
                     if known { Step::Remove(version) } else { Step::Take(version) }
                 }
                 (Op::Read(None), Outcome::Saw(shown)) => Step::Newest(match shown {
@@ -199,7 +199,7 @@ impl<'a> Names<'a> {
                     Shown::Object { version, .. } => self.version(version),
                 }),
                 (Op::Read(Some(id)), Outcome::Saw(shown)) => {
-                    let asked = *self.ids.get(id.as_str()).ok_or(format!("{id} is nobody's"))?;
+                    let asked = *self.ids.get(id.as_str()).ok_or(format!("no write created {id}"))?;
                     let right = match shown {
                         Shown::Nothing => true,
                         Shown::Marker => matches!(asked, Version::Marker(_)),

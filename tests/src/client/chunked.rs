@@ -17,7 +17,7 @@ const CHUNK: usize = 16 << 10;
 /// What somebody on the way does to a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tamper {
-    /// Nothing.
+    /// Leaves the body unchanged.
     Nothing,
     /// Changes a byte.
     Data,

@@ -9,19 +9,16 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
-/// No answer.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
     /// Nobody listens, or the connection broke.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// Not HTTP.
     #[error(transparent)]
     Protocol(#[from] hyper::Error),
     /// Not a request.
     #[error(transparent)]
     Request(#[from] http::Error),
-    /// Too slow.
     #[error("nothing within {0:?}")]
     TimedOut(Duration),
 }
@@ -77,7 +74,7 @@ pub async fn exchange(authority: &str, request: Request<Full<Bytes>>) -> Result<
     tokio::time::timeout(LIMIT, whole).await.map_err(|_| HttpError::TimedOut(LIMIT))?
 }
 
-/// `GET path`.
+/// Sends a GET request for `path`.
 pub async fn get(authority: &str, path: &str, token: Option<&str>) -> Result<(StatusCode, String), HttpError> {
     request(Method::GET, authority, path, token, Bytes::new()).await
 }

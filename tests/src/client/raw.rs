@@ -22,7 +22,6 @@ use crate::client::sign::{Keys, Signer, UNSIGNED, encode, query_string};
 /// A request to be signed and sent.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// HTTP method.
     pub method: Method,
     /// `/`, `/bucket` or `/bucket/key`, percent-encoded.
     pub path: String,
@@ -30,7 +29,6 @@ pub struct Call {
     pub query: Vec<(String, String)>,
     /// Headers beside those of the signature; `host` only to pretend another one.
     pub headers: Vec<(HeaderName, HeaderValue)>,
-    /// Body.
     pub body: Bytes,
     /// Whether the body's SHA-256 is part of the signature.
     pub sign_body: bool,
@@ -47,7 +45,7 @@ pub enum Signing {
     Header,
     /// In the query, as in a presigned URL.
     Query,
-    /// Nowhere.
+    /// The request is not signed.
     Anonymous,
 }
 
@@ -97,11 +95,8 @@ impl Call {
 /// A complete answer.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// Its status.
     pub status: StatusCode,
-    /// Its headers.
     pub headers: HeaderMap,
-    /// Its body.
     pub body: Bytes,
 }
 

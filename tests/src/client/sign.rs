@@ -19,7 +19,6 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// An access key and its secret.
 #[derive(Clone, Debug)]
 pub struct Keys {
-    /// Access-key id.
     pub access: String,
     /// Secret access key.
     pub secret: String,

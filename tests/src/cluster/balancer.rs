@@ -33,7 +33,7 @@ impl Balancer {
         Ok(Self { address, _tasks: tasks })
     }
 
-    /// `http://host:port`
+    /// The URL, as `http://host:port`.
     pub fn endpoint(&self) -> String {
         format!("http://{}", self.address)
     }

@@ -16,9 +16,7 @@ const NO_LOG_FLUSH: u32 = 2;
 /// A file system that knows the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// ext4.
     Ext4,
-    /// XFS.
     Xfs,
 }
 

@@ -60,16 +60,10 @@ pub enum ClusterError {
     Http(#[from] HttpError),
     /// An answer that says no.
     #[error("the admin API answers {status}: {body}")]
-    Refused {
-        /// HTTP status.
-        status: u16,
-        /// Its body.
-        body: String,
-    },
+    Refused { status: u16, body: String },
     /// `holdfast verify` could not look at a data directory.
     #[error("the data of {node} cannot be checked: {said}")]
     Unchecked {
-        /// The node.
         node: String,
         /// What it said.
         said: String,
@@ -79,7 +73,6 @@ pub enum ClusterError {
     Status(#[from] serde_json::Error),
 }
 
-/// The cluster.
 pub struct Cluster {
     nodes: Vec<Node>,
     options: Options,

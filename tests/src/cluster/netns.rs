@@ -16,7 +16,6 @@ use crate::cluster::tool;
 
 static MADE: AtomicU32 = AtomicU32::new(0);
 
-/// The network.
 pub struct Network {
     /// The bridge's namespace. Names of the others begin with it.
     switch: String,

@@ -13,11 +13,9 @@ use crate::cluster::ports::NodePorts;
 
 /// A node: its place, and its process while it runs.
 pub struct Node {
-    /// Its name.
     pub name: String,
     /// Its data directory.
     pub data: PathBuf,
-    /// Its ports.
     pub ports: NodePorts,
     /// Where standard output and error go, over all its starts.
     pub log: PathBuf,
@@ -139,7 +137,7 @@ impl Node {
         self.signal(Signal::STOP)
     }
 
-    /// `SIGCONT`.
+    /// Resumes the process with `SIGCONT`.
     pub fn resume(&self) -> io::Result<()> {
         self.signal(Signal::CONT)
     }

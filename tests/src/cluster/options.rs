@@ -13,7 +13,6 @@ const LOOPBACK: &str = "127.0.0.1";
 pub struct Options {
     /// Nodes at the start.
     pub nodes: usize,
-    /// Shard groups.
     pub shards: u32,
     /// Further environment of every node.
     pub env: Vec<(String, String)>,

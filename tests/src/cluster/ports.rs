@@ -13,11 +13,8 @@ const BLOCK: u16 = 40;
 /// The ports of one node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodePorts {
-    /// Other nodes.
     pub peer: u16,
-    /// S3.
     pub s3: u16,
-    /// Admin API.
     pub admin: u16,
     /// Metrics and health.
     pub ops: u16,

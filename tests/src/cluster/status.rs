@@ -5,7 +5,6 @@ use serde::Deserialize;
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
-    /// Its id.
     pub cluster: String,
     /// What is wrong, a sentence each.
     pub problems: Vec<String>,
@@ -15,12 +14,9 @@ pub struct Status {
     pub groups: Vec<GroupStatus>,
 }
 
-/// A node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct NodeStatus {
-    /// Its id.
     pub id: u64,
-    /// Its name.
     pub name: String,
     /// The version of its software.
     pub version: String,
@@ -28,14 +24,12 @@ pub struct NodeStatus {
     pub alive: bool,
 }
 
-/// A group.
 #[derive(Clone, Debug, Deserialize)]
 pub struct GroupStatus {
     /// Its id; 0 is root.
     pub id: u32,
     /// Leader by node id.
     pub leader: Option<u64>,
-    /// Raft term.
     pub term: u64,
     /// Voters by node id.
     pub voters: Vec<u64>,
@@ -50,7 +44,6 @@ pub struct MemberStatus {
     pub node: u64,
     /// Last log index.
     pub last_log: u64,
-    /// Applied index.
     pub applied: u64,
     /// Blobs yet to be fetched.
     pub missing_blobs: u64,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
-use holdfast_replica::verify::State;
+use holdfast_replica::verify::ReplicaDigest;
 use holdfast_wire::id::GroupId;
 use serde::Deserialize;
 use tokio::process::Command;
@@ -37,8 +37,8 @@ type Members = BTreeSet<(String, GroupId)>;
 /// can be compared.
 fn comparable(replicas: &[Replica]) -> (Members, Members) {
     let states = || replicas.iter().flat_map(|replica| replica.states.iter().map(move |state| (&replica.node, state)));
-    let chosen = |alike: fn(&State, &State) -> bool| {
-        let several = |one: &State| states().filter(|(_, other)| alike(one, other)).count() > 1;
+    let chosen = |alike: fn(&ReplicaDigest, &ReplicaDigest) -> bool| {
+        let several = |one: &ReplicaDigest| states().filter(|(_, other)| alike(one, other)).count() > 1;
         states().filter(|(_, state)| several(state)).map(|(node, state)| (node.clone(), state.group)).collect()
     };
     let members = chosen(|one, other| one.group == other.group);
@@ -69,7 +69,7 @@ impl Cluster {
             }
             if looks == LOOKS || decided && (!all || compared.len() == members.len()) {
                 println!(
-                    "C6: {} of {} members compared with another one, {looks} looks",
+                    "agreement: compared {} of {} members with another in {looks} attempts",
                     compared.len(),
                     members.len()
                 );
@@ -92,7 +92,7 @@ impl Cluster {
             });
             apart.map_or(Ok(()), |group| Err(format!("group {}: {:?}", group.id, group.members)))
         };
-        Ok(wait::until("replicas that have applied as much", READY_WITHIN, probe).await?)
+        Ok(wait::until("replicas at the same applied index", READY_WITHIN, probe).await?)
     }
 
     async fn verify(&self, at: usize) -> Result<Replica, ClusterError> {
@@ -112,7 +112,7 @@ impl Cluster {
             .map_err(|_| unchecked(String::from_utf8_lossy(&output.stderr).into_owned()))?;
         let states = printed.states.iter().map(|state| {
             let hash = u64::from_str_radix(&state.hash, 16).map_err(|_| unchecked(format!("no hash: {state:?}")))?;
-            Ok(State { group: GroupId(state.group), applied: state.applied, hash })
+            Ok(ReplicaDigest { group: GroupId(state.group), applied: state.applied, hash })
         });
         let states = states.collect::<Result<_, ClusterError>>()?;
         Ok(Replica { node: node.name.clone(), problems: printed.problems, states })
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn members_that_have_applied_more_or_less_cannot_be_compared() {
         let replica = |node: &str, applied: &[(u32, u64)]| {
-            let state = |&(group, applied)| State { group: GroupId(group), applied, hash: 7 };
+            let state = |&(group, applied)| ReplicaDigest { group: GroupId(group), applied, hash: 7 };
             Replica { node: node.to_owned(), states: applied.iter().map(state).collect(), ..Replica::default() }
         };
         let replicas =

@@ -29,7 +29,6 @@ const HOT_KEYS: u64 = 6;
 const KEYS: u64 = 64;
 const PART: usize = 5 << 20;
 
-/// The client.
 pub struct Client {
     number: u32,
     shared: Arc<Shared>,

@@ -31,7 +31,6 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Likewise of one of many, which together leave the machine to those whom they measure.
 const PAUSE_OF_MANY: Duration = Duration::from_millis(30);
 
-/// The writers.
 pub struct Probes {
     groups: usize,
     successes: Successes,

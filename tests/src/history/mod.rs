@@ -40,7 +40,6 @@ pub struct Record {
     pub seq: Option<Seq>,
 }
 
-/// An operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Op {
     /// Put, copy or complete-multipart: makes `write` the key's value.
@@ -61,7 +60,7 @@ pub enum Op {
 pub struct Written {
     /// Unique over the run.
     pub write: u64,
-    /// Bytes.
+    /// The size in bytes.
     pub size: u64,
     /// Entity tag without quotes, where the client knows it.
     pub etag: Option<String>,
@@ -72,9 +71,8 @@ pub struct Written {
 /// A precondition of a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// None.
     None,
-    /// `If-None-Match: *`
+    /// The key must not exist (`If-None-Match: *`).
     Absent,
     /// `If-Match` with this entity tag.
     Match(String),
@@ -91,7 +89,6 @@ pub enum Outcome {
     RefusedPresent,
     /// A conditional write: refused because no value was there (404 on `If-Match`).
     RefusedAbsent,
-    /// A listing.
     Listed {
         /// Keys in the order given, over all pages.
         keys: Vec<String>,
@@ -107,7 +104,7 @@ pub enum Outcome {
     Failed(String),
     /// A write that was tampered with on its way was acknowledged.
     Forged(String),
-    /// Nobody knows.
+    /// The operation may or may not have taken effect.
     Unknown(String),
 }
 
@@ -116,7 +113,7 @@ pub enum Outcome {
 pub struct Page {
     /// Nanoseconds since the run's start.
     pub start: u64,
-    /// Likewise.
+    /// Nanoseconds since the run's start.
     pub end: u64,
     /// It begins behind this key.
     pub after: Option<String>,
@@ -149,13 +146,11 @@ pub struct History {
 }
 
 impl History {
-    /// Adds another.
     pub fn extend(&mut self, other: Self) {
         self.records.extend(other.records);
         self.versioned.extend(other.versioned);
     }
 
-    /// Operations.
     pub fn operations(&self) -> usize {
         self.records.len() + self.versioned.len()
     }

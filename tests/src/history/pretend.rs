@@ -21,7 +21,6 @@ use crate::rng::Rng;
 /// What it does wrong now and then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing.
     None,
     /// Closes the connection instead of answering a write, which it has carried out or not. No fault: clients must
     /// cope with it.
@@ -85,7 +84,7 @@ struct State {
 
 /// The endpoint; gone when dropped.
 pub struct Pretend {
-    /// `host:port`
+    /// The address, as `host:port`.
     pub authority: String,
     state: Arc<Mutex<State>>,
     _tasks: JoinSet<()>,

@@ -24,7 +24,6 @@ pub enum Asked {
     PutPart,
     /// Makes an object of them.
     CompleteUpload,
-    /// Drops them.
     AbortUpload,
     /// Get of an object, or of its newest version.
     Get,
@@ -67,7 +66,6 @@ impl Asked {
 /// A kind of answer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Told {
-    /// To what.
     pub asked: Asked,
     /// HTTP status; 0 stands for no answer.
     pub status: u16,
@@ -92,7 +90,6 @@ impl Statuses {
         self.extend(codes.into_iter().map(|code| (Told { asked, status, code }, 1)));
     }
 
-    /// Adds others.
     pub(crate) fn add(&mut self, other: Self) {
         self.extend(other.0);
     }

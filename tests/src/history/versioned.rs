@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 pub struct Versioned {
     /// Who did it. Each client does one thing at a time.
     pub client: u32,
-    /// The key.
     pub key: String,
     /// What was asked.
     pub op: Op,
@@ -22,7 +21,6 @@ pub struct Versioned {
     pub outcome: Outcome,
 }
 
-/// An operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Op {
     /// Puts an object, the newest version from then on.
@@ -55,7 +53,7 @@ pub enum Outcome {
     Listed(Listing),
     /// Certainly without effect, and nothing learnt.
     Failed(String),
-    /// Nobody knows.
+    /// The operation may or may not have taken effect.
     Unknown(String),
 }
 
@@ -66,7 +64,6 @@ pub enum Shown {
     Nothing,
     /// A delete marker.
     Marker,
-    /// An object.
     Object {
         /// The id of its version.
         version: String,

@@ -24,7 +24,6 @@ use crate::history::{History, Outcome, versioned};
 pub struct Plan {
     /// `host:port` of every gateway.
     pub gateways: Vec<String>,
-    /// Credentials.
     pub keys: Keys,
     /// A bucket that nobody else uses.
     pub bucket: String,
@@ -125,7 +124,6 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts it.
     pub fn start(plan: Plan) -> Self {
         let (stop, stopped) = watch::channel(false);
         let shared = Arc::new(Shared {

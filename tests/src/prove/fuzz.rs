@@ -21,7 +21,6 @@ const MEMORY_MIB: u64 = 1024;
 /// What became of a target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fuzzed {
-    /// Its name.
     pub target: String,
     /// Inputs that it was given.
     pub executions: u64,
@@ -57,8 +56,8 @@ pub fn run(program: &Path, seconds: u64) -> Result<Vec<Fuzzed>, HarnessError> {
 }
 
 fn one(program: &Path, target: &str, seconds: u64) -> Result<Fuzzed, HarnessError> {
-    let made =
-        tempfile::tempdir().map_err(|source| HarnessError::File { path: "a new directory".to_owned(), source })?;
+    let made = tempfile::tempdir()
+        .map_err(|source| HarnessError::File { path: "a temporary directory".to_owned(), source })?;
     let archive = format!("{CORPUS}/{target}.tar.gz");
     let unpacked = output(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(made.path()))?;
     if !unpacked.status.success() {
@@ -76,7 +75,7 @@ fn one(program: &Path, target: &str, seconds: u64) -> Result<Fuzzed, HarnessErro
     let outcome = read(target, done.status.success(), &text(&done))?;
     println!("{target}: {} executions, {} edges", outcome.executions, outcome.edges);
     if let Some(why) = &outcome.broken {
-        println!("{target} is broken: {why}\nthe input is in {}: it belongs into fuzz/found/{target}", found.display());
+        println!("{target} failed: {why}\nthe input is in {}; add it to fuzz/found/{target}", found.display());
     }
     Ok(outcome)
 }
@@ -90,7 +89,7 @@ fn read(target: &str, sound: bool, said: &str) -> Result<Fuzzed, HarnessError> {
         let mut lines = said.lines().skip_while(|line| !line.contains("panicked at"));
         let panicked = lines.by_ref().skip(1).take(1).next();
         let error = said.lines().find(|line| line.contains("ERROR: libFuzzer"));
-        let why = panicked.or(error).unwrap_or("it ended without a word");
+        let why = panicked.or(error).unwrap_or("it exited without a message");
         why.chars().take(300).collect()
     };
     let broken = (!sound).then(why);

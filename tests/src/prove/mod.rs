@@ -10,52 +10,40 @@ use std::process::{Command, Output};
 pub mod fuzz;
 pub mod ledger;
 pub mod page;
+pub mod planted_bugs;
 pub mod real;
 pub mod seeds;
-pub mod planted_bugs;
 
 /// Why nothing was proven: neither a pass nor a failure of the product.
 #[derive(Debug, thiserror::Error)]
 pub enum HarnessError {
     /// A program of ours does not start.
-    #[error("{program} cannot be run: {source}")]
-    Program {
-        /// Which.
-        program: String,
-        /// Why.
-        source: std::io::Error,
-    },
+    #[error("failed to run {program}: {source}")]
+    Program { program: String, source: std::io::Error },
     /// There is no program to test.
     #[error(transparent)]
     Binary(#[from] crate::cluster::binary::NoBinary),
     /// A file of ours.
     #[error("{path}: {source}")]
-    File {
-        /// Which.
-        path: String,
-        /// Why.
-        source: std::io::Error,
-    },
+    File { path: String, source: std::io::Error },
     /// The page has no place for the figures.
-    #[error("{0} lacks the markers between which the figures go")]
+    #[error("{0} lacks the markers that enclose the generated results")]
     Markers(String),
     /// There is nothing to fuzz with.
-    #[error("no program of fuzz targets: `.ci/fuzz build` makes one and says where it is")]
+    #[error("no fuzz binary was given: `.ci/fuzz build` builds one and prints its path")]
     NoFuzzProgram,
     /// The simulator does not do the same twice.
-    #[error("two processes of one seed differ: no seed means anything")]
+    #[error("the simulator is not deterministic: two runs with the same seed differ")]
     NotDeterministic,
     /// A run that said nothing that could be counted.
-    #[error("no figures in: {0}")]
+    #[error("no results in this output: {0}")]
     NoFigures(String),
 }
 
 /// Of `failed` in `of` independent runs, with 95 % confidence: the rule of three where none failed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bound {
-    /// Failures.
     pub failed: u64,
-    /// Runs.
     pub of: u64,
 }
 

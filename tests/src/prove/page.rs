@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use super::fuzz::Fuzzed;
+use super::planted_bugs::{Bite, Finder};
 use super::real::{Outcome, Status};
 use super::seeds::Sum;
-use super::planted_bugs::{Bite, Finder};
 use super::{Bound, HarnessError};
 
 /// Stands before a part of the page that is written.
@@ -66,16 +66,15 @@ pub fn teeth(bites: &[Bite]) -> String {
 
 /// Real processes, as a table. What shows that each fault was there, and all other figures, are printed where they run.
 pub fn real(outcomes: &[Outcome]) -> String {
-    let mut text =
-        "| Suite | Rounds | Result | Acknowledged writes lost | Longest write outage, p50 / p99 in ms |\n\
+    let mut text = "| Suite | Rounds | Result | Acknowledged writes lost | Longest write outage, p50 / p99 in ms |\n\
                     |---|---|---|---|---|\n"
-            .to_owned();
+        .to_owned();
     for outcome in outcomes {
         let passed = match outcome.status {
             Status::Passed if outcome.proven() => "passed".to_owned(),
-            Status::Passed => format!("**no pass**: {}", cell(&lacking(outcome))),
+            Status::Passed => format!("**incomplete**: {}", cell(&lacking(outcome))),
             Status::Failed => "**failed**".to_owned(),
-            Status::HarnessError => "**harness error**: neither passed nor failed".to_owned(),
+            Status::HarnessError => "**harness error**: no result".to_owned(),
         };
         let acknowledged = match (outcome.status, outcome.acknowledged) {
             (_, 0) => "–".to_owned(),
@@ -108,7 +107,7 @@ fn gap(figure: &str) -> Option<String> {
 fn lacking(outcome: &Outcome) -> Vec<String> {
     let said = outcome.missing.iter().map(|fault| format!("not installed: {fault}"));
     let rows: Vec<_> = outcome.absent().iter().map(|row| format!("row {row}")).collect();
-    said.chain((!rows.is_empty()).then(|| format!("not all faults: {}", rows.join(", ")))).collect()
+    said.chain((!rows.is_empty()).then(|| format!("missing faults: {}", rows.join(", ")))).collect()
 }
 
 /// Lines in one cell of a table.
@@ -121,10 +120,8 @@ pub fn fuzz(outcomes: &[Fuzzed], seconds: u64) -> String {
     let broken = outcomes.iter().filter(|outcome| outcome.broken.is_some()).count();
     let each = outcomes.iter().map(|outcome| format!("`{}` {}", outcome.target, outcome.executions));
     let each = each.collect::<Vec<_>>().join(", ");
-    let mut text = format!(
-        "Targets that failed: {broken} of {}, after {seconds} s each. Executions: {each}.\n",
-        outcomes.len()
-    );
+    let mut text =
+        format!("Targets that failed: {broken} of {}, after {seconds} s each. Executions: {each}.\n", outcomes.len());
     for Fuzzed { target, broken, .. } in outcomes {
         if let Some(why) = broken {
             let _ = writeln!(text, "\n- `{target}`: {why}");
@@ -177,11 +174,11 @@ mod tests {
             acknowledged: 0,
             figures: Vec::new(),
         };
-        assert!(real(&[outcome.clone()]).contains("| **no pass**: not installed: 5 / cuts on Xfs / skipped: no |"));
+        assert!(real(&[outcome.clone()]).contains("| **incomplete**: not installed: 5 / cuts on Xfs / skipped: no |"));
         outcome.missing.clear();
         assert!(real(&[outcome.clone()]).contains("| passed |"));
         outcome.rows.clear();
-        assert!(real(&[outcome]).contains("| **no pass**: not all faults: row 4, row 5 |"));
+        assert!(real(&[outcome]).contains("| **incomplete**: missing faults: row 4, row 5 |"));
     }
 
     #[test]

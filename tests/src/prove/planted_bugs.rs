@@ -22,7 +22,6 @@ pub enum Finder {
 /// What became of a planted bug.
 #[derive(Clone, Debug)]
 pub struct Bite {
-    /// The bug.
     pub fault: &'static str,
     /// Who was to find it.
     pub finder: Finder,
@@ -41,9 +40,10 @@ const SAFETY: u64 = 8;
 pub fn finder(fault: PlantedBug) -> Finder {
     match fault {
         PlantedBug::VoteUnsynced => Finder::Seeds(Scenario::Election),
-        PlantedBug::EntriesUnsynced | PlantedBug::NameUnsynced | PlantedBug::BlobUnsynced | PlantedBug::AppliedApart => {
-            Finder::Seeds(Scenario::Power)
-        }
+        PlantedBug::EntriesUnsynced
+        | PlantedBug::NameUnsynced
+        | PlantedBug::BlobUnsynced
+        | PlantedBug::AppliedApart => Finder::Seeds(Scenario::Power),
         PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
         PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
         PlantedBug::CorruptAsTorn => Finder::Seeds(Scenario::LogRot),
@@ -54,7 +54,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::MovedRead | PlantedBug::GapListed => {
             Finder::Test("node::tests::splitting::refusals_name_the_new_shard_before_any_map_does")
         }
-        PlantedBug::BornEmpty => Finder::Test("node::tests::splitting::a_late_voter_does_not_begin_the_new_shard_empty"),
+        PlantedBug::BornEmpty => {
+            Finder::Test("node::tests::splitting::a_late_voter_does_not_begin_the_new_shard_empty")
+        }
         PlantedBug::MirrorLags => Finder::Test("index::tests::split::halves_are_the_same_however_they_came_to_be"),
         PlantedBug::IdsForgotten => {
             Finder::Test("index::tests::split::each_half_takes_its_own_and_knows_what_was_asked_before")
@@ -68,8 +70,12 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::NewcomersOnly => {
             Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
         }
-        PlantedBug::BarrierStays => Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier"),
-        PlantedBug::HoldersStale => Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change"),
+        PlantedBug::BarrierStays => {
+            Finder::Test("node::tests::barrier::a_blob_that_misses_a_newcomer_resets_the_barrier")
+        }
+        PlantedBug::HoldersStale => {
+            Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change")
+        }
         PlantedBug::AllIsMajority => Finder::Seeds(Scenario::Absence),
         PlantedBug::ParentOnly | PlantedBug::MapTrusted => {
             Finder::Test("node::tests::handover::a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows")

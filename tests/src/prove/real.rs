@@ -59,7 +59,7 @@ pub const SUITES: [Suite; 16] = [
 pub enum Status {
     /// All of them.
     Passed,
-    /// Not all.
+    /// At least one test failed.
     Failed,
     /// The tests themselves did not work: neither of both.
     HarnessError,
@@ -101,7 +101,6 @@ impl fmt::Display for Installed {
 /// What a suite came to.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Which.
     pub suite: Suite,
     /// How many rounds it had.
     pub rounds: u64,

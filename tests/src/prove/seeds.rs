@@ -14,9 +14,8 @@ use crate::sim::scenario::Scenario;
 /// What the runs of one scenario came to.
 #[derive(Clone, Debug, Default)]
 pub struct Sum {
-    /// Runs.
     pub runs: u64,
-    /// Simulated seconds.
+    /// Simulated time, in seconds.
     pub simulated: f64,
     /// Faults that were there.
     pub faults: u64,
@@ -26,7 +25,7 @@ pub struct Sum {
     pub acknowledged: u64,
     /// Runs that broke a promise, with the first line of how.
     pub violations: Vec<String>,
-    /// CPU seconds.
+    /// CPU time, in seconds.
     pub cpu: f64,
 }
 
@@ -61,7 +60,7 @@ pub fn simulate(
     command.args(flags);
     let done = output(&mut command)?;
     let stood_still = done.status.signal() == Some(SIGXCPU);
-    let verdict = if stood_still { "VIOLATED: it stands still: its CPU time ran out\n" } else { "" };
+    let verdict = if stood_still { "VIOLATED: the run hung and exceeded its CPU time limit\n" } else { "" };
     Ok((done.status.success(), format!("{verdict}{}", text(&done))))
 }
 
@@ -78,7 +77,7 @@ struct Run {
     line: String,
     /// How it broke a promise, if it did.
     violation: Option<String>,
-    /// CPU seconds.
+    /// CPU time, in seconds.
     cpu: f64,
 }
 
@@ -168,8 +167,8 @@ mod tests {
     #[test]
     fn reads_what_the_simulator_says() {
         let mut sum = Sum::default();
-        let line = "kill seed 3 trace 00ff: 9.5 s simulated, 4 faults, 700 operations, 300 acknowledged writes, 9 looks at \
-                    a group";
+        let line = "kill seed 3 trace 00ff: 9.5 s simulated, 4 faults, 700 operations, 300 acknowledged writes, \
+                    9 group checks";
         assert_eq!(sum.add(line), Some(()));
         assert_eq!((sum.runs, sum.faults, sum.operations, sum.acknowledged), (1, 4, 700, 300));
         assert_eq!(sum.add("no figures"), None);

@@ -15,7 +15,7 @@ pub(super) enum Origin {
     Child(String),
     /// Nobody has the socket any more: it was given up.
     Gone,
-    /// Somebody else.
+    /// Any other process.
     Stranger,
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_cluster::router::{Modes, RouteError, Router};
+use holdfast_cluster::router::{RequestModes, RouteError, Router};
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::condition::{ReadCondition, WriteCondition};
 use holdfast_wire::id::{BlobId, BucketName, ObjectKey};
@@ -118,7 +118,7 @@ impl Archive {
             checksum: None,
             body: NewBody::Blob { id: uploaded.id, len: LEN as u64 },
         };
-        let modes = Modes { ack: Some(ack), ..Modes::default() };
+        let modes = RequestModes { ack: Some(ack), ..RequestModes::default() };
         if let Ok(written) = router.write_by(uploaded.name_by + stall, bucket, &key, modes, Write::Put(put)).await {
             let mut state = self.0.lock();
             state.acknowledged.push(number);
@@ -153,7 +153,7 @@ pub async fn get(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Op
         version: None,
         seq: None,
     };
-    match router.get(bucket, Modes::default(), get).await {
+    match router.get(bucket, RequestModes::default(), get).await {
         Ok(got) => {
             let body: Vec<Bytes> =
                 got.body.try_collect().await.map_err(|error| RouteError::SlowDown(error.to_string()))?;
@@ -173,11 +173,11 @@ async fn read(router: &Router, bucket: &Bucket, number: u64) -> Result<(), Strin
     let why = loop {
         match get(router, bucket, &key(number)).await {
             Ok(Some(bytes)) if bytes == body::make(number, LEN) => return Ok(()),
-            Ok(Some(_)) => break "has other bytes".to_owned(),
+            Ok(Some(_)) => break "has different bytes".to_owned(),
             Ok(None) => break "does not exist".to_owned(),
             Err(error) if Instant::now() > deadline => break format!("cannot be read: {error}"),
             Err(_) => sleep(RETRY_DELAY).await,
         }
     };
-    Err(format!("C1 durable: object {number} of the archive was acknowledged and {why}"))
+    Err(format!("durable: object {number} of the archive was acknowledged and {why}"))
 }

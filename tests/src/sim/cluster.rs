@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_replica::file::{Cut, Files, SimulatedFiles};
+use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
 use holdfast_replica::group::Timings;
-use holdfast_replica::index::engine::Memory;
+use holdfast_replica::index::engine::MemoryEngine;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::{Node, NodeConfig, SplitStep};
-use holdfast_replica::plan::Rests;
+use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::seam::{Clock, Net, Random, Seams, Turns};
+use holdfast_wire::seam::{Clock, Net, Random, Scheduler, Seams};
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
@@ -83,17 +83,15 @@ pub enum Duty {
 pub struct Volume {
     id: Option<NodeId>,
     disk: SimulatedFiles,
-    engine: Memory,
+    engine: MemoryEngine,
 }
 
 /// A replica's machine.
 pub struct Machine {
-    /// Its process.
     pub host: Host,
-    /// Its disk.
     pub disk: SimulatedFiles,
     /// Its index, on the same disk as far as power cuts go.
-    pub engine: Memory,
+    pub engine: MemoryEngine,
     /// The pace of its blob writes, and the blob files that it deletes.
     pub device: Device,
     /// The node id that its disk was last seen to run under.
@@ -104,17 +102,13 @@ pub struct Machine {
     pub node: Arc<Mutex<Option<Node>>>,
     /// Why its process ended by itself, or did not start.
     pub died: Arc<Mutex<Option<String>>>,
-    /// Its clock.
     pub clock: HostClock,
     /// Processes so far.
     pub lives: u64,
 }
 
-/// The cluster.
 pub struct Cluster {
-    /// The network.
     pub net: SimNet,
-    /// The replicas.
     pub machines: Vec<Machine>,
     /// Disks that the simulator has taken from nodes or damaged, as they were then. Each counts as long as its node votes.
     pub lost: BTreeMap<NodeId, SimulatedFiles>,
@@ -138,7 +132,7 @@ pub struct Cluster {
     config: NodeConfig,
 }
 
-/// How long objects that are gone can be brought back.
+/// How long deleted objects can be undeleted.
 pub const UNDELETE: Duration = Duration::from_secs(3);
 
 /// A clock's speed, in thousandths: up to 5 % off.
@@ -192,7 +186,7 @@ impl Cluster {
             log: LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() },
             log_retain_bytes: if setup.keeps_whole_log { 256 << 20 } else { 2 << 20 },
             log_retain_entries: if setup.keeps_whole_log { 50_000 } else { 20 },
-            rests: if scenario.has_operator() { Rests::after(1) } else { Rests::default() },
+            rests: if scenario.has_operator() { Cooldowns::after(1) } else { Cooldowns::default() },
             undelete: UNDELETE,
             gc_grace: Duration::from_secs(2),
             upload_max: scenario.upload_max(),
@@ -257,7 +251,7 @@ impl Cluster {
         self.machines.push(Machine {
             host: Host::default(),
             disk: disk.with_clock(Arc::new(clock.clone())),
-            engine: Memory::with_power_cuts(),
+            engine: MemoryEngine::with_power_cuts(),
             device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }),
             id: None,
             duty: Duty::On,
@@ -295,7 +289,12 @@ impl Cluster {
         // Mixed, since the generators of neighbouring salts must not walk over the same numbers a step apart.
         let [seed, salt] = [self.seed, salt].map(|number| Rng::new(number).next_u64());
         let random = Seeded(Mutex::new(Rng::new(seed ^ salt.rotate_left(32))));
-        Seams { net: self.net.host(host), clock: Arc::new(clock), random: Arc::new(random), turns: Turns::default() }
+        Seams {
+            net: self.net.host(host),
+            clock: Arc::new(clock),
+            random: Arc::new(random),
+            turns: Scheduler::default(),
+        }
     }
 
     /// The clients' network.
@@ -376,7 +375,7 @@ impl Cluster {
         let machine = &mut self.machines[at];
         machine.host.kill();
         machine.node = Arc::default();
-        machine.disk.power_cut(if torn { Cut::Torn } else { Cut::Clean });
+        machine.disk.power_cut(if torn { PowerCut::Torn } else { PowerCut::Clean });
         let kept = if torn { rng.below(200) } else { 0 };
         machine.engine.cut_power(kept);
     }
@@ -386,7 +385,7 @@ impl Cluster {
         let machine = &mut self.machines[at];
         let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
         let disk = SimulatedFiles::new(seed).with_clock(Arc::new(machine.clock.clone()));
-        let old = self.mount(at, Volume { id: None, disk, engine: Memory::with_power_cuts() });
+        let old = self.mount(at, Volume { id: None, disk, engine: MemoryEngine::with_power_cuts() });
         if let Some(id) = old.id {
             // A disk that was damaged before counts as it was then.
             self.lost.entry(id).or_insert_with(|| old.disk.clone());

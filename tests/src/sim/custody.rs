@@ -16,7 +16,7 @@ use super::cluster::{Cluster, name};
 /// How many copies of each blob there must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Demand {
-    /// The invariant.
+    /// A majority of the voters, as the custody guarantee requires.
     Majority,
     /// One, on any node: what holds during a rolling upgrade, while older leaders promote learners that lack blobs.
     LastCopy,
@@ -84,7 +84,7 @@ impl Custody {
             }
         }
         self.acked_by_all.extend(&acked_by_all);
-        self.check_blobs(cluster, &acked_by_all, "when ack=all was answered")?;
+        self.check_blobs(cluster, &acked_by_all, "when ack=all was acknowledged")?;
         for (at, machine) in cluster.machines.iter().enumerate() {
             let deleted = machine.device.take_deleted();
             if !deleted.is_empty() {
@@ -170,7 +170,7 @@ impl BlobCopy {
 fn read(cluster: &Cluster, at: usize, group: GroupId, applied: u64) -> Result<Shard, String> {
     let unreadable = |why: &str| format!("group {group} cannot be read on {}: {why}", name(at));
     let node = cluster.machines[at].node.lock();
-    let node = node.as_ref().ok_or_else(|| unreadable("the node does not run"))?;
+    let node = node.as_ref().ok_or_else(|| unreadable("the node is not running"))?;
     let blobs = node.named_blobs(group).map_err(|error| unreadable(&error.to_string()))?;
     let voters = node.applied_voters(group).ok_or_else(|| unreadable("it has no membership"))?;
     Ok(Shard { applied, voters, born: node.born_of(group), blobs: blobs.into_iter().collect() })

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use holdfast_replica::file::{DirEntry, File, Files, Job, Lane, Open, SimulatedFiles, Space};
+use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Job, Lane, OpenMode, SimulatedFiles};
 use holdfast_wire::id::BlobId;
 use parking_lot::Mutex;
 
@@ -57,7 +57,7 @@ struct Attached {
 }
 
 impl Files for Attached {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         self.disk.open(path, how)
     }
 
@@ -91,7 +91,7 @@ impl Files for Attached {
         self.disk.sync_dir(path)
     }
 
-    fn space(&self, path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         self.disk.space(path)
     }
 

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_replica::file::{Cut, Files, SimulatedFiles};
+use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
 use holdfast_replica::position::Position;
-use holdfast_replica::verify::{Marks, marks};
+use holdfast_replica::verify::{LogMarks, marks};
 use holdfast_wire::id::{GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
@@ -57,8 +57,8 @@ impl Durable {
             if found.is_err() && self.damaged == Some(at) {
                 continue;
             }
-            for Marks { group, last, leader, entries, .. } in
-                found.map_err(|error| format!("what is durable of {}: {error}", name(at)))?
+            for LogMarks { group, last, leader, entries, .. } in
+                found.map_err(|error| format!("failed to read the durable state of {}: {error}", name(at)))?
             {
                 lasts.insert((group, at), last);
                 leaders.insert((group, at), leader);
@@ -73,7 +73,7 @@ impl Durable {
                 for (other, two) in &logs[number + 1..] {
                     matching(one, two).map_err(|place| {
                         let (at, other) = (name(*at), name(*other));
-                        format!("log matching: group {group} on {at} and {other} agrees behind {place}, not there")
+                        format!("log matching: group {group} on {at} and {other} differs at {place} but agrees later")
                     })?;
                 }
             }
@@ -155,10 +155,10 @@ fn matching(one: &[(Position, u64)], two: &[(Position, u64)]) -> Result<(), u64>
 }
 
 /// The log that a power cut would leave on a disk. `None` while there is none.
-fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<Marks>, String>> {
+fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<LogMarks>, String>> {
     let (data, disk) = (Path::new("/data"), disk.fork());
     disk.set_capacity(1 << 40);
-    disk.power_cut(Cut::Clean);
+    disk.power_cut(PowerCut::Clean);
     disk.read_dir(&data.join("log")).ok()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::heartbeat::{GroupStatus, Role};
+use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
@@ -104,7 +104,7 @@ impl Watch {
                     let (known, by) = *self.applied.entry((group, place)).or_insert((hash, at));
                     if known != hash {
                         return Err(format!(
-                            "state-machine safety: what is applied up to {place} in group {group} differs on {} and {}",
+                            "state-machine safety: the state at index {place} of group {group} differs on {} and {}",
                             name(by),
                             name(at)
                         ));
@@ -125,7 +125,7 @@ impl Watch {
     /// before it may believe in itself for a while. Who hears late of votes that were given before a higher node got them
     /// may begin to lead even then, but nothing is committed by it: every majority has promised the higher one otherwise.
     fn election(&mut self, status: &GroupStatus, who: &str) -> Result<(), String> {
-        let (Role::Leader, Some(own)) = (status.role, status.leader) else { return Ok(()) };
+        let (RaftRole::Leader, Some(own)) = (status.role, status.leader) else { return Ok(()) };
         let led = (status.group, status.term, own);
         if self.leaders.insert(led)
             && self.leaders.range(led..=(status.group, status.term, NodeId(u64::MAX))).nth(1).is_some()
@@ -145,7 +145,8 @@ impl Watch {
     pub fn complete(&self, cluster: &Cluster) -> Result<(), String> {
         for (at, machine) in cluster.machines.iter().enumerate() {
             let node = machine.node.lock();
-            for status in node.iter().flat_map(|node| node.statuses()).filter(|status| status.role == Role::Leader) {
+            for status in node.iter().flat_map(|node| node.statuses()).filter(|status| status.role == RaftRole::Leader)
+            {
                 let highest = self.committed.get(&status.group).copied().unwrap_or(0);
                 if status.last_log < highest {
                     return Err(format!(

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_replica::verify::{State, verify};
+use holdfast_replica::verify::{ReplicaDigest, verify};
 use holdfast_wire::heartbeat::GroupStatus;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
@@ -36,9 +36,8 @@ pub struct Options {
     pub seed: u64,
     /// Length of the safety phase.
     pub safety: Duration,
-    /// Replicas.
+    /// The number of storage nodes.
     pub nodes: usize,
-    /// Shards.
     pub shards: u32,
     /// How many copies of each blob there must be.
     pub demand: Demand,
@@ -70,7 +69,6 @@ pub struct Run {
 /// Numbers of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
-    /// Simulated milliseconds.
     pub simulated_ms: u64,
     /// Faults that were there.
     pub faults: u64,
@@ -92,7 +90,7 @@ impl fmt::Display for Figures {
         write!(
             f,
             "{:.1} s simulated, {faults} faults, {operations} operations, {acknowledged} acknowledged writes, {checks} \
-             looks at a group, {purged} logs purged, {shards} shards",
+             group checks, {purged} logs purged, {shards} shards",
             *simulated_ms as f64 / 1000.0
         )
     }
@@ -107,7 +105,6 @@ impl Run {
     }
 }
 
-/// Runs.
 pub fn run(options: &Options) -> Run {
     let setup = Setup::draw(options);
     let mut course = Course {
@@ -166,7 +163,7 @@ impl Course {
         for at in std::mem::take(&mut self.cluster.swapped) {
             self.watch.forget(at);
             self.durable.forget(at);
-            self.custody.check_all(&self.cluster, &format!("when the disk of {} was taken", name(at)))?;
+            self.custody.check_all(&self.cluster, &format!("when the disk of {} was removed", name(at)))?;
         }
         if let Some(event) = self.adversary.restart_late(&mut self.cluster) {
             self.note(event);
@@ -181,7 +178,7 @@ impl Course {
             return Ok(());
         }
         self.look_ms = self.cluster.now_ms() + LOOK_EVERY;
-        self.custody.check_all(&self.cluster, "at a periodic look")?;
+        self.custody.check_all(&self.cluster, "at a periodic check")?;
         self.durable.look(&self.cluster, &self.watch.committed, &self.custody)
     }
 
@@ -193,7 +190,10 @@ impl Course {
         let deadline = self.cluster.now_ms() + within;
         while !done(self) {
             if self.cluster.now_ms() > deadline {
-                return Err(format!("liveness: waited {within} ms in vain for {what}: {:?}", self.complaints()));
+                return Err(format!(
+                    "liveness: timed out after {within} ms waiting until {what}: {:?}",
+                    self.complaints()
+                ));
             }
             self.tick()?;
         }
@@ -208,11 +208,11 @@ impl Course {
                 let node = machine.node.lock();
                 let groups = node.iter().flat_map(|node| node.statuses()).map(|status| {
                     let GroupStatus { group, role, applied, whole_to, missing_blobs, .. } = status;
-                    format!(", group {group} {role:?} at {applied} whole to {whole_to} lacks {missing_blobs}")
+                    format!(", group {group} {role:?} at {applied} complete to {whole_to} lacks {missing_blobs}")
                 });
                 let groups: String = groups.collect();
                 let state = match (&*machine.died.lock(), &*node) {
-                    (Some(why), _) => format!("has ended: {why}"),
+                    (Some(why), _) => format!("has exited: {why}"),
                     (None, None) => "is starting".to_owned(),
                     (None, Some(node)) => node.not_ready().unwrap_or_else(|| "is ready".to_owned()),
                 };
@@ -254,7 +254,7 @@ impl Course {
             }
             *slot.lock() = Some(());
         });
-        self.until("the buckets are made", FORMED_WITHIN, |_| made.lock().is_some())?;
+        self.until("the buckets are created", FORMED_WITHIN, |_| made.lock().is_some())?;
 
         let connected = Slot::default();
         let (slot, connect) = (connected.clone(), self.cluster.connect());
@@ -304,19 +304,19 @@ impl Course {
         self.until("every replica is ready, and no split is under way", WHOLE_WITHIN, settled)?;
         let operations = |workload: &Mutex<Option<Workload>>| workload.lock().as_ref().map_or(0, Workload::operations);
         let wanted = operations(&workload) + if operated { SERVED / 6 } else { SERVED };
-        self.until("operations go on", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
+        self.until("operations resume", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
         if options.scenario == Scenario::Undelete {
             let wanted = regret.lock().back + 3;
-            self.until("objects come back", WHOLE_WITHIN, |_| {
+            self.until("objects are undeleted", WHOLE_WITHIN, |_| {
                 let told = regret.lock();
                 told.back >= wanted || !told.violations.is_empty()
             })?;
             regret.lock().enough = true;
-            self.until("nobody regrets anything", WHOLE_WITHIN, |_| regret.lock().ended)?;
+            self.until("the undelete client has finished", WHOLE_WITHIN, |_| regret.lock().ended)?;
             let told = std::mem::take(&mut *regret.lock());
-            self.note(format!("{} objects were brought back, {} were too old", told.back, told.too_late));
+            self.note(format!("{} objects were undeleted, {} were too old", told.back, told.too_late));
             if let Some(violation) = told.violations.first() {
-                return Err(format!("what is gone can be brought back: {violation}"));
+                return Err(format!("undelete: {violation}"));
             }
             figures.acknowledged += told.back;
         }
@@ -348,7 +348,7 @@ impl Course {
         let mut report = Report::of(&finished.history);
         report.and_answers(&finished.statuses, finished.history.keys() as u64, &unread);
         if !report.passed() {
-            return Err(format!("the history is not what was promised:\n{report}"));
+            return Err(format!("the history violates an invariant:\n{report}"));
         }
         self.agreement()?;
         self.one_owner()?;
@@ -366,8 +366,8 @@ impl Course {
         (end == Some(1 << 64)).then_some(()).ok_or_else(|| format!("one owner: the shards hold {ranges:x?}"))
     }
 
-    /// C7: when everybody is off, each data directory passes `holdfast verify`; where blobs rot, but for those that rotted
-    /// and that nobody, no scrub either, has read since.
+    /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. Blobs with injected bit rot
+    /// are excused if nothing, not even a scrub, has read them since.
     fn sound(&mut self) -> Result<(), String> {
         for at in self.cluster.on_duty().collect::<Vec<_>>() {
             self.cluster.kill(at);
@@ -384,14 +384,14 @@ impl Course {
                 !(rots && problem.starts_with("blob ") && bad)
             });
             if let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::sound(&[replica]) {
-                return Err(format!("C7 sound: {}", found.join("; ")));
+                return Err(format!("sound: {}", found.join("; ")));
             }
         }
-        self.note("every data directory is sound".to_owned());
+        self.note("every data directory is intact".to_owned());
         Ok(())
     }
 
-    /// C6: replicas that have applied as much hold the same, and no blob is missing anywhere.
+    /// Checks that replicas at the same applied index have the same state, and that no blob is missing.
     fn agreement(&mut self) -> Result<(), String> {
         let scenario = self.scenario;
         let whole = |cluster: &Cluster| {
@@ -408,7 +408,7 @@ impl Course {
         let held = self.cluster.on_duty().map(|at| {
             let node = self.cluster.machines[at].node.lock();
             let digests = node.iter().flat_map(|node| node.digests());
-            let states = digests.map(|(group, applied, hash)| State { group, applied, hash }).collect();
+            let states = digests.map(|(group, applied, hash)| ReplicaDigest { group, applied, hash }).collect();
             Replica { node: name(at), problems: Vec::new(), states }
         });
         let held: Vec<Replica> = held.collect();
@@ -416,7 +416,7 @@ impl Course {
         if self.custody.voter_sets().any(|voters| voters.len() > 1)
             && let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::agreement(&held)
         {
-            return Err(format!("C6 agreement: {}", found.join("; ")));
+            return Err(format!("agreement: {}", found.join("; ")));
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ pub enum Scenario {
     Latent,
     /// Three nodes become five, among kills, cuts and power cuts.
     Grow,
-    /// Objects are deleted and overwritten and brought back, with a collector that never rests.
+    /// Objects are deleted, overwritten and undeleted while garbage collection runs continuously.
     Undelete,
     /// Shards are split, and at one of the steps of each split a leader dies or all lose their power.
     Split,

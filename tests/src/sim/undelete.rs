@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_cluster::router::{Modes, RouteError, Router};
+use holdfast_cluster::router::{RequestModes, RouteError, Router};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::deleted::Undelete;
@@ -70,7 +70,7 @@ pub async fn regret(router: Router, mut rng: Rng, told: Arc<Mutex<Regret>>) {
 }
 
 async fn write(router: &Router, bucket: &Bucket, key: &ObjectKey, write: Write) -> Result<WriteOutcome, RouteError> {
-    router.write(bucket, key, Modes::default(), write).await.map(|written| written.outcome)
+    router.write(bucket, key, RequestModes::default(), write).await.map(|written| written.outcome)
 }
 
 async fn one(
@@ -118,25 +118,25 @@ async fn one(
             // The newest by its number is what goes without saying.
             shelf.gone.sort_by_key(|(thing, _)| thing.seq);
             let Some((thing, _)) = shelf.gone.pop() else {
-                violation("something came back, and nothing was gone".to_owned());
+                violation("an object was restored although none was deleted".to_owned());
                 return Ok(());
             };
             if shelf.holds.is_some() && !replace {
-                violation("what was there was replaced unasked".to_owned());
+                violation("the current object was replaced without a request to replace it".to_owned());
             }
             let before = shelf.holds.replace(Thing { seq, text: thing.text });
             shelf.gone.extend(before.map(|thing| (thing, began)));
             let found = get(router, bucket, &key).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             let wanted = shelf.holds.as_ref().map(|thing| thing.text.as_str());
             if found.as_deref() != wanted {
-                violation(format!("{wanted:?} came back and {found:?} is there"));
+                violation(format!("{wanted:?} was restored, but {found:?} was read"));
             }
             told.lock().back += 1;
         }
-        Ok(other) => violation(format!("brought back: {other:?}")),
+        Ok(other) => violation(format!("unexpected undelete result: {other:?}")),
         Err(RouteError::Refused(Refusal::InTheWay)) => {
             if shelf.holds.is_none() || replace {
-                violation("something is in the way".to_owned());
+                violation("undelete was refused although no current object blocks it".to_owned());
             }
         }
         Err(RouteError::Refused(Refusal::NotKept)) => {
@@ -146,7 +146,7 @@ async fn one(
                 let at_most = since.elapsed();
                 if at_most < UNDELETE {
                     let ms = at_most.as_millis();
-                    violation(format!("let go of when it had been gone for {ms} ms at most"));
+                    violation(format!("evicted at most {ms} ms after its deletion"));
                 }
                 // All of it is older.
                 shelf.gone.clear();

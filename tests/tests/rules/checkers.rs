@@ -69,6 +69,6 @@ async fn what_only_the_scan_is_answered_counts() {
         let finished = run(&endpoint, false, 500).await;
         endpoint.turn_to(fault);
         let report = judge(finished).await;
-        assert_eq!(violated(&report), ["C9 availability"], "{fault:?}: {report}");
+        assert_eq!(violated(&report), ["availability"], "{fault:?}: {report}");
     }
 }

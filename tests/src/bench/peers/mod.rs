@@ -57,7 +57,7 @@ pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option
     let steps = Steps::measure(clusters[0].dir()).await?;
     let mut names = ["Holdfast", "other build"][..clusters.len()].to_vec();
     names.extend(sites.iter().map(|site| site.name.as_str()));
-    println!("{steps}\n\nµs of CPU an operation (operations a second)\n");
+    println!("{steps}\n\nµs of CPU per operation (operations per second)\n");
     println!("| case | {} | best peer ÷ Holdfast | floor | Holdfast ÷ floor |", names.join(" | "));
     println!("|{}", "---|".repeat(names.len() + 4));
 
@@ -84,10 +84,10 @@ pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option
             steps.least(case)?.map_or("– | –".to_owned(), |least| format!("{least:.0} | {:.1}", cpu[0] / least)),
         );
     }
-    println!("\nthe host took {} ms from the cores in {:.0?}", meter::stolen_ms()? - stolen, began.elapsed());
+    println!("\nCPU steal time was {} ms in {:.0?}", meter::stolen_ms()? - stolen, began.elapsed());
     for (name, subject) in names.iter().zip(&subjects) {
         let peaks: u64 = subject.usage()?.iter().map(|usage| usage.peak_rss).sum();
-        println!("{name}: at most {} MiB of memory, all processes together", peaks >> 20);
+        println!("{name}: peak memory of all processes was {} MiB", peaks >> 20);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ mod strike;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use holdfast_wire::heartbeat::Role;
+use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
 use super::cluster::{Cluster, Duty, name};
@@ -108,7 +108,7 @@ impl Adversary {
                 // What a failed sync left is as good as lost.
                 cluster.cut_power(at, true, &mut self.rng);
                 self.down.push((at, now + 200));
-                return Some(format!("{} has ended: {why}", name(at)));
+                return Some(format!("{} has exited: {why}", name(at)));
             }
         }
         if self.heal_ms.is_some_and(|at| at <= now) {
@@ -172,10 +172,10 @@ impl Adversary {
         let at = (0..cluster.machines.len()).find(ended)?;
         cluster.cut_power(at, true, &mut self.rng);
         cluster.start(at);
-        Some(format!("{} has ended after a failed sync, and starts", name(at)))
+        Some(format!("{} has exited after a failed sync, and restarts", name(at)))
     }
 
-    /// Undoes everything.
+    /// Clears all injected faults.
     pub fn relent(&mut self, cluster: &mut Cluster) {
         self.relented_ms = Some(cluster.now_ms());
         cluster.net.heal();
@@ -222,7 +222,7 @@ impl Adversary {
             names.push(name(*at));
         }
         self.installed += 1;
-        Some(format!("an election: {} without power", names.join(" ")))
+        Some(format!("{} loses power during an election", names.join(" ")))
     }
 }
 
@@ -230,7 +230,7 @@ impl Adversary {
 fn leader(cluster: &Cluster, rng: &mut Rng) -> Option<usize> {
     let leads = |at: &usize| {
         let node = cluster.machines[*at].node.lock();
-        node.iter().flat_map(|node| node.statuses()).any(|status| status.role == Role::Leader)
+        node.iter().flat_map(|node| node.statuses()).any(|status| status.role == RaftRole::Leader)
     };
     let leading: Vec<usize> = (0..cluster.machines.len()).filter(leads).collect();
     (!leading.is_empty()).then(|| *rng.pick(&leading))

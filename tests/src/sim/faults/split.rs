@@ -1,7 +1,7 @@
 //! Orders to split, one after the other, and faults that lie in wait for a step of them.
 
 use holdfast_replica::node::SplitStep;
-use holdfast_wire::heartbeat::Role;
+use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
 use super::{Adversary, Event};
@@ -38,7 +38,7 @@ impl Adversary {
         cluster.machines[root].host.spawn(async move { drop(asked.await) });
         let ambush = Ambush { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
         self.ambush = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(ambush);
-        Some(format!("shard {shard} is to be split"))
+        Some(format!("shard {shard} is asked to split"))
     }
 
     /// Strikes if the split has come so far.
@@ -76,6 +76,6 @@ impl Adversary {
 fn leader_of(cluster: &Cluster, group: GroupId) -> Option<usize> {
     cluster.machines.iter().position(|machine| {
         let statuses = machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
-        statuses.iter().any(|status| status.group == group && status.role == Role::Leader)
+        statuses.iter().any(|status| status.group == group && status.role == RaftRole::Leader)
     })
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_replica::file::{Fault, Files};
-use holdfast_wire::heartbeat::Role;
+use holdfast_replica::file::{Files, IoFault};
+use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::Body;
@@ -28,7 +28,7 @@ impl Adversary {
             Scenario::Kill if self.rng.percent(15) => {
                 let gateway = self.rng.below(cluster.gateways().len() as u64) as usize;
                 cluster.restart_gateway(gateway);
-                Some(format!("g{} is killed and starts again", gateway + 1))
+                Some(format!("g{} is killed and restarts", gateway + 1))
             }
             Scenario::Kill => {
                 cluster.kill(one);
@@ -45,13 +45,13 @@ impl Adversary {
                     self.down.push((at, now + outage + self.rng.below(300)));
                     names.push(name(at));
                 }
-                Some(format!("{} without power for {outage} ms, torn: {torn}", names.join(" ")))
+                Some(format!("{} loses power for {outage} ms, torn: {torn}", names.join(" ")))
             }
             Scenario::Early => {
                 let one = leader(cluster, &mut self.rng)?;
                 cluster.cut_power(one, false, &mut self.rng);
                 self.down.push((one, now + outage));
-                Some(format!("{}, which leads, without power for {outage} ms", name(one)))
+                Some(format!("leader {} loses power for {outage} ms", name(one)))
             }
             Scenario::Partition => Some(self.partition(cluster, one, now)),
             Scenario::Pause => {
@@ -79,7 +79,7 @@ impl Adversary {
             Scenario::Disk => {
                 let many = 1 + self.rng.below((count as u64 - 1).max(1)) as usize;
                 for at in (one..count).chain(0..one).take(many) {
-                    cluster.machines[at].disk.fail_after(Fault::Sync, self.rng.below(20));
+                    cluster.machines[at].disk.fail_after(IoFault::Sync, self.rng.below(20));
                 }
                 Some(format!("{many} disks from {} on fail to sync soon", name(one)))
             }
@@ -129,7 +129,7 @@ impl Adversary {
                 let group = {
                     let node = cluster.machines[one].node.lock();
                     let statuses = node.as_ref().map(|node| node.statuses()).unwrap_or_default();
-                    let led = statuses.into_iter().find(|s| s.leader.is_some() && s.role == Role::Leader);
+                    let led = statuses.into_iter().find(|s| s.leader.is_some() && s.role == RaftRole::Leader);
                     led.and_then(|status| {
                         let to = *status.voters.iter().find(|voter| Some(**voter) != status.leader)?;
                         Some((status.group, to, node.as_ref()?.service()))
@@ -141,7 +141,7 @@ impl Adversary {
                     // Refused or done, both are fine.
                     let _ = asked.await;
                 });
-                Some(format!("{} hands group {group} over to node {to}", name(one)))
+                Some(format!("{} transfers leadership of group {group} to node {to}", name(one)))
             }
             Scenario::Split | Scenario::Cascade | Scenario::Directory | Scenario::Spread => None,
             Scenario::Operator | Scenario::Turnover | Scenario::Volumes => None,
@@ -153,7 +153,7 @@ impl Adversary {
                 cluster.kill(one);
                 cluster.machines[one].clock.jump(skew_ms);
                 self.down.push((one, now + outage));
-                Some(format!("{} is away for {outage} ms, and its clock is then {skew_ms} ms off", name(one)))
+                Some(format!("{} is down for {outage} ms, and its clock is then {skew_ms} ms off", name(one)))
             }
             Scenario::Members => {
                 let node = match self.drained {
@@ -192,7 +192,7 @@ impl Adversary {
                 cluster.wipe(one);
                 self.wiped.push(one);
                 self.down.push((one, now + outage));
-                Some(format!("{} loses everything and is away for {outage} ms", name(one)))
+                Some(format!("{} loses its disk and is down for {outage} ms", name(one)))
             }
         }
     }
@@ -213,7 +213,7 @@ impl Adversary {
         match self.rng.below(8) {
             0 => {
                 cluster.net.cut(&one, &other);
-                format!("{one} is not heard by {other}")
+                format!("messages from {one} to {other} are dropped")
             }
             1 => {
                 apart(cluster, std::slice::from_ref(&other));
@@ -221,11 +221,11 @@ impl Adversary {
             }
             2 => {
                 hosts.iter().for_each(|host| cluster.net.cut(&one, host));
-                format!("nobody hears {one}")
+                format!("all messages from {one} are dropped")
             }
             3 => {
                 apart(cluster, &hosts);
-                format!("{one} is cut off from everybody")
+                format!("{one} is cut off from all hosts")
             }
             // It may believe that it leads, and clients reach it.
             4 | 5 => {
@@ -278,7 +278,7 @@ impl Adversary {
         flipped.ok()?;
         cluster.lost.extend(cluster.machines[at].id.map(|id| (id, intact)));
         self.rotten = Some(at);
-        Some(format!("a bit of the log of {} flips while it is off", name(at)))
+        Some(format!("a bit of the log of {} flips while it is stopped", name(at)))
     }
 }
 
@@ -289,7 +289,7 @@ pub(super) fn drain(cluster: &Cluster, node: usize, drain: bool) {
         let running = machine.node.lock();
         let Some(running) = running.as_ref() else { continue };
         let statuses = running.statuses();
-        let leads = statuses.iter().any(|status| status.group == GroupId::ROOT && status.role == Role::Leader);
+        let leads = statuses.iter().any(|status| status.group == GroupId::ROOT && status.role == RaftRole::Leader);
         if !leads {
             continue;
         }

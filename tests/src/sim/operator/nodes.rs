@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast::cluster::{OperationError, Removal};
-use holdfast::status::drain::Progress;
+use holdfast::status::drain::DrainProgress;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::RootRefusal;
 use tokio::time::{Instant, sleep};
@@ -191,8 +191,8 @@ impl Desk {
         let began = Instant::now();
         loop {
             match self.admin.drained(&id.to_string()).await {
-                Ok(Progress::Empty { .. }) => return true,
-                Ok(Progress::Stays { .. }) if began.elapsed() > HEARD_WITHIN => return false,
+                Ok(DrainProgress::Empty { .. }) => return true,
+                Ok(DrainProgress::Stays { .. }) if began.elapsed() > HEARD_WITHIN => return false,
                 Ok(progress) => self.wait(subject, progress).await,
                 Err(error) => self.wait(subject, error).await,
             }
@@ -208,9 +208,9 @@ impl Desk {
                 false => self.admin.removed(id.0).await,
             };
             match progress {
-                Ok(Progress::Removed { .. }) => return true,
+                Ok(DrainProgress::Removed { .. }) => return true,
                 // In the second case an attempt without an answer has gone through.
-                Ok(Progress::Leaving { .. })
+                Ok(DrainProgress::Leaving { .. })
                 | Err(OperationError::NoSuchNode(_) | OperationError::Refused(RootRefusal::NoSuchNode))
                     if listed =>
                 {

@@ -7,7 +7,7 @@ use futures::TryStreamExt;
 use holdfast_replica::index::transplant;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
-use holdfast_wire::split::SplitOrder;
+use holdfast_wire::split::SplitRequest;
 use tokio::time::Instant;
 
 use super::Desk;
@@ -24,7 +24,7 @@ impl Desk {
             return;
         }
         let shard = *rng.pick(&shards);
-        let outcome = self.admin.split(SplitOrder { shard, dry_run: false }).await;
+        let outcome = self.admin.split(SplitRequest { shard, dry_run: false }).await;
         let outcome =
             outcome.map_or_else(|error| error.to_string(), |split| format!("shard {} is to begin", split.new));
         self.note(format!("split shard {shard}: {outcome}"));
