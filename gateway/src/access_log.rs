@@ -25,13 +25,13 @@ impl AccessLog {
 }
 
 impl std::str::FromStr for AccessLog {
-    type Err = NotAnAccessLog;
-    fn from_str(text: &str) -> Result<Self, NotAnAccessLog> {
+    type Err = ParseAccessLogError;
+    fn from_str(text: &str) -> Result<Self, ParseAccessLogError> {
         match text {
             "off" => Ok(Self::Off),
             "failures" => Ok(Self::Failures),
             "all" => Ok(Self::All),
-            _ => Err(NotAnAccessLog),
+            _ => Err(ParseAccessLogError),
         }
     }
 }
@@ -39,4 +39,4 @@ impl std::str::FromStr for AccessLog {
 /// Text that names no choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected off, failures or all")]
-pub struct NotAnAccessLog;
+pub struct ParseAccessLogError;

@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use http::StatusCode;
 use serde::Serialize;
 
-use crate::call::Notes;
+use crate::call::CallNotes;
 use crate::operation::Operation;
-use crate::policy::{Decision, Source};
+use crate::policy::{Decision, StatementSource};
 
 /// One line of the log.
 #[derive(Clone, Debug, Serialize)]
-pub struct Record<'a> {
+pub struct AuditRecord<'a> {
     /// Unix milliseconds.
     pub time_ms: u64,
     /// `s3`, `sts` or `admin`.
@@ -38,7 +38,7 @@ pub struct Record<'a> {
     pub why: Option<String>,
     /// The right that was missing.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub needed: Option<Needed<'a>>,
+    pub needed: Option<RequiredPermission<'a>>,
     /// The client's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<IpAddr>,
@@ -48,7 +48,7 @@ pub struct Record<'a> {
 
 /// A right, as policies name it.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Needed<'a> {
+pub struct RequiredPermission<'a> {
     /// The action.
     pub action: &'a str,
     /// The resource's ARN.
@@ -58,7 +58,7 @@ pub struct Needed<'a> {
 /// Where records go. Must not block for long.
 pub trait AuditSink: Send + Sync + 'static {
     /// Takes a record.
-    fn record(&self, record: &Record<'_>);
+    fn record(&self, record: &AuditRecord<'_>);
 }
 
 /// A sink, or none.
@@ -100,17 +100,17 @@ pub fn result(status: StatusCode) -> &'static str {
 }
 
 /// The right that was missing.
-pub fn needed(notes: &Notes) -> Option<Needed<'_>> {
+pub fn needed(notes: &CallNotes) -> Option<RequiredPermission<'_>> {
     let refused = notes.refused.as_ref().filter(|refused| !refused.action.is_empty())?;
-    Some(Needed { action: &refused.action, resource: &refused.resource })
+    Some(RequiredPermission { action: &refused.action, resource: &refused.resource })
 }
 
 /// Why the access check refused, for operators.
-pub fn why(notes: &Notes) -> Option<String> {
+pub fn why(notes: &CallNotes) -> Option<String> {
     let refused = notes.refused.as_ref()?;
     let reason = match &refused.decision {
         Decision::Denied(source) => format!("denied by {}", place(source)),
-        Decision::NotAllowed => "nothing allows it".to_owned(),
+        Decision::NotAllowed => "no policy allows the action".to_owned(),
         Decision::NotInSession => "the session or key policy does not allow it".to_owned(),
         Decision::Allowed(source) => format!("allowed by {}", place(source)),
     };
@@ -118,16 +118,18 @@ pub fn why(notes: &Notes) -> Option<String> {
 }
 
 /// A statement, in words.
-pub fn place(source: &Source) -> String {
+pub fn place(source: &StatementSource) -> String {
     let named = |statement: &usize, sid: &Option<String>| match sid {
         Some(sid) => format!("statement {statement} ({sid})"),
         None => format!("statement {statement}"),
     };
     match source {
-        Source::Identity { policy, statement, sid } => format!("{} of policy {policy}", named(statement, sid)),
-        Source::Session { statement, sid } => format!("{} of the session or key policy", named(statement, sid)),
-        Source::Bucket { statement, sid } => format!("{} of the bucket's policy", named(statement, sid)),
-        Source::Ownership => "ownership of the bucket".to_owned(),
-        Source::List => "an access control list".to_owned(),
+        StatementSource::Identity { policy, statement, sid } => format!("{} of policy {policy}", named(statement, sid)),
+        StatementSource::Session { statement, sid } => {
+            format!("{} of the session or key policy", named(statement, sid))
+        }
+        StatementSource::Bucket { statement, sid } => format!("{} of the bucket's policy", named(statement, sid)),
+        StatementSource::Ownership => "bucket ownership".to_owned(),
+        StatementSource::List => "an access control list (ACL)".to_owned(),
     }
 }

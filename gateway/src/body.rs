@@ -20,8 +20,8 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm};
-use holdfast_wire::planted::Fault;
-use holdfast_wire::seam::turns;
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::seam::scheduler;
 use parking_lot::Mutex;
 use s3s::stream::aws_chunked_stream::AwsChunkedStreamError;
 use s3s::stream::upload_stream::UploadStreamError;
@@ -29,18 +29,18 @@ use s3s::{BodySizeLimitExceeded, TrailingHeaders};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::checksum::Hasher;
-use crate::checksum::claim::{Claim, Mismatch};
+use crate::checksum::ChecksumHasher;
+use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 
 /// Pieces on their way to the hashing task. With the one that is hashed, the one that came last and the one behind it in the
 /// connection they are what a body pins: no more than [`Limits::body_window`](crate::limits::Limits::body_window).
 const HASH_QUEUE: usize = 1;
 /// A body of no more than this is hashed where it arrives: the router sends none of it before it has all.
-const HASH_HERE: u64 = 1 << 20;
+const INLINE_HASH_MAX: u64 = 1 << 20;
 
 /// Why a body was not taken in. Nothing is stored.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum BodyError {
+pub enum IntakeError {
     /// It is shorter or longer than announced, or the client left.
     #[error("You did not provide the number of bytes specified by the Content-Length HTTP header")]
     Incomplete,
@@ -58,13 +58,13 @@ pub enum BodyError {
     Signature,
     /// Not what the client said in headers or trailers.
     #[error(transparent)]
-    Mismatch(#[from] Mismatch),
+    Mismatch(#[from] ChecksumMismatch),
     /// The source of a copy could not be read to its end.
-    #[error("the source could not be read: {0}")]
+    #[error("failed to read the copy source: {0}")]
     Source(CallError),
 }
 
-impl BodyError {
+impl IntakeError {
     /// Of an error in the client's body, by its type.
     pub fn of_stream(error: &(dyn StdError + 'static)) -> Self {
         let mut next = Some(error);
@@ -105,7 +105,7 @@ impl BodyError {
 
 /// What is known of a body that was taken in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceivedBody {
     /// Bytes.
     pub len: u64,
     /// MD5 in hex.
@@ -116,15 +116,15 @@ pub struct Received {
 
 /// Hashes what passes.
 struct Digests {
-    md5: Hasher,
+    md5: ChecksumHasher,
     /// `None` when it is MD5 too.
-    checksum: Option<Hasher>,
+    checksum: Option<ChecksumHasher>,
 }
 
 impl Digests {
     fn new(algorithm: ChecksumAlgorithm) -> Self {
-        let checksum = (algorithm != ChecksumAlgorithm::Md5).then(|| Hasher::new(algorithm));
-        Self { md5: Hasher::new(ChecksumAlgorithm::Md5), checksum }
+        let checksum = (algorithm != ChecksumAlgorithm::Md5).then(|| ChecksumHasher::new(algorithm));
+        Self { md5: ChecksumHasher::new(ChecksumAlgorithm::Md5), checksum }
     }
 
     fn update(&mut self, bytes: &[u8]) {
@@ -137,7 +137,7 @@ impl Digests {
     /// MD5 and checksum.
     fn finish(self) -> (Vec<u8>, Vec<u8>) {
         let md5 = self.md5.finish();
-        let value = self.checksum.map_or_else(|| md5.clone(), Hasher::finish);
+        let value = self.checksum.map_or_else(|| md5.clone(), ChecksumHasher::finish);
         (md5, value)
     }
 }
@@ -150,11 +150,11 @@ enum Hashing {
 
 impl Hashing {
     fn new(mut digests: Digests, len: u64) -> Self {
-        if len <= HASH_HERE || !turns::is_one_free() {
+        if len <= INLINE_HASH_MAX || !scheduler::is_one_free() {
             return Self::Here(Box::new(digests));
         }
         let (chunks, mut queue) = mpsc::channel::<Bytes>(HASH_QUEUE);
-        let task = tokio::spawn(turns::beside(async move {
+        let task = tokio::spawn(scheduler::beside(async move {
             while let Some(chunk) = queue.recv().await {
                 digests.update(&chunk);
             }
@@ -184,48 +184,48 @@ impl Hashing {
 
 /// A body and what is to hold of it.
 pub struct Intake {
-    /// The bytes; errors are those of [`BodyError::of_stream`].
-    pub bytes: BoxStream<'static, Result<Bytes, BodyError>>,
+    /// The bytes; errors are those of [`IntakeError::of_stream`].
+    pub bytes: BoxStream<'static, Result<Bytes, IntakeError>>,
     /// Bytes that will come.
     pub len: u64,
     /// What the client says.
-    pub claim: Claim,
+    pub claim: ChecksumClaim,
     /// Where trailers appear once the body was read.
     pub trailers: Option<TrailingHeaders>,
 }
 
 impl Intake {
     /// Of a client's body.
-    pub fn of_client<S, E>(body: S, len: u64, claim: Claim, trailers: Option<TrailingHeaders>) -> Self
+    pub fn of_client<S, E>(body: S, len: u64, claim: ChecksumClaim, trailers: Option<TrailingHeaders>) -> Self
     where
         S: Stream<Item = Result<Bytes, E>> + Send + 'static,
         E: Into<Box<dyn StdError + Send + Sync>>,
     {
-        let bytes = body.map(|chunk| chunk.map_err(|error| BodyError::of_stream(&*error.into())));
-        let unheard = |chunk: &Result<_, BodyError>| !matches!(chunk, Err(BodyError::Signature));
-        match Fault::TrailerUnsigned.is_planted() {
+        let bytes = body.map(|chunk| chunk.map_err(|error| IntakeError::of_stream(&*error.into())));
+        let unheard = |chunk: &Result<_, IntakeError>| !matches!(chunk, Err(IntakeError::Signature));
+        match PlantedBug::TrailerUnsigned.is_planted() {
             true => Self { bytes: bytes.filter(move |chunk| ready(unheard(chunk))).boxed(), len, claim, trailers },
             false => Self { bytes: bytes.boxed(), len, claim, trailers },
         }
     }
 
     /// Of an object being copied.
-    pub fn of_source(body: BoxStream<'static, Result<Bytes, CallError>>, len: u64, claim: Claim) -> Self {
-        let bytes = body.map(|chunk| chunk.map_err(BodyError::Source)).boxed();
+    pub fn of_source(body: BoxStream<'static, Result<Bytes, CallError>>, len: u64, claim: ChecksumClaim) -> Self {
+        let bytes = body.map(|chunk| chunk.map_err(IntakeError::Source)).boxed();
         Self { bytes, len, claim, trailers: None }
     }
 
-    fn judge(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<Received, BodyError> {
+    fn judge(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<ReceivedBody, IntakeError> {
         if len != self.len {
-            return Err(BodyError::Incomplete);
+            return Err(IntakeError::Incomplete);
         }
         let trailers = self.trailers.as_ref().and_then(TrailingHeaders::take);
         let checksum = self.claim.judge(md5, value, trailers.as_ref())?;
-        Ok(Received { len, etag: hex::encode(md5), checksum })
+        Ok(ReceivedBody { len, etag: hex::encode(md5), checksum })
     }
 
     /// The whole body in one buffer; for small ones.
-    pub async fn collect(mut self) -> Result<(Bytes, Received), BodyError> {
+    pub async fn collect(mut self) -> Result<(Bytes, ReceivedBody), IntakeError> {
         let mut digests = Digests::new(self.claim.algorithm());
         let mut first = Bytes::new();
         let mut all = BytesMut::new();
@@ -233,7 +233,7 @@ impl Intake {
         while let Some(chunk) = self.bytes.next().await.transpose()? {
             len += chunk.len() as u64;
             if len > self.len {
-                return Err(BodyError::Incomplete);
+                return Err(IntakeError::Incomplete);
             }
             digests.update(&chunk);
             match (first.is_empty(), all.is_empty()) {
@@ -255,7 +255,7 @@ impl Intake {
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
         let hashing = Hashing::new(Digests::new(self.claim.algorithm()), self.len);
-        let state = Passing { intake: self, passed: 0, hashing, verification: verification.clone() };
+        let state = VerifyingStream { intake: self, passed: 0, hashing, verification: verification.clone() };
         let stream = stream::unfold(Some(state), |state| async move { state?.next().await }).boxed();
         (stream, verification)
     }
@@ -263,29 +263,29 @@ impl Intake {
 
 /// The verification of a streamed body: whether it was as the client said.
 #[derive(Clone)]
-pub struct Verification(Arc<Mutex<Option<Result<Received, BodyError>>>>);
+pub struct Verification(Arc<Mutex<Option<Result<ReceivedBody, IntakeError>>>>);
 
 impl Verification {
     /// What was received, once it is known to be sound.
-    pub fn peek(&self) -> Option<Received> {
+    pub fn peek(&self) -> Option<ReceivedBody> {
         self.0.lock().as_ref().and_then(|outcome| outcome.as_ref().ok()).cloned()
     }
 
     /// The outcome; `None` while the stream has not ended.
-    pub fn take(&self) -> Option<Result<Received, BodyError>> {
+    pub fn take(&self) -> Option<Result<ReceivedBody, IntakeError>> {
         self.0.lock().take()
     }
 }
 
 /// A body that is passing through.
-struct Passing {
+struct VerifyingStream {
     intake: Intake,
     passed: u64,
     hashing: Hashing,
     verification: Verification,
 }
 
-impl Passing {
+impl VerifyingStream {
     async fn next(mut self) -> Option<(Result<Bytes, CallError>, Option<Self>)> {
         let error = match self.intake.bytes.next().await {
             Some(Ok(chunk)) => {
@@ -294,13 +294,13 @@ impl Passing {
                     self.hashing.update(&chunk).await;
                     return Some((Ok(chunk), Some(self)));
                 }
-                BodyError::Incomplete
+                IntakeError::Incomplete
             }
             Some(Err(error)) => error,
             None => {
                 let judged = match self.hashing.finish().await {
                     Some((md5, value)) => self.intake.judge(self.passed, &md5, &value),
-                    None => Err(BodyError::Incomplete),
+                    None => Err(IntakeError::Incomplete),
                 };
                 match judged {
                     Ok(received) => {
@@ -323,19 +323,19 @@ mod tests {
     use super::*;
     use crate::checksum::{encode, of};
 
-    fn intake(chunks: Vec<Result<&'static [u8], std::io::Error>>, len: u64, claim: Claim) -> Intake {
+    fn intake(chunks: Vec<Result<&'static [u8], std::io::Error>>, len: u64, claim: ChecksumClaim) -> Intake {
         let body = stream::iter(chunks.into_iter().map(|chunk| chunk.map(Bytes::from_static)));
         Intake::of_client(body, len, claim, None)
     }
 
-    fn claim_of(body: &[u8]) -> Claim {
+    fn claim_of(body: &[u8]) -> ChecksumClaim {
         let mut headers = HeaderMap::new();
         let crc = encode(&of(ChecksumAlgorithm::Crc32, body));
         headers.insert("x-amz-checksum-crc32", crc.parse().unwrap());
-        Claim::of_headers(&headers).unwrap()
+        ChecksumClaim::of_headers(&headers).unwrap()
     }
 
-    async fn streamed(intake: Intake) -> (Vec<Result<Bytes, CallError>>, Result<Received, BodyError>) {
+    async fn streamed(intake: Intake) -> (Vec<Result<Bytes, CallError>>, Result<ReceivedBody, IntakeError>) {
         let (stream, verification) = intake.stream();
         let chunks = stream.collect().await;
         (chunks, verification.take().unwrap())
@@ -355,15 +355,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_body_is_judged_alike_wherever_it_is_hashed() {
-        static HALF: [u8; HASH_HERE as usize] = [7; _];
+        static HALF: [u8; INLINE_HASH_MAX as usize] = [7; _];
         let whole = HALF.repeat(2);
         for threads in [2, 4] {
             for (claim, sound) in [(claim_of(&whole), true), (claim_of(&HALF), false)] {
                 let passing = async {
-                    assert_eq!(turns::is_one_free(), threads == 4);
-                    streamed(intake(vec![Ok(&HALF), Ok(&HALF)], 2 * HASH_HERE, claim)).await.1
+                    assert_eq!(scheduler::is_one_free(), threads == 4);
+                    streamed(intake(vec![Ok(&HALF), Ok(&HALF)], 2 * INLINE_HASH_MAX, claim)).await.1
                 };
-                let etag = turns::Turns::of(threads).heavy(passing).await.ok().map(|received| received.etag);
+                let etag = scheduler::Scheduler::of(threads).heavy(passing).await.ok().map(|received| received.etag);
                 assert_eq!(etag, sound.then(|| hex::encode(of(ChecksumAlgorithm::Md5, &whole))));
             }
         }
@@ -371,7 +371,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_empty_body_passes() {
-        let (bytes, received) = intake(vec![], 0, Claim::NONE).collect().await.unwrap();
+        let (bytes, received) = intake(vec![], 0, ChecksumClaim::NONE).collect().await.unwrap();
         assert!(bytes.is_empty());
         assert_eq!(received.etag, "d41d8cd98f00b204e9800998ecf8427e");
     }
@@ -379,13 +379,13 @@ mod tests {
     #[tokio::test]
     async fn an_unsound_body_ends_the_stream_with_an_error() {
         let gone = || std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-        let wrong = BodyError::Mismatch(Mismatch::Checksum(ChecksumAlgorithm::Crc32));
+        let wrong = IntakeError::Mismatch(ChecksumMismatch::Checksum(ChecksumAlgorithm::Crc32));
         let cases = || {
             [
                 (intake(vec![Ok(b"holdfast")], 8, claim_of(b"other")), wrong.clone()),
-                (intake(vec![Ok(b"hold")], 8, Claim::NONE), BodyError::Incomplete),
-                (intake(vec![Ok(b"hold"), Ok(b"fast")], 6, Claim::NONE), BodyError::Incomplete),
-                (intake(vec![Ok(b"hold"), Err(gone())], 8, Claim::NONE), BodyError::Incomplete),
+                (intake(vec![Ok(b"hold")], 8, ChecksumClaim::NONE), IntakeError::Incomplete),
+                (intake(vec![Ok(b"hold"), Ok(b"fast")], 6, ChecksumClaim::NONE), IntakeError::Incomplete),
+                (intake(vec![Ok(b"hold"), Err(gone())], 8, ChecksumClaim::NONE), IntakeError::Incomplete),
             ]
         };
         for (intake, expected) in cases() {
@@ -401,11 +401,11 @@ mod tests {
     #[test]
     fn stream_errors_are_told_apart_through_wrappers() {
         let boxed = |error: UploadStreamError| AwsChunkedStreamError::Underlying(Box::new(error));
-        assert_eq!(BodyError::of_stream(&boxed(UploadStreamError::Sha256Mismatch)), BodyError::Sha256);
-        assert_eq!(BodyError::of_stream(&AwsChunkedStreamError::SignatureMismatch), BodyError::Signature);
-        assert_eq!(BodyError::of_stream(&AwsChunkedStreamError::Incomplete), BodyError::Incomplete);
+        assert_eq!(IntakeError::of_stream(&boxed(UploadStreamError::Sha256Mismatch)), IntakeError::Sha256);
+        assert_eq!(IntakeError::of_stream(&AwsChunkedStreamError::SignatureMismatch), IntakeError::Signature);
+        assert_eq!(IntakeError::of_stream(&AwsChunkedStreamError::Incomplete), IntakeError::Incomplete);
         let late = std::io::Error::from(std::io::ErrorKind::TimedOut);
-        assert_eq!(BodyError::of_stream(&UploadStreamError::Underlying(Box::new(late))), BodyError::TimedOut);
-        assert_eq!(BodyError::of_stream(&BodySizeLimitExceeded { size: 2, limit: 1 }), BodyError::TooLarge);
+        assert_eq!(IntakeError::of_stream(&UploadStreamError::Underlying(Box::new(late))), IntakeError::TimedOut);
+        assert_eq!(IntakeError::of_stream(&BodySizeLimitExceeded { size: 2, limit: 1 }), IntakeError::TooLarge);
     }
 }

@@ -14,10 +14,10 @@ const LONGEST: Duration = Duration::from_secs(30);
 
 /// How a store has been doing.
 #[derive(Debug, Default)]
-pub struct Breaker(Mutex<State>);
+pub struct CircuitBreaker(Mutex<BreakerState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct BreakerState {
     /// In a row.
     failures: u32,
     /// It is left alone until then; afterwards one request tries.
@@ -27,15 +27,15 @@ struct State {
 
 /// Leave to ask. Dropped without a word, as when a client leaves, it says nothing of the store.
 #[derive(Debug)]
-pub struct Attempt<'a> {
-    breaker: &'a Breaker,
+pub struct BreakerPermit<'a> {
+    breaker: &'a CircuitBreaker,
     /// Whether it is the one that tries after a rest.
     tries: bool,
 }
 
-impl Breaker {
+impl CircuitBreaker {
     /// Whether the store may be asked now.
-    pub fn attempt(&self, now: Instant) -> Option<Attempt<'_>> {
+    pub fn attempt(&self, now: Instant) -> Option<BreakerPermit<'_>> {
         let mut state = self.0.lock();
         let tries = match state.rests {
             None => false,
@@ -43,11 +43,11 @@ impl Breaker {
             Some(_) => true,
         };
         state.trying |= tries;
-        Some(Attempt { breaker: self, tries })
+        Some(BreakerPermit { breaker: self, tries })
     }
 }
 
-impl Attempt<'_> {
+impl BreakerPermit<'_> {
     /// The store answered as one that works.
     pub fn worked(&self) {
         let mut state = self.breaker.0.lock();
@@ -70,7 +70,7 @@ impl Attempt<'_> {
     }
 }
 
-impl Drop for Attempt<'_> {
+impl Drop for BreakerPermit<'_> {
     fn drop(&mut self) {
         if self.tries {
             self.breaker.0.lock().trying = false;
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_five_failures_one_at_a_time_tries_ever_later() {
-        let (breaker, start) = (Breaker::default(), Instant::now());
+        let (breaker, start) = (CircuitBreaker::default(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
         for _ in 0..4 {
             breaker.attempt(start).unwrap().failed(start);

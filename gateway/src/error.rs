@@ -1,16 +1,16 @@
 //! Facts into S3's errors: the one place where HTTP statuses and error codes are chosen.
 
 use holdfast_cluster::router::RouteError;
-use holdfast_wire::condition::{ReadRefusal, Unmet};
+use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal};
 use http::header::{ALLOW, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderName, LAST_MODIFIED, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use s3s::{S3Error, S3ErrorCode, s3_error};
 
-use crate::body::BodyError;
+use crate::body::IntakeError;
 use crate::call::BadArgument;
-use crate::checksum::claim::{BadClaim, Mismatch};
+use crate::checksum::claim::{ChecksumClaimError, ChecksumMismatch};
 use crate::header::{SEQ, http_date};
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
@@ -59,14 +59,14 @@ pub fn of_route(error: RouteError) -> S3Error {
         }
         RouteError::NotRead(reason) => of_read(reason),
         RouteError::SlowDown(reason) => {
-            tracing::debug!(reason, "answered SlowDown: nothing was applied");
+            tracing::debug!(reason, "returned SlowDown; the request was not applied");
             slow_down()
         }
         RouteError::Unknown(reason) => {
-            tracing::warn!(reason, "answered SlowDown: the write may have been applied");
+            tracing::warn!(reason, "returned SlowDown; the write may have been applied");
             slow_down()
         }
-        RouteError::Aborted => BodyError::Incomplete.into(),
+        RouteError::Aborted => IntakeError::Incomplete.into(),
     }
 }
 
@@ -90,7 +90,7 @@ fn of_shard(refusal: Refusal) -> S3Error {
     match refusal {
         Refusal::NoSuchBucket => s3_error!(NoSuchBucket),
         Refusal::BucketFrozen => conflict(),
-        Refusal::NoSuchKey | Refusal::NotKept | Refusal::Condition(Unmet::Missing) => s3_error!(NoSuchKey),
+        Refusal::NoSuchKey | Refusal::NotKept | Refusal::Condition(UnmetCondition::Missing) => s3_error!(NoSuchKey),
         Refusal::NoSuchVersion => s3_error!(NoSuchVersion, "The specified version does not exist."),
         Refusal::IsMarker => with_headers(
             s3_error!(MethodNotAllowed, "The specified method is not allowed against this resource."),
@@ -99,9 +99,9 @@ fn of_shard(refusal: Refusal) -> S3Error {
         Refusal::Locked => s3_error!(AccessDenied, "Access Denied because object protected by object lock."),
         Refusal::NoLock => s3_error!(InvalidRequest, "Bucket is missing Object Lock Configuration"),
         Refusal::RetentionPast => s3_error!(InvalidArgument, "The retain until date must be in the future!"),
-        Refusal::SameKey => s3_error!(InvalidRequest, "The old and the new key are the same."),
+        Refusal::SameKey => s3_error!(InvalidRequest, "The source and destination keys must be different."),
         Refusal::NoSuchUpload => s3_error!(NoSuchUpload),
-        Refusal::Condition(Unmet::Different) | Refusal::InTheWay => s3_error!(PreconditionFailed),
+        Refusal::Condition(UnmetCondition::Different) | Refusal::InTheWay => s3_error!(PreconditionFailed),
         Refusal::InvalidPart { .. } => s3_error!(InvalidPart),
         Refusal::InvalidPartOrder => s3_error!(InvalidPartOrder),
         Refusal::PartTooSmall { .. } => s3_error!(EntityTooSmall),
@@ -116,7 +116,7 @@ fn of_shard(refusal: Refusal) -> S3Error {
 }
 
 fn quota_exceeded() -> S3Error {
-    custom("QuotaExceeded", StatusCode::FORBIDDEN, "The bucket's quota is used up.")
+    custom("QuotaExceeded", StatusCode::FORBIDDEN, "The bucket quota has been exceeded.")
 }
 
 fn of_read(reason: NotRead) -> S3Error {
@@ -132,7 +132,7 @@ fn of_read(reason: NotRead) -> S3Error {
         }
         NotRead::Condition { refusal: ReadRefusal::PreconditionFailed, .. } => s3_error!(PreconditionFailed),
         NotRead::RangeNotSatisfiable { size } => {
-            let range = HeaderValue::try_from(format!("bytes */{size}")).expect("digits make a header value");
+            let range = HeaderValue::try_from(format!("bytes */{size}")).expect("digits are valid in a header value");
             with_headers(s3_error!(InvalidRange), [(CONTENT_RANGE, range)])
         }
         NotRead::NoSuchPart { .. } => s3_error!(InvalidPart, "The requested partnumber is not satisfiable"),
@@ -164,22 +164,22 @@ fn validators(summary: &Summary) -> impl Iterator<Item = (HeaderName, HeaderValu
     etag.map(|value| (ETAG, value)).into_iter().chain(modified.map(|value| (LAST_MODIFIED, value)))
 }
 
-impl From<BodyError> for S3Error {
-    fn from(error: BodyError) -> Self {
+impl From<IntakeError> for S3Error {
+    fn from(error: IntakeError) -> Self {
         let message = error.to_string();
         let code = match error {
-            BodyError::Incomplete => S3ErrorCode::IncompleteBody,
-            BodyError::TooLarge => S3ErrorCode::EntityTooLarge,
-            BodyError::TimedOut => S3ErrorCode::RequestTimeout,
-            BodyError::Sha256 => return custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message),
-            BodyError::Signature => S3ErrorCode::SignatureDoesNotMatch,
-            BodyError::Mismatch(Mismatch::Md5 | Mismatch::Checksum(_)) => S3ErrorCode::BadDigest,
-            BodyError::Mismatch(Mismatch::Value(_)) => S3ErrorCode::InvalidRequest,
-            BodyError::Mismatch(Mismatch::Trailer) => {
+            IntakeError::Incomplete => S3ErrorCode::IncompleteBody,
+            IntakeError::TooLarge => S3ErrorCode::EntityTooLarge,
+            IntakeError::TimedOut => S3ErrorCode::RequestTimeout,
+            IntakeError::Sha256 => return custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message),
+            IntakeError::Signature => S3ErrorCode::SignatureDoesNotMatch,
+            IntakeError::Mismatch(ChecksumMismatch::Md5 | ChecksumMismatch::Checksum(_)) => S3ErrorCode::BadDigest,
+            IntakeError::Mismatch(ChecksumMismatch::Value(_)) => S3ErrorCode::InvalidRequest,
+            IntakeError::Mismatch(ChecksumMismatch::Trailer) => {
                 return custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message);
             }
-            BodyError::Source(reason) => {
-                tracing::debug!(%reason, "answered SlowDown: the source of a copy could not be read");
+            IntakeError::Source(reason) => {
+                tracing::debug!(%reason, "failed to read the copy source; returned SlowDown");
                 return slow_down();
             }
         };
@@ -187,13 +187,15 @@ impl From<BodyError> for S3Error {
     }
 }
 
-impl From<BadClaim> for S3Error {
-    fn from(error: BadClaim) -> Self {
+impl From<ChecksumClaimError> for S3Error {
+    fn from(error: ChecksumClaimError) -> Self {
         let code = match error {
-            BadClaim::Md5 => S3ErrorCode::InvalidDigest,
-            BadClaim::Value(_) | BadClaim::Several | BadClaim::Trailer | BadClaim::Algorithm | BadClaim::NoChecksum => {
-                S3ErrorCode::InvalidRequest
-            }
+            ChecksumClaimError::Md5 => S3ErrorCode::InvalidDigest,
+            ChecksumClaimError::Value(_)
+            | ChecksumClaimError::Several
+            | ChecksumClaimError::Trailer
+            | ChecksumClaimError::Algorithm
+            | ChecksumClaimError::NoChecksum => S3ErrorCode::InvalidRequest,
         };
         Self::with_message(code, error.to_string())
     }
@@ -230,8 +232,8 @@ mod tests {
     #[test]
     fn refusals_are_those_of_s3() {
         let refused = |refusal| answer(of_route(RouteError::Refused(refusal)));
-        assert_eq!(refused(Refusal::Condition(Unmet::Missing)), ("NoSuchKey".into(), 404));
-        assert_eq!(refused(Refusal::Condition(Unmet::Different)), ("PreconditionFailed".into(), 412));
+        assert_eq!(refused(Refusal::Condition(UnmetCondition::Missing)), ("NoSuchKey".into(), 404));
+        assert_eq!(refused(Refusal::Condition(UnmetCondition::Different)), ("PreconditionFailed".into(), 412));
         assert_eq!(refused(Refusal::BucketFrozen), ("OperationAborted".into(), 409));
         assert_eq!(refused(Refusal::PartTooSmall { number: 1, size: 1 }), ("EntityTooSmall".into(), 400));
         assert_eq!(refused(Refusal::NoSuchUpload), ("NoSuchUpload".into(), 404));
@@ -254,19 +256,19 @@ mod tests {
     #[test]
     fn bodies_never_become_a_500() {
         for (error, code, status) in [
-            (BodyError::Incomplete, "IncompleteBody", 400),
-            (BodyError::TooLarge, "EntityTooLarge", 400),
-            (BodyError::TimedOut, "RequestTimeout", 400),
-            (BodyError::Sha256, "XAmzContentSHA256Mismatch", 400),
-            (BodyError::Signature, "SignatureDoesNotMatch", 403),
-            (BodyError::Mismatch(Mismatch::Md5), "BadDigest", 400),
-            (BodyError::Mismatch(Mismatch::Trailer), "MalformedTrailerError", 400),
-            (BodyError::Mismatch(Mismatch::Value(ChecksumAlgorithm::Crc32)), "InvalidRequest", 400),
-            (BodyError::Source(CallError::Overloaded), "SlowDown", 503),
+            (IntakeError::Incomplete, "IncompleteBody", 400),
+            (IntakeError::TooLarge, "EntityTooLarge", 400),
+            (IntakeError::TimedOut, "RequestTimeout", 400),
+            (IntakeError::Sha256, "XAmzContentSHA256Mismatch", 400),
+            (IntakeError::Signature, "SignatureDoesNotMatch", 403),
+            (IntakeError::Mismatch(ChecksumMismatch::Md5), "BadDigest", 400),
+            (IntakeError::Mismatch(ChecksumMismatch::Trailer), "MalformedTrailerError", 400),
+            (IntakeError::Mismatch(ChecksumMismatch::Value(ChecksumAlgorithm::Crc32)), "InvalidRequest", 400),
+            (IntakeError::Source(CallError::Overloaded), "SlowDown", 503),
         ] {
             assert_eq!(answer(error), (code.to_owned(), status));
         }
-        assert_eq!(answer(BadClaim::Md5), ("InvalidDigest".into(), 400));
+        assert_eq!(answer(ChecksumClaimError::Md5), ("InvalidDigest".into(), 400));
     }
 
     #[test]

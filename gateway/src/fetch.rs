@@ -14,7 +14,7 @@ const DOCUMENT_MAX: usize = 256 << 10;
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// What is posted.
-pub struct Form {
+pub struct PostedForm {
     /// Its fields, encoded.
     pub body: String,
     /// The header of that name.
@@ -32,16 +32,16 @@ pub async fn get(url: &str, net: impl FnOnce(bool) -> Result<Arc<dyn Net>, Strin
 /// The same; with a form, what it answers to that.
 pub async fn ask(
     url: &str,
-    form: Option<Form>,
+    form: Option<PostedForm>,
     net: impl FnOnce(bool) -> Result<Arc<dyn Net>, String>,
 ) -> Result<Bytes, String> {
-    let uri: Uri = url.parse().map_err(|_| "not a URL".to_owned())?;
+    let uri: Uri = url.parse().map_err(|_| "invalid URL".to_owned())?;
     let (net, port) = match uri.scheme_str() {
         Some("http") => (net(false)?, 80),
         Some("https") => (net(true)?, 443),
-        _ => return Err("only http:// and https:// can be fetched".to_owned()),
+        _ => return Err("the URL must start with http:// or https://".to_owned()),
     };
-    let authority = uri.authority().ok_or("not a URL")?.clone();
+    let authority = uri.authority().ok_or("invalid URL")?.clone();
     let address = format!("{}:{}", authority.host(), authority.port_u16().unwrap_or(port));
     let stream = net.connect(&address).await.map_err(|error| error.to_string())?;
     let (mut send, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
@@ -50,7 +50,7 @@ pub async fn ask(
     let posts = form.is_some();
     let request = match form {
         None => request.body(Full::<Bytes>::default()),
-        Some(Form { body, authorization }) => {
+        Some(PostedForm { body, authorization }) => {
             let mut request = request.method(Method::POST).header(header::CONTENT_TYPE, FORM);
             if let Some(value) = authorization {
                 request = request.header(header::AUTHORIZATION, value);
@@ -63,14 +63,17 @@ pub async fn ask(
         let response = send.send_request(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
         if status != StatusCode::OK && !posts {
-            return Err(format!("answered {status}"));
+            return Err(format!("the server returned {status}"));
         }
         let body = Limited::new(response.into_body(), DOCUMENT_MAX).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         if status != StatusCode::OK {
             // What was wrong with a form: RFC 6749, section 5.2.
             let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-            return Err(format!("answered {status}: {}", said["error"].as_str().unwrap_or("no reason given")));
+            return Err(format!(
+                "the server returned {status}: {}",
+                said["error"].as_str().unwrap_or("no reason given")
+            ));
         }
         Ok(body)
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// What one gateway takes on. The defaults fit a process of 1 GiB, with a replica in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl Limits {
 
 /// Counts what is under way and refuses what is too much. Lock-free; never over its limits.
 #[derive(Debug)]
-pub struct Gate {
+pub struct AdmissionGate {
     max_requests: u64,
     max_bytes: u64,
     window: u64,
@@ -93,7 +93,7 @@ pub struct Gate {
     bytes: AtomicU64,
 }
 
-impl Gate {
+impl AdmissionGate {
     /// An empty gate.
     pub fn new(limits: &Limits) -> Self {
         Self {
@@ -107,17 +107,17 @@ impl Gate {
 
     /// Lets in a request with a body of `length` bytes (`None`: unknown), until the permit is dropped. Bodies as long as
     /// a window or longer leave a quarter of all bytes to the others: however many of them crawl, small ones get in.
-    pub fn admit(self: &Arc<Self>, length: Option<u64>) -> Result<Permit, Refusal> {
+    pub fn admit(self: &Arc<Self>, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
         let bytes = length.unwrap_or(u64::MAX).min(self.window);
         let limit = if bytes < self.window { self.max_bytes } else { self.max_bytes / 4 * 3 };
         if !take(&self.requests, 1, self.max_requests) {
-            return Err(Refusal::slow_down(Cause::InFlight));
+            return Err(GuardRefusal::slow_down(RefusalCause::InFlight));
         }
         if !take(&self.bytes, bytes, limit) {
             self.requests.fetch_sub(1, Ordering::Relaxed);
-            return Err(Refusal::slow_down(Cause::InFlightBytes));
+            return Err(GuardRefusal::slow_down(RefusalCause::InFlightBytes));
         }
-        Ok(Permit { gate: self.clone(), bytes })
+        Ok(AdmissionPermit { gate: self.clone(), bytes })
     }
 
     /// Requests under way.
@@ -143,12 +143,12 @@ fn take(counter: &AtomicU64, amount: u64, limit: u64) -> bool {
 
 /// A request's place; given back when dropped.
 #[derive(Debug)]
-pub struct Permit {
-    gate: Arc<Gate>,
+pub struct AdmissionPermit {
+    gate: Arc<AdmissionGate>,
     bytes: u64,
 }
 
-impl Drop for Permit {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         self.gate.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
         self.gate.requests.fetch_sub(1, Ordering::Relaxed);
@@ -169,15 +169,15 @@ mod tests {
     #[test]
     fn places_are_limited_and_given_back() {
         let limits = Limits { max_in_flight: 3, max_in_flight_bytes: 280, body_window: 100, ..Limits::default() };
-        let gate = Arc::new(Gate::new(&limits));
+        let gate = Arc::new(AdmissionGate::new(&limits));
         let one = gate.admit(Some(1000)).unwrap();
         let two = gate.admit(None).unwrap();
         assert_eq!((gate.requests(), gate.bytes()), (2, 200));
-        assert_eq!(gate.admit(Some(81)).unwrap_err().cause, Cause::InFlightBytes);
+        assert_eq!(gate.admit(Some(81)).unwrap_err().cause, RefusalCause::InFlightBytes);
         let large = gate.admit(Some(100)).unwrap_err();
-        assert_eq!(large.cause, Cause::InFlightBytes, "large bodies leave room for small ones");
+        assert_eq!(large.cause, RefusalCause::InFlightBytes, "large bodies leave room for small ones");
         let three = gate.admit(Some(80)).unwrap();
-        assert_eq!(gate.admit(Some(0)).unwrap_err().cause, Cause::InFlight);
+        assert_eq!(gate.admit(Some(0)).unwrap_err().cause, RefusalCause::InFlight);
         drop((one, three));
         assert_eq!((gate.requests(), gate.bytes()), (1, 100));
         drop(two);

@@ -10,19 +10,19 @@ use std::time::Duration;
 use holdfast_wire::histogram::Histogram;
 use http::StatusCode;
 
-use crate::guard::refusal::Cause;
+use crate::guard::refusal::RefusalCause;
 use crate::operation::Operation;
-use crate::trace::Tap;
+use crate::trace::RequestTap;
 
 const OPERATIONS: usize = Operation::ALL.len();
-const CAUSES: usize = Cause::ALL.len();
+const CAUSES: usize = RefusalCause::ALL.len();
 /// Status codes that are counted one by one; all others share a counter.
 const CODES: [u16; 22] =
     [200, 204, 206, 301, 304, 307, 400, 401, 403, 404, 405, 408, 409, 411, 412, 413, 416, 429, 500, 501, 503, 507];
 
 /// What is counted of one operation.
 #[derive(Debug, Default)]
-struct Counted {
+struct OperationCounters {
     codes: [AtomicU64; CODES.len() + 1],
     first_byte: Histogram,
     took: Histogram,
@@ -31,7 +31,7 @@ struct Counted {
 /// The counters of one gateway.
 #[derive(Debug)]
 pub struct GatewayMetrics {
-    operations: [Counted; OPERATIONS],
+    operations: [OperationCounters; OPERATIONS],
     refused: [AtomicU64; CAUSES],
     received: AtomicU64,
     sent: AtomicU64,
@@ -39,13 +39,13 @@ pub struct GatewayMetrics {
     connections: AtomicU64,
     accepted: AtomicU64,
     in_flight: AtomicU64,
-    tap: Tap,
+    tap: RequestTap,
 }
 
 impl Default for GatewayMetrics {
     fn default() -> Self {
         Self {
-            operations: std::array::from_fn(|_| Counted::default()),
+            operations: std::array::from_fn(|_| OperationCounters::default()),
             refused: std::array::from_fn(|_| AtomicU64::new(0)),
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
@@ -53,7 +53,7 @@ impl Default for GatewayMetrics {
             connections: AtomicU64::new(0),
             accepted: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
-            tap: Tap::default(),
+            tap: RequestTap::default(),
         }
     }
 }
@@ -81,12 +81,12 @@ impl GatewayMetrics {
     }
 
     /// Where each request is told when it ends.
-    pub fn tap(&self) -> &Tap {
+    pub fn tap(&self) -> &RequestTap {
         &self.tap
     }
 
     /// Something was refused.
-    pub fn refused(&self, cause: Cause) {
+    pub fn refused(&self, cause: RefusalCause) {
         self.refused[cause as usize].fetch_add(1, Ordering::Relaxed);
     }
 
@@ -107,7 +107,7 @@ impl GatewayMetrics {
     }
 
     /// How often something was refused for this cause.
-    pub fn refusals(&self, cause: Cause) -> u64 {
+    pub fn refusals(&self, cause: RefusalCause) -> u64 {
         read(&self.refused[cause as usize])
     }
 
@@ -132,7 +132,7 @@ pub fn render(metrics: &GatewayMetrics) -> String {
     let asked = || Operation::ALL.iter().zip(&metrics.operations).filter(|(_, counted)| counted.total() > 0);
 
     const REQUESTS: &str = "holdfast_s3_requests_total";
-    head(&mut text, REQUESTS, "counter", "Requests answered, by operation and HTTP status code.");
+    head(&mut text, REQUESTS, "counter", "Requests completed, by operation and HTTP status code.");
     for (operation, counted) in asked() {
         for (at, count) in counted.codes.iter().enumerate().filter(|(_, count)| read(count) > 0) {
             let code = CODES.get(at).map_or("other".to_owned(), u16::to_string);
@@ -141,27 +141,42 @@ pub fn render(metrics: &GatewayMetrics) -> String {
         }
     }
     const FIRST: &str = "holdfast_s3_time_to_first_byte_seconds";
-    head(&mut text, FIRST, "histogram", "From a request's head to its response's head.");
+    head(&mut text, FIRST, "histogram", "Time from receiving the request headers to sending the response headers.");
     for (operation, counted) in asked() {
         counted.first_byte.counts().render(&mut text, FIRST, &format!("operation=\"{}\"", operation.name()));
     }
-    const TOOK: &str = "holdfast_s3_request_duration_seconds";
-    head(&mut text, TOOK, "histogram", "From a request's head to the last byte of its response.");
+    const DURATION_METRIC: &str = "holdfast_s3_request_duration_seconds";
+    head(
+        &mut text,
+        DURATION_METRIC,
+        "histogram",
+        "Time from receiving the request headers to sending the last byte of the response.",
+    );
     for (operation, counted) in asked() {
-        counted.took.counts().render(&mut text, TOOK, &format!("operation=\"{}\"", operation.name()));
+        counted.took.counts().render(&mut text, DURATION_METRIC, &format!("operation=\"{}\"", operation.name()));
     }
-    head(&mut text, "holdfast_gateway_refusals_total", "counter", "Refused before an operation was begun, by cause.");
-    for (cause, count) in Cause::ALL.iter().zip(&metrics.refused) {
+    head(
+        &mut text,
+        "holdfast_gateway_refusals_total",
+        "counter",
+        "Requests rejected before an operation started, by cause.",
+    );
+    for (cause, count) in RefusalCause::ALL.iter().zip(&metrics.refused) {
         let labels = format!("{{cause=\"{}\"}}", cause.label());
         line(&mut text, "holdfast_gateway_refusals_total", &labels, read(count));
     }
     for (name, kind, help, counter) in [
-        ("holdfast_gateway_received_bytes_total", "counter", "Bytes of request bodies.", &metrics.received),
-        ("holdfast_gateway_sent_bytes_total", "counter", "Bytes of response bodies.", &metrics.sent),
-        ("holdfast_gateway_aborted_total", "counter", "Responses that did not reach their end.", &metrics.aborted),
+        ("holdfast_gateway_received_bytes_total", "counter", "Bytes received in request bodies.", &metrics.received),
+        ("holdfast_gateway_sent_bytes_total", "counter", "Bytes sent in response bodies.", &metrics.sent),
+        (
+            "holdfast_gateway_aborted_total",
+            "counter",
+            "Responses that were aborted before completion.",
+            &metrics.aborted,
+        ),
         ("holdfast_gateway_connections_total", "counter", "Connections accepted.", &metrics.accepted),
-        ("holdfast_gateway_connections", "gauge", "Connections open.", &metrics.connections),
-        ("holdfast_gateway_requests_in_flight", "gauge", "Requests under way.", &metrics.in_flight),
+        ("holdfast_gateway_connections", "gauge", "Connections currently open.", &metrics.connections),
+        ("holdfast_gateway_requests_in_flight", "gauge", "Requests currently in progress.", &metrics.in_flight),
     ] {
         head(&mut text, name, kind, help);
         line(&mut text, name, "", read(counter));
@@ -169,18 +184,18 @@ pub fn render(metrics: &GatewayMetrics) -> String {
     text
 }
 
-impl Counted {
+impl OperationCounters {
     fn total(&self) -> u64 {
         self.codes.iter().map(read).sum()
     }
 }
 
 fn head(text: &mut String, name: &str, kind: &str, help: &str) {
-    writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("a string takes what is written to it");
+    writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("writing to a string cannot fail");
 }
 
 fn line(text: &mut String, name: &str, labels: &str, value: impl std::fmt::Display) {
-    writeln!(text, "{name}{labels} {value}").expect("a string takes what is written to it");
+    writeln!(text, "{name}{labels} {value}").expect("writing to a string cannot fail");
 }
 
 #[cfg(test)]
@@ -197,7 +212,7 @@ mod tests {
         let metrics = GatewayMetrics::default();
         metrics.opened();
         metrics.received(7);
-        metrics.refused(Cause::Query);
+        metrics.refused(RefusalCause::Query);
         metrics.answered(Operation::GetObject, Duration::from_micros(300));
         for (status, micros) in [(200, 400), (299, 500), (503, 40_000_000)] {
             metrics.begun();

@@ -70,7 +70,7 @@ impl FromStr for Ownership {
 
 /// Text that is no object ownership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")]
+#[error("expected BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")]
 pub struct UnknownOwnership;
 
 /// A bucket's own list. What cannot be read grants nobody anything.

@@ -40,6 +40,6 @@ impl PublicAccess {
 
     /// As a bucket keeps it.
     pub fn document(&self) -> String {
-        serde_json::to_string(self).expect("four truths are always serializable")
+        serde_json::to_string(self).expect("four booleans are always serializable")
     }
 }

@@ -8,11 +8,11 @@ use tokio::sync::broadcast;
 use crate::operation::Operation;
 
 /// Requests that one who looks on may be behind; older ones are skipped.
-const BEHIND: usize = 4096;
+const BACKLOG_MAX: usize = 4096;
 
 /// A request that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct FinishedRequest {
     /// Its id, as the client got it in `x-amz-request-id`.
     pub id: String,
     /// The method.
@@ -35,17 +35,17 @@ pub struct Ended {
 
 /// Where requests are told and heard.
 #[derive(Debug)]
-pub struct Tap(broadcast::Sender<Arc<Ended>>);
+pub struct RequestTap(broadcast::Sender<Arc<FinishedRequest>>);
 
-impl Default for Tap {
+impl Default for RequestTap {
     fn default() -> Self {
-        Self(broadcast::channel(BEHIND).0)
+        Self(broadcast::channel(BACKLOG_MAX).0)
     }
 }
 
-impl Tap {
+impl RequestTap {
     /// Tells of a request, if somebody looks on.
-    pub fn tell(&self, ended: impl FnOnce() -> Ended) {
+    pub fn tell(&self, ended: impl FnOnce() -> FinishedRequest) {
         if self.0.receiver_count() > 0 {
             // Nobody may be left by now.
             let _ = self.0.send(Arc::new(ended()));
@@ -53,7 +53,7 @@ impl Tap {
     }
 
     /// Looks on from now on.
-    pub fn look_on(&self) -> broadcast::Receiver<Arc<Ended>> {
+    pub fn look_on(&self) -> broadcast::Receiver<Arc<FinishedRequest>> {
         self.0.subscribe()
     }
 }

@@ -25,7 +25,7 @@ def visit(world, page, **claims):
 
 
 def come_back(page):
-    named(named(page, "dialog", "Sign in again"), "link", "Sign in in a new tab").click()
+    named(named(page, "dialog", "Sign in again"), "link", "Open sign-in in a new tab").click()
     expect(page.get_by_role("dialog")).to_have_count(0)
     page.bring_to_front()
     expect(page.get_by_text("1 file uploaded")).to_be_visible()
@@ -50,12 +50,12 @@ def older_trust_policies_let_nobody_in_and_the_one_shown_does(world):
     loose = [None, {"StringNotEquals": {f"{name}:aud": "other"}}, {"StringLike": {f"{name}:aud": "*"}}]
     role(root, "programs", policy(trusts("*"), *(trusts({"Federated": name}, condition) for condition in loose)))
     visit(world, page, sub="17", preferred_username="ann")
-    role(root, "anns", named(page, "dialog", "No role lets ann in").locator("pre").text_content())
+    role(root, "anns", named(page, "dialog", "No role trusts ann").locator("pre").text_content())
     for claims, why in [({"nonce": "another"}, "a different sign-in"), ({"aud": "sts.amazonaws.com"}, "a different audience")]:
         visit(world, page, sub="17", **claims)
         expect(page.get_by_role("alert")).to_contain_text(why)
     page.goto(f"{world.given.console}/?code=unasked&state=unasked")
-    expect(page.get_by_role("alert")).to_contain_text("did not begin here")
+    expect(page.get_by_role("alert")).to_contain_text("not started in this tab")
     visit(world, page, sub="17", preferred_username="ann")
     expect(named(page, "button", "ann")).to_be_visible()
     world.open(page, "browse", world.bucket("closed"), "")
@@ -80,7 +80,7 @@ def who_fits_several_roles_chooses_and_comes_back_by_a_new_tab(world):
     come_back(page)
     assert call(page, "GET", "session")["name"].startswith("two/bob-")
     named(page, "button", "Share bob.txt").click()
-    expect(page.get_by_text("when your session ends")).to_be_visible()
+    expect(page.get_by_text("when your session expires")).to_be_visible()
 
 
 def a_proxy_names_its_user(world):

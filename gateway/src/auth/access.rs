@@ -3,53 +3,55 @@
 //! ```text
 //!  signature ─▶ admit: who ─▶ s3s parses the input ─▶ Intent ─▶ authorize ─▶ Permit ─▶ handler or remote store ─▶ redact
 //! ```
-//! Only [`Access::authorize`] makes a [`Permit`], and no operation runs without one.
+//! Only [`AccessChecker::authorize`] makes a [`AccessPermit`], and no operation runs without one.
 
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::authorize::{Authorizer, Buckets, Lookup, Unreadable};
-use super::facts::Context;
+use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
+use super::facts::CallerContext;
 use super::keyring::Keyring;
-use super::required::{Place, Reason, Required, required};
+use super::required::{RequiredAction, RequirementReason, ResourceRef, required};
 use super::upload;
-use crate::call::{BasedOn, Call, Head, Intent, ObjectName, Params, Refused, Shows, Who};
+use crate::call::{
+    Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params, SignedHead,
+};
 use crate::error::slow_down;
 use crate::guard::query;
-use crate::operation::{Fate, On, Operation, When};
+use crate::operation::{Operation, OperationSupport, RequirementCondition, RequirementTarget};
 use crate::policy::keys::ActionKey;
-use crate::policy::{Decision, Source};
+use crate::policy::{Decision, StatementSource};
 
 /// The access check. Cheap to clone.
 #[derive(Clone)]
-pub struct Access {
+pub struct AccessChecker {
     keyring: Arc<Keyring>,
-    buckets: Option<Arc<dyn Buckets>>,
+    buckets: Option<Arc<dyn BucketSource>>,
     authorizer: Arc<Authorizer>,
     region: Arc<str>,
 }
 
 /// Proof that the caller may carry out an [`Intent`].
 #[derive(Debug)]
-pub struct Permit {
+pub struct AccessPermit {
     intent: Intent,
-    based_on: Option<BasedOn>,
+    based_on: Option<DecisionSubject>,
     /// Whether each object of the batch may be deleted.
     allowed: Vec<bool>,
 }
 
-impl Permit {
+impl AccessPermit {
     /// What was authorized.
     pub fn intent(&self) -> &Intent {
         &self.intent
     }
 
     /// The object on which the permission depended, if it did.
-    pub fn based_on(&self) -> Option<&BasedOn> {
+    pub fn based_on(&self) -> Option<&DecisionSubject> {
         self.based_on.as_ref()
     }
 
@@ -72,9 +74,9 @@ const GUARDED_HEADERS: [(&str, &str); 4] = [
     ("x-amz-tagging-count", "s3:GetObjectTagging"),
 ];
 
-impl Access {
+impl AccessChecker {
     /// `buckets`: whom to ask about buckets; without it there are none, and only the root key may do anything.
-    pub fn new(keyring: Arc<Keyring>, buckets: Option<Arc<dyn Buckets>>, region: String) -> Self {
+    pub fn new(keyring: Arc<Keyring>, buckets: Option<Arc<dyn BucketSource>>, region: String) -> Self {
         Self { keyring, buckets, authorizer: Arc::default(), region: region.into() }
     }
 
@@ -82,7 +84,7 @@ impl Access {
     /// read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
         let (operation, who) = (call.operation, self.identify(call, access_key).await?);
-        let refused = operation.row().fate == Fate::Refused;
+        let refused = operation.row().fate == OperationSupport::Refused;
         if !who.is_root() && (refused || (!call.head.method.is_safe() && is_decided_by_path(operation))) {
             let intent = Intent { target: ObjectName::new(bucket, key), ..Intent::default() };
             Box::pin(self.check(call, &intent)).await?;
@@ -99,7 +101,7 @@ impl Access {
     }
 
     /// Authorizes a parsed request. A refused object of DeleteObjects is an error of that object, not of the request.
-    pub async fn authorize<'a>(&self, call: &'a Call, intent: Intent) -> S3Result<&'a Permit> {
+    pub async fn authorize<'a>(&self, call: &'a Call, intent: Intent) -> S3Result<&'a AccessPermit> {
         let who = self.context(call)?.who;
         let (mut based_on, mut allowed) = (None, vec![true; intent.batch.len()]);
         if !who.is_root() && intent.batch.is_empty() {
@@ -117,10 +119,10 @@ impl Access {
             }
         }
         // AWS refuses the whole request of an anonymous caller who may delete nothing at all.
-        if matches!(who, Who::Anonymous) && !allowed.is_empty() && !allowed.contains(&true) {
+        if matches!(who, CallerIdentity::Anonymous) && !allowed.is_empty() && !allowed.contains(&true) {
             return Err(denied("Access Denied"));
         }
-        Ok(call.grant(Permit { intent, based_on, allowed }))
+        Ok(call.grant(AccessPermit { intent, based_on, allowed }))
     }
 
     /// Removes the response headers that the caller of a read has no right to see.
@@ -133,13 +135,13 @@ impl Access {
             if !headers.contains_key(name) {
                 continue;
             }
-            let place = Place::from(&permit.intent.target);
+            let place = ResourceRef::from(&permit.intent.target);
             let required = match (action, place.version) {
                 ("s3:GetObjectTagging", Some(_)) => {
-                    Required { action: "s3:GetObjectVersionTagging", place, reason: Reason::Implied }
+                    RequiredAction { action: "s3:GetObjectVersionTagging", place, reason: RequirementReason::Implied }
                 }
-                ("s3:GetObjectTagging", None) => Required { action, place, reason: Reason::Implied },
-                _ => Required::new(action, place),
+                ("s3:GetObjectTagging", None) => RequiredAction { action, place, reason: RequirementReason::Implied },
+                _ => RequiredAction::new(action, place),
             };
             if !Box::pin(self.may(&context, &required, &Params::default())).await.unwrap_or(false) {
                 headers.remove(name);
@@ -149,81 +151,91 @@ impl Access {
 
     /// Whether the caller may learn that the object which the request reads or changes does not exist.
     pub async fn may_learn_absence(&self, call: &Call) -> S3Result<bool> {
-        let (Ok(context), Ok(Permit { intent, .. })) = (self.context(call), call.permit()) else { return Ok(true) };
-        let place = Place::from(intent.source.as_ref().unwrap_or(&intent.target));
-        Ok(context.who.is_root() || place.key.is_empty() || self.may_list(&context, place, Reason::Implied).await?)
+        let (Ok(context), Ok(AccessPermit { intent, .. })) = (self.context(call), call.permit()) else {
+            return Ok(true);
+        };
+        let place = ResourceRef::from(intent.source.as_ref().unwrap_or(&intent.target));
+        Ok(context.who.is_root()
+            || place.key.is_empty()
+            || self.may_list(&context, place, RequirementReason::Implied).await?)
     }
 
     /// Whose request it is. That of a form was found out when it was read: s3s gets it without its signature.
-    async fn identify<'a>(&self, call: &'a Call, access_key: Option<&str>) -> S3Result<&'a Who> {
-        let Head { headers, uri, .. } = &call.head;
+    async fn identify<'a>(&self, call: &'a Call, access_key: Option<&str>) -> S3Result<&'a CallerIdentity> {
+        let SignedHead { headers, uri, .. } = &call.head;
         let who = match access_key.filter(|_| call.operation != Operation::PostObject) {
-            None => Who::Anonymous,
+            None => CallerIdentity::Anonymous,
             Some(_) if signed_for_another(headers, uri) => {
-                return Err(denied("The signature is for another service"));
+                return Err(denied("The request signature is scoped to a different service"));
             }
             Some(access_key) => self.keyring.identify(access_key, token(headers, uri).as_deref()).await?,
         };
         Ok(call.identify(who))
     }
 
-    fn context<'a>(&'a self, call: &'a Call) -> S3Result<Context<'a>> {
+    fn context<'a>(&'a self, call: &'a Call) -> S3Result<CallerContext<'a>> {
         let who = call.who().ok_or_else(|| denied("Access Denied"))?;
-        Ok(Context::of(call, who, self.keyring.now_ms(), &self.region))
+        Ok(CallerContext::of(call, who, self.keyring.now_ms(), &self.region))
     }
 
     /// The bucket whose policy applies; `None` for the account.
-    async fn bucket(&self, who: &Who, name: &str) -> S3Result<Option<Arc<Bucket>>> {
+    async fn bucket(&self, who: &CallerIdentity, name: &str) -> S3Result<Option<Arc<Bucket>>> {
         let found = match &self.buckets {
             _ if name.is_empty() => return Ok(None),
             Some(buckets) => buckets.find(name).await,
-            None => Lookup::Unknown,
+            None => BucketLookup::Unknown,
         };
         match found {
-            Lookup::Found(bucket) => Ok(Some(bucket)),
-            Lookup::Missing => Err(S3Error::new(S3ErrorCode::NoSuchBucket)),
+            BucketLookup::Found(bucket) => Ok(Some(bucket)),
+            BucketLookup::Missing => Err(S3Error::new(S3ErrorCode::NoSuchBucket)),
             // Without the bucket's policy nothing allows an anonymous request.
-            Lookup::Unknown if matches!(who, Who::Anonymous) => Ok(None),
-            Lookup::Unknown => Err(slow_down()),
+            BucketLookup::Unknown if matches!(who, CallerIdentity::Anonymous) => Ok(None),
+            BucketLookup::Unknown => Err(slow_down()),
         }
     }
 
     async fn decide(
         &self,
-        context: &Context<'_>,
-        required: &Required<'_>,
+        context: &CallerContext<'_>,
+        required: &RequiredAction<'_>,
         params: &Params,
         bucket: Option<&Bucket>,
-    ) -> S3Result<(Decision, Option<BasedOn>)> {
+    ) -> S3Result<(Decision, Option<DecisionSubject>)> {
         let deciding = self.authorizer.decide(self.buckets.as_deref(), context, required, params, bucket);
-        deciding.await.map_err(|Unreadable| slow_down())
+        deciding.await.map_err(|RecordUnavailable| slow_down())
     }
 
-    async fn may(&self, context: &Context<'_>, required: &Required<'_>, params: &Params) -> S3Result<bool> {
+    async fn may(&self, context: &CallerContext<'_>, required: &RequiredAction<'_>, params: &Params) -> S3Result<bool> {
         let bucket = self.bucket(context.who, required.place.bucket).await?;
         Ok(self.decide(context, required, params, bucket.as_deref()).await?.0.is_allowed())
     }
 
     /// Whether a listing could show the caller that a key does not exist.
-    async fn may_list(&self, context: &Context<'_>, place: Place<'_>, reason: Reason) -> S3Result<bool> {
-        let list = Required { action: "s3:ListBucket", place: Place { key: "", version: None, ..place }, reason };
+    async fn may_list(
+        &self,
+        context: &CallerContext<'_>,
+        place: ResourceRef<'_>,
+        reason: RequirementReason,
+    ) -> S3Result<bool> {
+        let list =
+            RequiredAction { action: "s3:ListBucket", place: ResourceRef { key: "", version: None, ..place }, reason };
         self.may(context, &list, &Params::default().with(ActionKey::Prefix, Some(place.key))).await
     }
 
     /// Fails unless the caller may do all that `intent` requires. Returns the object on whose ACL or tags that depended.
-    async fn check(&self, call: &Call, intent: &Intent) -> S3Result<Option<BasedOn>> {
-        let (context, target) = (self.context(call)?, Place::from(&intent.target));
+    async fn check(&self, call: &Call, intent: &Intent) -> S3Result<Option<DecisionSubject>> {
+        let (context, target) = (self.context(call)?, ResourceRef::from(&intent.target));
         // Creating a bucket is no question of the policy of a bucket with that name.
         let own = match call.operation {
             Operation::CreateBucket => None,
             _ => self.bucket(context.who, target.bucket).await?,
         };
         let Some(all) = required(call.operation, intent, own.as_deref()) else {
-            refuse(call, &Required::new("", target), Decision::NotAllowed);
-            return Err(denied("This operation is not allowed for this key"));
+            refuse(call, &RequiredAction::new("", target), Decision::NotAllowed);
+            return Err(denied("This access key is not authorized to perform this operation"));
         };
         // The bytes of the response or of the copy come from here.
-        let read = intent.source.as_ref().map_or(target, Place::from);
+        let read = intent.source.as_ref().map_or(target, ResourceRef::from);
         let mut basis = None;
         for required in &all {
             let bucket = match required.place.bucket {
@@ -238,9 +250,9 @@ impl Access {
                 }
                 basis.clone_from(&judged);
             }
-            let absent = judged == Some(BasedOn(None)) && decision == Decision::NotAllowed;
+            let absent = judged == Some(DecisionSubject(None)) && decision == Decision::NotAllowed;
             if !decision.is_allowed()
-                && !(absent && Box::pin(self.may_list(&context, required.place, Reason::Direct)).await?)
+                && !(absent && Box::pin(self.may_list(&context, required.place, RequirementReason::Direct)).await?)
             {
                 let message = explain(context.who, required, &decision);
                 refuse(call, required, decision);
@@ -251,14 +263,15 @@ impl Access {
     }
 
     /// Checks a part, or the completion of an upload, [with the parameters of the upload](upload). `None` if it stays refused.
-    async fn check_as_created(&self, call: &Call, intent: &Intent) -> S3Result<Option<Option<BasedOn>>> {
+    async fn check_as_created(&self, call: &Call, intent: &Intent) -> S3Result<Option<Option<DecisionSubject>>> {
         let bucket = self.bucket(self.context(call)?.who, &intent.target.bucket).await?;
         let (Some(buckets), Some(bucket), Some(id)) = (&self.buckets, bucket, &intent.upload) else { return Ok(None) };
-        let spellings = match buckets.upload(&bucket, &intent.target.key, id).await.map_err(|Unreadable| slow_down())? {
-            Some(found) => upload::spellings(&intent.params, &found, &bucket),
-            None if Elsewhere::needed_by(&bucket).is_some() => vec![upload::remote(&intent.params)],
-            None => Vec::new(),
-        };
+        let spellings =
+            match buckets.upload(&bucket, &intent.target.key, id).await.map_err(|RecordUnavailable| slow_down())? {
+                Some(found) => upload::spellings(&intent.params, &found, &bucket),
+                None if RemoteBucket::needed_by(&bucket).is_some() => vec![upload::remote(&intent.params)],
+                None => Vec::new(),
+            };
         for params in spellings {
             match self.check(call, &Intent { params, ..intent.clone() }).await {
                 Err(error) if is_denial(&error) => {}
@@ -272,7 +285,7 @@ impl Access {
     }
 
     /// Decides which of all buckets ListBuckets shows to a caller.
-    fn shows(&self) -> Box<Shows> {
+    fn shows(&self) -> Box<ListPermission> {
         let access = self.clone();
         Box::new(move |call, bucket| {
             let access = access.clone();
@@ -287,16 +300,14 @@ impl Access {
 /// Whether no parameter can change the decision about an operation.
 fn is_decided_by_path(operation: Operation) -> bool {
     let has_keys = |action| ActionKey::ALL.iter().any(|key| key.actions().is_some() && key.applies_to(action));
-    operation
-        .row()
-        .needs
-        .iter()
-        .all(|need| need.on == On::Bucket && need.when == When::Always && !has_keys(need.action))
+    operation.row().needs.iter().all(|need| {
+        need.on == RequirementTarget::Bucket && need.when == RequirementCondition::Always && !has_keys(need.action)
+    })
 }
 
-fn refuse(call: &Call, required: &Required<'_>, decision: Decision) {
+fn refuse(call: &Call, required: &RequiredAction<'_>, decision: Decision) {
     call.notes().refused =
-        Some(Refused { action: required.action.to_owned(), resource: required.place.arn(), decision });
+        Some(DeniedAction { action: required.action.to_owned(), resource: required.place.arn(), decision });
 }
 
 fn denied(message: impl Into<std::borrow::Cow<'static, str>>) -> S3Error {
@@ -308,18 +319,20 @@ fn is_denial(error: &S3Error) -> bool {
 }
 
 /// What the caller is told: what it may know of its own policies, nothing of the bucket's.
-fn explain(who: &Who, required: &Required<'_>, decision: &Decision) -> String {
+fn explain(who: &CallerIdentity, required: &RequiredAction<'_>, decision: &Decision) -> String {
     let why = match (decision, who) {
-        (_, Who::Anonymous) => return "Access Denied".to_owned(),
-        (Decision::Denied(Source::Identity { .. }), _) => "with an explicit deny in an identity-based policy",
-        (Decision::Denied(Source::Session { .. }), Who::User { .. }) => {
+        (_, CallerIdentity::Anonymous) => return "Access Denied".to_owned(),
+        (Decision::Denied(StatementSource::Identity { .. }), _) => "with an explicit deny in an identity-based policy",
+        (Decision::Denied(StatementSource::Session { .. }), CallerIdentity::User { .. }) => {
             "with an explicit deny in the access key's policy"
         }
-        (Decision::Denied(Source::Session { .. }), _) => "with an explicit deny in a session policy",
-        (Decision::Denied(Source::Bucket { .. } | Source::Ownership | Source::List), _) => {
+        (Decision::Denied(StatementSource::Session { .. }), _) => "with an explicit deny in a session policy",
+        (Decision::Denied(StatementSource::Bucket { .. } | StatementSource::Ownership | StatementSource::List), _) => {
             "with an explicit deny in a resource-based policy"
         }
-        (Decision::NotInSession, Who::User { .. }) => "because the access key's policy does not allow the action",
+        (Decision::NotInSession, CallerIdentity::User { .. }) => {
+            "because the access key's policy does not allow the action"
+        }
         (Decision::NotInSession, _) => "because no session policy allows the action",
         (Decision::NotAllowed | Decision::Allowed(_), _) => "because no identity-based policy allows the action",
     };

@@ -3,28 +3,28 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use holdfast_cluster::router::{Modes, RouteError, Router};
+use holdfast_cluster::router::{RequestModes, RouteError, Router};
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use parking_lot::Mutex;
 
-use super::facts::{Context, RequestFacts};
-use super::required::{Place, Reason, Required};
-use crate::call::{BasedOn, Basis, Params, Tags, named};
+use super::facts::{CallerContext, RequestFacts};
+use super::required::{RequiredAction, RequirementReason, ResourceRef};
+use crate::call::{DecisionSubject, ObjectFingerprint, Params, Tags, named};
 use crate::ownership::{self, Ownership};
+use crate::policy::acl::{self, AclVerdict, Acls, OwnedAcl};
 use crate::policy::evaluate::{SHOW_BUCKET, SHOW_BY_PREFIX};
 use crate::policy::keys::ActionKey;
-use crate::policy::lists::{self, Grant, Listed, Lists};
-use crate::policy::{Decision, Policy, PolicySet, Question, evaluate, public};
+use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate, public};
 use crate::public_access::PublicAccess;
 
 /// What is known of a bucket's existence.
-pub enum Lookup {
+pub enum BucketLookup {
     /// It is there.
     Found(Arc<Bucket>),
     /// It is not.
@@ -35,22 +35,27 @@ pub enum Lookup {
 
 /// Buckets, as far as access to them is concerned.
 #[async_trait::async_trait]
-pub trait Buckets: Send + Sync + 'static {
+pub trait BucketSource: Send + Sync + 'static {
     /// The bucket.
-    async fn find(&self, name: &str) -> Lookup;
+    async fn find(&self, name: &str) -> BucketLookup;
 
     /// An object, or the version named; `None`: there is none.
-    async fn record(&self, bucket: &Bucket, key: &str, version: Option<&str>) -> Result<Option<Record>, Unreadable>;
+    async fn record(
+        &self,
+        bucket: &Bucket,
+        key: &str,
+        version: Option<&str>,
+    ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable>;
 
     /// An open multipart upload that is stored in this cluster.
-    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, Unreadable>;
+    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable>;
 }
 
 /// An object as far as access to it is concerned.
 #[derive(Clone, Debug, Default)]
-pub struct Record {
+pub struct ObjectAccessRecord {
     /// What tells it from the one that replaces it.
-    pub basis: Basis,
+    pub basis: ObjectFingerprint,
     /// Who owns it.
     pub owner: String,
     /// Its access control list; `None`: the owner's full control.
@@ -59,42 +64,47 @@ pub struct Record {
     pub tags: Tags,
 }
 
-impl Record {
+impl ObjectAccessRecord {
     /// What a shard has answered; `None`: there is no such object.
-    pub fn of(answer: Result<Object, RouteError>) -> Result<Option<Self>, Unreadable> {
+    pub fn of(answer: Result<Object, RouteError>) -> Result<Option<Self>, RecordUnavailable> {
         match answer {
             Ok(Object { summary, detail }) => Ok(Some(Self {
-                basis: Basis::Write(summary.seq),
+                basis: ObjectFingerprint::Write(summary.seq),
                 owner: summary.owner,
                 acl: detail.acl,
                 tags: detail.tags,
             })),
-            Err(RouteError::NotRead(NotRead::Elsewhere)) => Err(Unreadable),
+            Err(RouteError::NotRead(NotRead::Elsewhere)) => Err(RecordUnavailable),
             Err(RouteError::NotRead(_) | RouteError::Absent(_)) => Ok(None),
-            Err(_) => Err(Unreadable),
+            Err(_) => Err(RecordUnavailable),
         }
     }
 }
 
 /// It cannot be read now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unreadable;
+pub struct RecordUnavailable;
 
 #[async_trait::async_trait]
-impl Buckets for Router {
-    async fn find(&self, name: &str) -> Lookup {
-        let Ok(name) = BucketName::try_from(name.to_owned()) else { return Lookup::Missing };
+impl BucketSource for Router {
+    async fn find(&self, name: &str) -> BucketLookup {
+        let Ok(name) = BucketName::try_from(name.to_owned()) else { return BucketLookup::Missing };
         match self.bucket(&name).await {
-            Ok(bucket) => Lookup::Found(bucket),
-            Err(RouteError::NoSuchBucket) => Lookup::Missing,
-            Err(_) => Lookup::Unknown,
+            Ok(bucket) => BucketLookup::Found(bucket),
+            Err(RouteError::NoSuchBucket) => BucketLookup::Missing,
+            Err(_) => BucketLookup::Unknown,
         }
     }
 
-    async fn record(&self, bucket: &Bucket, key: &str, version: Option<&str>) -> Result<Option<Record>, Unreadable> {
+    async fn record(
+        &self,
+        bucket: &Bucket,
+        key: &str,
+        version: Option<&str>,
+    ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable> {
         // It may not be here, which says nothing of its tags.
-        if Elsewhere::needed_by(bucket).is_some() {
-            return Err(Unreadable);
+        if RemoteBucket::needed_by(bucket).is_some() {
+            return Err(RecordUnavailable);
         }
         // What can be no version and no key names nothing.
         let Ok(version) = version.map(str::parse).transpose() else { return Ok(None) };
@@ -108,21 +118,21 @@ impl Buckets for Router {
             version,
             seq: None,
         };
-        Record::of(self.get(bucket, Modes::default(), get).await.map(|got| got.object))
+        ObjectAccessRecord::of(self.get(bucket, RequestModes::default(), get).await.map(|got| got.object))
     }
 
-    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, Unreadable> {
-        let (Ok(key), Ok(id), None) = (key.parse(), id.parse(), Elsewhere::of(bucket)) else { return Ok(None) };
+    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {
+        let (Ok(key), Ok(id), None) = (key.parse(), id.parse(), RemoteBucket::of(bucket)) else { return Ok(None) };
         match self.list_parts(bucket, &key, id, u16::MAX, 1).await {
             Ok((upload, ..)) => Ok(Some(upload)),
             Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchUpload)) => Ok(None),
-            Err(_) => Err(Unreadable),
+            Err(_) => Err(RecordUnavailable),
         }
     }
 }
 
 /// A bucket's policy, compiled.
-struct Compiled {
+struct CompiledBucketPolicy {
     revision: u64,
     /// `Err`: there is one that cannot be read. Nobody but the root key is let in.
     policy: Result<Option<Arc<Policy>>, ()>,
@@ -134,14 +144,14 @@ struct Compiled {
 /// Decides, with a memory of compiled bucket policies.
 #[derive(Default)]
 pub struct Authorizer {
-    compiled: Mutex<HashMap<BucketId, Arc<Compiled>>>,
+    compiled: Mutex<HashMap<BucketId, Arc<CompiledBucketPolicy>>>,
 }
 
 /// Buckets whose compiled policies are remembered.
-const REMEMBERED: usize = 4096;
+const CACHE_CAPACITY: usize = 4096;
 
 impl Authorizer {
-    fn compiled(&self, bucket: &Bucket) -> Arc<Compiled> {
+    fn compiled(&self, bucket: &Bucket) -> Arc<CompiledBucketPolicy> {
         if let Some(known) = self.compiled.lock().get(&bucket.id)
             && known.revision == bucket.revision
         {
@@ -151,7 +161,7 @@ impl Authorizer {
             None => Ok(None),
             Some(Ok(policy)) => Ok(Some(Arc::new(policy))),
             Some(Err(error)) => {
-                tracing::error!(bucket = %bucket.name, %error, "a bucket's policy cannot be read: only the root key is let in");
+                tracing::error!(bucket = %bucket.name, %error, "invalid bucket policy; only the root key has access");
                 Err(())
             }
         };
@@ -159,9 +169,9 @@ impl Authorizer {
         let restricted = public && PublicAccess::of(bucket).restrict_public_buckets;
         let list = Ownership::of(bucket).lists_count().then(|| ownership::list_of(bucket));
         let list = list.map(|list| (list, !PublicAccess::of(bucket).ignore_public_acls));
-        let compiled = Arc::new(Compiled { revision: bucket.revision, policy, restricted, list });
+        let compiled = Arc::new(CompiledBucketPolicy { revision: bucket.revision, policy, restricted, list });
         let mut memory = self.compiled.lock();
-        if memory.len() >= REMEMBERED {
+        if memory.len() >= CACHE_CAPACITY {
             memory.clear();
         }
         memory.insert(bucket.id, compiled.clone());
@@ -172,12 +182,12 @@ impl Authorizer {
     /// which object.
     pub async fn decide(
         &self,
-        buckets: Option<&dyn Buckets>,
-        context: &Context<'_>,
-        required: &Required<'_>,
+        buckets: Option<&dyn BucketSource>,
+        context: &CallerContext<'_>,
+        required: &RequiredAction<'_>,
         params: &Params,
         bucket: Option<&Bucket>,
-    ) -> Result<(Decision, Option<BasedOn>), Unreadable> {
+    ) -> Result<(Decision, Option<DecisionSubject>), RecordUnavailable> {
         let who = context.who;
         let compiled = bucket.map(|bucket| self.compiled(bucket));
         let own = match compiled.as_deref().map(|compiled| &compiled.policy) {
@@ -194,17 +204,19 @@ impl Authorizer {
         {
             seen = Some(buckets.record(bucket, required.place.key, required.place.version).await?);
         }
-        let of = |record: &Option<Record>| Some(BasedOn(record.as_ref().map(|record| record.basis.clone())));
+        let of = |record: &Option<ObjectAccessRecord>| {
+            Some(DecisionSubject(record.as_ref().map(|record| record.basis.clone())))
+        };
         // Who is refused for an object's tags may not learn whether there is one.
         let by_tags = |decision: &Decision| seen.as_ref().filter(|_| decision.is_allowed()).and_then(of);
         let old_tags = seen.as_ref().and_then(|record| record.as_ref()).map(|record| &record.tags);
         let facts = RequestFacts { context, required, params, old_tags, bucket };
         let resource = required.place.arn();
         let restricted = compiled.as_deref().is_some_and(|compiled| compiled.restricted);
-        let weigh = |Grant { owner, granted }| {
+        let weigh = |AclVerdict { owner, granted }| {
             let (identity, session) = (named(identity), named(session));
             let question =
-                Question { action: required.action, resource: &resource, caller: who.caller(), facts: &facts };
+                AccessQuery { action: required.action, resource: &resource, caller: who.caller(), facts: &facts };
             evaluate(
                 &question,
                 &PolicySet { identity: &identity, session: &session, bucket: own, owner, granted, restricted },
@@ -213,28 +225,28 @@ impl Authorizer {
         let list = compiled.as_deref().and_then(|compiled| compiled.list.as_ref());
         let (Some(bucket), Some(buckets), Some((list, public))) = (bucket, buckets, list) else {
             let owner = bucket.is_some_and(|bucket| who.owns(&bucket.owner));
-            let decision = weigh(Grant { owner, granted: false });
+            let decision = weigh(AclVerdict { owner, granted: false });
             let basis = by_tags(&decision);
             return Ok((decision, basis));
         };
         let caller = who.owner();
         let judged = |action, object| {
-            let of_bucket = Listed { owner: &bucket.owner, list: Some(list) };
-            let lists = Lists { bucket: of_bucket, object, public: *public };
-            weigh(lists::judge(action, caller.as_deref(), &lists))
+            let of_bucket = OwnedAcl { owner: &bucket.owner, list: Some(list) };
+            let lists = Acls { bucket: of_bucket, object, public: *public };
+            weigh(acl::judge(action, caller.as_deref(), &lists))
         };
-        if required.reason == Reason::NewAcl {
+        if required.reason == RequirementReason::NewAcl {
             let decision = judged("s3:PutObject", None);
             let basis = by_tags(&decision);
             return Ok((decision, basis));
         }
-        if !lists::needs_object(required.action) {
+        if !acl::needs_object(required.action) {
             let decision = judged(required.action, None);
             let basis = by_tags(&decision);
             return Ok((decision, basis));
         }
         // What policies say needs no look at the object.
-        let by_policies = weigh(Grant::default());
+        let by_policies = weigh(AclVerdict::default());
         if by_policies != Decision::NotAllowed {
             let basis = by_tags(&by_policies);
             return Ok((by_policies, basis));
@@ -243,16 +255,19 @@ impl Authorizer {
             Some(record) => record,
             None => &buckets.record(bucket, required.place.key, required.place.version).await?,
         };
-        let object = record.as_ref().map(|record| Listed { owner: &record.owner, list: record.acl.as_ref() });
+        let object = record.as_ref().map(|record| OwnedAcl { owner: &record.owner, list: record.acl.as_ref() });
         Ok((judged(required.action, object), of(record)))
     }
 
     /// Whether a list of buckets shows `bucket` to the caller.
-    pub async fn shows(&self, context: &Context<'_>, bucket: &Bucket) -> bool {
+    pub async fn shows(&self, context: &CallerContext<'_>, bucket: &Bucket) -> bool {
         let none = Params::default();
         let top_level = Params::default().with(ActionKey::Prefix, Some("")).with(ActionKey::Delimiter, Some("/"));
         let is_hidden = async || {
-            let required = Required::new(SHOW_BY_PREFIX, Place { bucket: bucket.name.as_str(), ..Place::default() });
+            let required = RequiredAction::new(
+                SHOW_BY_PREFIX,
+                ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() },
+            );
             matches!(self.decide(None, context, &required, &none, Some(bucket)).await, Ok((Decision::Denied(_), _)))
         };
         self.allows(context, "s3:ListBucket", &top_level, bucket).await
@@ -262,7 +277,7 @@ impl Authorizer {
     }
 
     /// Whether the caller may list the whole bucket, or one of the prefixes that its policies mention.
-    pub async fn may_list_something(&self, context: &Context<'_>, bucket: &Bucket) -> bool {
+    pub async fn may_list_something(&self, context: &CallerContext<'_>, bucket: &Bucket) -> bool {
         if self.allows(context, "s3:ListBucket", &Params::default(), bucket).await {
             return true;
         }
@@ -280,8 +295,9 @@ impl Authorizer {
         false
     }
 
-    async fn allows(&self, context: &Context<'_>, action: &str, params: &Params, bucket: &Bucket) -> bool {
-        let required = Required::new(action, Place { bucket: bucket.name.as_str(), ..Place::default() });
+    async fn allows(&self, context: &CallerContext<'_>, action: &str, params: &Params, bucket: &Bucket) -> bool {
+        let required =
+            RequiredAction::new(action, ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() });
         self.decide(None, context, &required, params, Some(bucket))
             .await
             .is_ok_and(|(decision, _)| decision.is_allowed())

@@ -9,33 +9,33 @@ use holdfast_wire::identity::{self, Identities};
 use holdfast_wire::seal::Seal;
 use sha2::{Digest, Sha256};
 
-use super::keys::{RootKey, Secret};
+use super::keys::{RootKey, SigningSecret};
 use super::records;
-use crate::call::{Federation, Policies, Provenance, Who};
+use crate::call::{CallerIdentity, Federation, Policies, Provenance};
 use crate::policy::Policy;
 
 /// What keys are [sealed](holdfast_wire::seal) for.
 pub const KEYS: &str = "access keys";
 
 /// A SHA-256.
-pub type Mark = [u8; 32];
+pub type Fingerprint = [u8; 32];
 
 /// A key that works as long as it is neither disabled nor expired.
-pub struct Key {
+pub struct DirectoryKey {
     /// Its secret half.
-    pub secret: Secret,
+    pub secret: SigningSecret,
     /// Whether it and its user are enabled.
     pub enabled: bool,
     /// When it stops working, Unix milliseconds.
     pub expires_ms: Option<u64>,
     /// The hash of its secret as root keeps it: another one as soon as that is sealed anew.
-    pub mark: Mark,
+    pub mark: Fingerprint,
     /// The caller of requests that it signs.
-    pub who: Who,
+    pub who: CallerIdentity,
 }
 
 /// A user.
-pub struct User {
+pub struct DirectoryUser {
     /// Whether its keys and sessions work.
     pub enabled: bool,
     /// See [`records::removed_at`].
@@ -43,7 +43,7 @@ pub struct User {
 }
 
 /// A role.
-pub struct Role {
+pub struct DirectoryRole {
     /// Who may take it on.
     pub trust: Policy,
     /// Its policies.
@@ -58,26 +58,26 @@ pub struct Role {
 
 /// Everybody whom the cluster knows.
 #[derive(Default)]
-pub struct Directory {
+pub struct IdentityDirectory {
     /// Root's version of it.
     pub version: u64,
     /// The cluster whose identities these are.
     pub cluster: Option<ClusterId>,
     /// Keys by their public halves.
-    pub keys: HashMap<String, Key>,
+    pub keys: HashMap<String, DirectoryKey>,
     /// Users by name.
-    pub users: HashMap<String, User>,
+    pub users: HashMap<String, DirectoryUser>,
     /// Roles by name.
-    pub roles: HashMap<String, Role>,
+    pub roles: HashMap<String, DirectoryRole>,
 }
 
 /// Compiles the policies of identities, each at most once.
-pub struct Compiler<'a> {
+pub struct PolicyCompiler<'a> {
     identities: &'a Identities,
     compiled: HashMap<&'a str, Option<Arc<Policy>>>,
 }
 
-impl<'a> Compiler<'a> {
+impl<'a> PolicyCompiler<'a> {
     /// For the users, keys and roles of `identities`.
     pub fn new(identities: &'a Identities) -> Self {
         Self { identities, compiled: HashMap::new() }
@@ -85,7 +85,7 @@ impl<'a> Compiler<'a> {
 
     /// The caller behind an access key, whether or not the key is enabled. `None` if the key does not exist or one of its
     /// policies cannot be read: without that policy, which may deny, the key is not let in at all.
-    pub fn user(&mut self, access_key: &str) -> Option<Who> {
+    pub fn user(&mut self, access_key: &str) -> Option<CallerIdentity> {
         let identities = self.identities;
         let name = &identities.keys.get(access_key)?.user;
         let groups = identities.groups.values().filter(|group| group.members.contains(name));
@@ -96,7 +96,7 @@ impl<'a> Compiler<'a> {
             None => Vec::new(),
         };
         let id = records::owner_id(identities, name).into();
-        Some(Who::User {
+        Some(CallerIdentity::User {
             name: name.as_str().into(),
             id,
             access_key: access_key.into(),
@@ -106,13 +106,13 @@ impl<'a> Compiler<'a> {
     }
 
     /// A role; `None` if it does not exist or one of its policies cannot be read.
-    pub fn role(&mut self, name: &str) -> Option<Role> {
+    pub fn role(&mut self, name: &str) -> Option<DirectoryRole> {
         let identity::Role { trust, policies, session_max_s } = self.identities.roles.get(name)?;
         let trust = Policy::trust(trust).inspect_err(|error| {
-            tracing::error!(role = name, %error, "a role's trust policy cannot be read; the role cannot be assumed");
+            tracing::error!(role = name, %error, "failed to parse a role's trust policy; the role cannot be assumed");
         });
         let owner = format!("role/{name}");
-        Some(Role {
+        Some(DirectoryRole {
             trust: trust.ok()?,
             policies: self.all(policies.iter())?,
             session_max_s: *session_max_s,
@@ -133,12 +133,12 @@ impl<'a> Compiler<'a> {
 
 fn read(name: &str, text: &str) -> Option<Arc<Policy>> {
     let policy = Policy::identity(text).inspect_err(|error| {
-        tracing::error!(policy = name, %error, "a policy cannot be read; everyone who has it is denied access");
+        tracing::error!(policy = name, %error, "invalid policy; identities that have it are denied access");
     });
     policy.ok().map(Arc::new)
 }
 
-impl Directory {
+impl IdentityDirectory {
     /// Compiles `identities`. What cannot be used (a secret of another cluster's, a policy of a newer version) is left
     /// out and logged: its owner is then not let in, and nobody is let in for it.
     pub fn new(identities: &Identities, seal: &Seal, root: &RootKey) -> Self {
@@ -146,26 +146,32 @@ impl Directory {
         for (name, user) in &identities.users {
             // Whoever had the name of the root key would own what root owns.
             if root.is(name) {
-                tracing::error!(user = name, "a user has the root key's name and is not let in");
+                tracing::error!(
+                    user = name,
+                    "a user has the same name as the root access key; the user is denied access"
+                );
                 continue;
             }
             users.insert(
                 name.clone(),
-                User { enabled: user.enabled, removed_at: records::removed_at(identities, name) },
+                DirectoryUser { enabled: user.enabled, removed_at: records::removed_at(identities, name) },
             );
         }
-        let mut compiler = Compiler::new(identities);
+        let mut compiler = PolicyCompiler::new(identities);
         let mut keys = HashMap::with_capacity(identities.keys.len());
         for (id, key) in &identities.keys {
             let (Some(user), Some(who)) = (users.get(&key.user), compiler.user(id)) else { continue };
             let opened = seal.open(&records::context_of(identities, id), &key.sealed).ok();
             let Some(secret) = opened.and_then(|plain| String::from_utf8(plain).ok()).filter(|_| !root.is(id)) else {
-                tracing::error!(key = id, "a key's secret cannot be opened with this cluster's secret");
+                tracing::error!(
+                    key = id,
+                    "failed to decrypt a secret key with the cluster secret; the access key is unusable"
+                );
                 continue;
             };
-            let (secret, mark) = (Secret::new(secret), Sha256::digest(&key.sealed).into());
+            let (secret, mark) = (SigningSecret::new(secret), Sha256::digest(&key.sealed).into());
             let enabled = key.enabled && user.enabled;
-            keys.insert(id.clone(), Key { secret, enabled, expires_ms: key.expires_ms, mark, who });
+            keys.insert(id.clone(), DirectoryKey { secret, enabled, expires_ms: key.expires_ms, mark, who });
         }
         let roles = identities.roles.keys().filter_map(|name| Some((name.clone(), compiler.role(name)?))).collect();
         Self { version: identities.version, cluster: None, keys, users, roles }
@@ -178,7 +184,7 @@ impl Directory {
 
     /// The role of a session, unless the session has ended: that role, a role through which it was assumed or the user who
     /// began the chain was removed since, even if the name is in use again, or that user is disabled.
-    pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<&Role> {
+    pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<&DirectoryRole> {
         let is_same = |removed_at: Option<u64>| removed_at.is_none_or(|version| version < provenance.version);
         let lasting = |name: &str| self.roles.get(name).filter(|role| is_same(role.removed_at));
         let user_lasts =

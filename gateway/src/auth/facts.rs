@@ -9,26 +9,26 @@ use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
-use super::required::{Reason, Required};
+use super::required::{RequiredAction, RequirementReason};
 use super::upload;
-use crate::call::{Call, Federation, Origin, Params, Provenance, Tags, Who};
+use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, Params, Provenance, Tags};
 use crate::guard::query;
 use crate::operation::Operation;
-use crate::policy::condition::{Condition, Demand, fold};
-use crate::policy::keys::{ActionKey, Claim, GlobalKey, Key};
+use crate::policy::condition::{Condition, ConditionCheck, fold};
+use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{Caller, Facts, value};
+use crate::policy::{Caller, ConditionFacts, value};
 
 const DAY_MS: i128 = 86_400_000;
 const ANONYMOUS: &str = "anonymous";
 
 /// The caller and the connection: everything that does not depend on the action.
 #[derive(Clone, Copy)]
-pub struct Context<'a> {
+pub struct CallerContext<'a> {
     /// The authenticated caller.
-    pub who: &'a Who,
+    pub who: &'a CallerIdentity,
     /// `None` when a request is only explained.
-    pub origin: Option<Origin>,
+    pub origin: Option<ClientOrigin>,
     /// Supplies the user agent and the referer, and nothing else.
     pub headers: &'a HeaderMap,
     /// The request whose signature the signature keys describe. Without one they describe a signature in the header.
@@ -41,9 +41,9 @@ pub struct Context<'a> {
     pub given: &'a [(String, String)],
 }
 
-impl<'a> Context<'a> {
+impl<'a> CallerContext<'a> {
     /// The context of a request by `who`.
-    pub fn of(call: &'a Call, who: &'a Who, now_ms: u64, region: &'a str) -> Self {
+    pub fn of(call: &'a Call, who: &'a CallerIdentity, now_ms: u64, region: &'a str) -> Self {
         let (origin, headers) = (Some(call.origin), &call.head.headers);
         Self { who, origin, headers, call: Some(call), now_ms, region, given: &[] }
     }
@@ -60,8 +60,8 @@ impl<'a> Context<'a> {
 
     fn provenance(&self) -> Option<&Provenance> {
         match self.who {
-            Who::Session { provenance, .. } => Some(provenance),
-            Who::Anonymous | Who::Root { .. } | Who::User { .. } => None,
+            CallerIdentity::Session { provenance, .. } => Some(provenance),
+            CallerIdentity::Anonymous | CallerIdentity::Root { .. } | CallerIdentity::User { .. } => None,
         }
     }
 
@@ -77,16 +77,16 @@ impl<'a> Context<'a> {
             GlobalKey::MultiFactorAuthPresent => self.provenance().map(|_| false.to_string())?,
             GlobalKey::PrincipalAccount => self.who.access_key().map_or(ANONYMOUS, |_| ACCOUNT).to_owned(),
             GlobalKey::PrincipalArn => match self.who {
-                Who::Anonymous => return None,
-                Who::Session { role, .. } => format!("arn:aws:iam::{ACCOUNT}:role/{role}"),
-                Who::Root { .. } | Who::User { .. } => self.who.arn(),
+                CallerIdentity::Anonymous => return None,
+                CallerIdentity::Session { role, .. } => format!("arn:aws:iam::{ACCOUNT}:role/{role}"),
+                CallerIdentity::Root { .. } | CallerIdentity::User { .. } => self.who.arn(),
             },
             GlobalKey::PrincipalIsAwsService | GlobalKey::ViaAwsService => false.to_string(),
             GlobalKey::PrincipalType => match self.who {
-                Who::Anonymous => "Anonymous",
-                Who::Root { .. } => "Account",
-                Who::User { .. } => "User",
-                Who::Session { .. } => "AssumedRole",
+                CallerIdentity::Anonymous => "Anonymous",
+                CallerIdentity::Root { .. } => "Account",
+                CallerIdentity::User { .. } => "User",
+                CallerIdentity::Session { .. } => "AssumedRole",
             }
             .to_owned(),
             GlobalKey::Referer => self.header("referer")?,
@@ -97,37 +97,39 @@ impl<'a> Context<'a> {
             GlobalKey::TokenIssueTime => timestamp(self.provenance()?.issued_ms)?,
             GlobalKey::UserAgent => self.header("user-agent")?,
             GlobalKey::UserId => match self.who {
-                Who::Anonymous => ANONYMOUS.to_owned(),
-                Who::Root { .. } => ACCOUNT.to_owned(),
-                Who::User { id, .. } => id.to_string(),
-                Who::Session { id, session, .. } => format!("{}:{session}", id.trim_start_matches("role/")),
+                CallerIdentity::Anonymous => ANONYMOUS.to_owned(),
+                CallerIdentity::Root { .. } => ACCOUNT.to_owned(),
+                CallerIdentity::User { id, .. } => id.to_string(),
+                CallerIdentity::Session { id, session, .. } => format!("{}:{session}", id.trim_start_matches("role/")),
             },
             GlobalKey::UserName => match self.who {
-                Who::User { name, .. } => name.to_string(),
-                Who::Anonymous | Who::Root { .. } | Who::Session { .. } => return None,
+                CallerIdentity::User { name, .. } => name.to_string(),
+                CallerIdentity::Anonymous | CallerIdentity::Root { .. } | CallerIdentity::Session { .. } => {
+                    return None;
+                }
             },
         })
     }
 
-    fn signature(&self) -> Option<Signature<'a>> {
+    fn signature(&self) -> Option<SignatureLocation<'a>> {
         self.who.access_key()?;
         Some(match self.call {
-            Some(call) if call.operation == Operation::PostObject => Signature::Form(call),
-            Some(call) if !call.head.headers.contains_key("authorization") => Signature::Query(call),
-            call => Signature::Header(call),
+            Some(call) if call.operation == Operation::PostObject => SignatureLocation::Form(call),
+            Some(call) if !call.head.headers.contains_key("authorization") => SignatureLocation::Query(call),
+            call => SignatureLocation::Header(call),
         })
     }
 }
 
 /// Where the signature of a request is. The guard has refused requests with more than one.
 #[derive(Clone, Copy)]
-enum Signature<'a> {
+enum SignatureLocation<'a> {
     Header(Option<&'a Call>),
     Query(&'a Call),
     Form(&'a Call),
 }
 
-impl Signature<'_> {
+impl SignatureLocation<'_> {
     fn auth_type(self) -> &'static str {
         match self {
             Self::Header(_) => "REST-HEADER",
@@ -150,14 +152,14 @@ impl Signature<'_> {
     }
 }
 
-impl Facts for Context<'_> {
+impl ConditionFacts for CallerContext<'_> {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
-        let value = match Key::parse(key)? {
-            Key::Global(global) => self.global(global),
-            Key::Claim(provider, claim) => {
+        let value = match ConditionKey::parse(key)? {
+            ConditionKey::Global(global) => self.global(global),
+            ConditionKey::Claim(provider, claim) => {
                 self.federation().and_then(|federation| claim_of(federation, provider, claim))
             }
-            Key::Action(..) | Key::ServiceOnly => return None,
+            ConditionKey::Action(..) | ConditionKey::ServiceOnly => return None,
         };
         self.given(key).or(value.map(|value| vec![value.into()]))
     }
@@ -168,21 +170,21 @@ impl Facts for Context<'_> {
 }
 
 /// The subject or audience of a web identity, if `provider` (in lower case) authenticated it.
-pub fn claim_of(federation: &Federation, provider: &str, claim: Claim) -> Option<String> {
+pub fn claim_of(federation: &Federation, provider: &str, claim: TokenClaim) -> Option<String> {
     match claim {
         _ if fold(&federation.provider) != provider => None,
-        Claim::Subject => Some(federation.subject.clone()),
-        Claim::Audience => federation.audience.clone(),
-        Claim::Groups => None,
+        TokenClaim::Subject => Some(federation.subject.clone()),
+        TokenClaim::Audience => federation.audience.clone(),
+        TokenClaim::Groups => None,
     }
 }
 
 /// The facts of one action on one resource.
 pub struct RequestFacts<'a> {
     /// The caller and the connection.
-    pub context: &'a Context<'a>,
+    pub context: &'a CallerContext<'a>,
     /// The action decides which keys have a value.
-    pub required: &'a Required<'a>,
+    pub required: &'a RequiredAction<'a>,
     /// The parsed parameters of the operation.
     pub params: &'a Params,
     /// The tags that the object has, where they were looked up.
@@ -201,15 +203,15 @@ impl RequestFacts<'_> {
                 return Some(params.tags.iter().map(|(name, _)| name.into()).collect());
             }
             ActionKey::VersionId => self.required.place.version?.to_owned(),
-            ActionKey::ImpliedAction => (self.required.reason == Reason::Implied).to_string(),
+            ActionKey::ImpliedAction => (self.required.reason == RequirementReason::Implied).to_string(),
             ActionKey::ResourceAccount => ACCOUNT.to_owned(),
             ActionKey::AuthType => context.signature()?.auth_type().to_owned(),
             ActionKey::SignatureAge => context.signature()?.age_ms(context.now_ms)?.to_string(),
             ActionKey::SignatureVersion => context.signature().map(|_| "AWS4-HMAC-SHA256".to_owned())?,
             ActionKey::ContentSha256 => match context.signature()? {
-                Signature::Header(Some(call)) => call.head.payload_hash()?.to_owned(),
-                Signature::Header(None) | Signature::Query(_) => "UNSIGNED-PAYLOAD".to_owned(),
-                Signature::Form(_) => return None,
+                SignatureLocation::Header(Some(call)) => call.head.payload_hash()?.to_owned(),
+                SignatureLocation::Header(None) | SignatureLocation::Query(_) => "UNSIGNED-PAYLOAD".to_owned(),
+                SignatureLocation::Form(_) => return None,
             },
             // Rounded up, so that a retention of "30 days from now" has 30 when it arrives.
             ActionKey::RemainingRetentionDays => {
@@ -227,23 +229,25 @@ fn tag_values<'a>(tags: &'a Tags, folded: &str) -> Vec<Cow<'a, str>> {
     tags.iter().filter(|(name, _)| fold(name) == folded).map(|(_, value)| value.into()).collect()
 }
 
-impl Facts for RequestFacts<'_> {
+impl ConditionFacts for RequestFacts<'_> {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
-        match Key::parse(key)? {
-            Key::Action(known, _) if !known.applies_to(self.required.action) => None,
-            Key::Action(known, tag) => self.context.given(key).or_else(|| self.action_key(known, tag)),
-            Key::Global(_) | Key::Claim(..) | Key::ServiceOnly => self.context.values(key),
+        match ConditionKey::parse(key)? {
+            ConditionKey::Action(known, _) if !known.applies_to(self.required.action) => None,
+            ConditionKey::Action(known, tag) => self.context.given(key).or_else(|| self.action_key(known, tag)),
+            ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly => self.context.values(key),
         }
     }
 
     fn presume(&self, condition: &Condition, denies: bool) -> Option<bool> {
-        let is_migrated = || self.bucket.and_then(moving::Origin::of).is_some_and(|origin| origin.versioned);
-        let names_a_value = matches!(condition.demand, Demand::Match { negated: false, .. });
-        match Key::parse(&condition.key)? {
-            Key::Action(key, _) if !key.applies_to(self.required.action) => None,
-            Key::Action(key, _) if self.params.checked_at_creation && upload::is_set_at_creation(key) => Some(!denies),
+        let is_migrated = || self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned);
+        let names_a_value = matches!(condition.demand, ConditionCheck::Match { negated: false, .. });
+        match ConditionKey::parse(&condition.key)? {
+            ConditionKey::Action(key, _) if !key.applies_to(self.required.action) => None,
+            ConditionKey::Action(key, _) if self.params.checked_at_creation && upload::is_set_at_creation(key) => {
+                Some(!denies)
+            }
             // A migrated version also has the id that its source gave it, and the denial may name the other one.
-            Key::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
+            ConditionKey::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
             _ => self.context.presume(condition, denies),
         }
     }
@@ -257,8 +261,8 @@ fn timestamp(unix_ms: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::required::Place;
-    use crate::call::Head;
+    use crate::auth::required::ResourceRef;
+    use crate::call::SignedHead;
     use crate::guard::request_id::RequestIds;
 
     /// 2026-01-01T00:00:10Z
@@ -267,13 +271,13 @@ mod tests {
     fn fact(target: &str, headers: &[(&str, &str)], action: &str, params: &Params, key: &str) -> Option<String> {
         let request =
             headers.iter().fold(http::Request::get(target), |request, (name, value)| request.header(*name, *value));
-        let head = Head::of(&request.body(()).unwrap().into_parts().0);
-        let origin = Origin { address: std::net::Ipv4Addr::LOCALHOST.into(), secure: false };
+        let head = SignedHead::of(&request.body(()).unwrap().into_parts().0);
+        let origin = ClientOrigin { address: std::net::Ipv4Addr::LOCALHOST.into(), secure: false };
         let call =
             Call::new(RequestIds::new(&holdfast_wire::seam::OsRandom).next(), Operation::GetObject, origin, head);
-        let who = Who::Root { access_key: "AKROOT".into() };
+        let who = CallerIdentity::Root { access_key: "AKROOT".into() };
         let (context, required) =
-            (Context::of(&call, &who, NOW_MS, "us-east-1"), Required::new(action, Place::default()));
+            (CallerContext::of(&call, &who, NOW_MS, "us-east-1"), RequiredAction::new(action, ResourceRef::default()));
         let facts = RequestFacts { context: &context, required: &required, params, old_tags: None, bucket: None };
         facts.values(&fold(key)).map(|values| values.join(","))
     }

@@ -20,21 +20,21 @@ use s3s::{S3Error, S3ErrorCode, S3Result};
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
-use super::directory::{Directory, KEYS, Mark};
+use super::directory::{Fingerprint, IdentityDirectory, KEYS};
 use super::keys::RootKey;
 use super::records;
-use super::session::{Claims, Sessions};
-use crate::call::Who;
+use super::session::{SessionClaims, SessionIssuer};
+use crate::call::CallerIdentity;
 use crate::error::slow_down;
 
 /// Between two confirmations of the copy.
-pub const CONFIRM_EVERY: Duration = Duration::from_millis(500);
+pub const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 /// A copy that is older than this lets only the root key in.
 pub const STALE_AFTER: Duration = Duration::from_secs(15);
 /// Between two questions about keys that are not in the copy.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long such a question may hold up a request.
-const ASK_WITHIN: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where identities come from.
 #[async_trait::async_trait]
@@ -68,10 +68,10 @@ impl IdentitySource for Router {
 pub struct Keyring {
     root: RootKey,
     seal: Seal,
-    sessions: Sessions,
+    sessions: SessionIssuer,
     clock: Arc<dyn Clock>,
     source: Option<Arc<dyn IdentitySource>>,
-    directory: ArcSwap<Directory>,
+    directory: ArcSwap<IdentityDirectory>,
     /// When the copy was last confirmed.
     confirmed: Mutex<Option<Instant>>,
     refreshing: tokio::sync::Mutex<()>,
@@ -85,21 +85,21 @@ impl std::fmt::Debug for Keyring {
 
 /// Why a key is not let in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NoKey {
+enum KeyLookupError {
     /// Unknown, disabled or expired: all the same to whoever tries.
     Invalid,
     /// The copy is too old to say.
     Stale,
 }
 
-impl From<NoKey> for S3Error {
-    fn from(reason: NoKey) -> Self {
+impl From<KeyLookupError> for S3Error {
+    fn from(reason: KeyLookupError) -> Self {
         match reason {
-            NoKey::Invalid => S3Error::with_message(
+            KeyLookupError::Invalid => S3Error::with_message(
                 S3ErrorCode::InvalidAccessKeyId,
                 "The AWS Access Key Id you provided does not exist in our records.",
             ),
-            NoKey::Stale => slow_down(),
+            KeyLookupError::Stale => slow_down(),
         }
     }
 }
@@ -115,7 +115,7 @@ impl Keyring {
         Self {
             root,
             seal: Seal::new(secret, KEYS),
-            sessions: Sessions::new(secret),
+            sessions: SessionIssuer::new(secret),
             clock,
             source,
             directory: ArcSwap::default(),
@@ -128,7 +128,7 @@ impl Keyring {
     pub async fn watch(self: Arc<Self>) {
         loop {
             self.refresh().await;
-            sleep(CONFIRM_EVERY).await;
+            sleep(CONFIRM_INTERVAL).await;
         }
     }
 
@@ -148,19 +148,25 @@ impl Keyring {
         match source.newer(self.directory.load().version).await {
             Ok(newer) => {
                 if let Some(identities) = newer {
-                    let directory =
-                        Directory { cluster: source.cluster(), ..Directory::new(&identities, &self.seal, &self.root) };
-                    tracing::debug!(version = directory.version, keys = directory.keys.len(), "new identities");
+                    let directory = IdentityDirectory {
+                        cluster: source.cluster(),
+                        ..IdentityDirectory::new(&identities, &self.seal, &self.root)
+                    };
+                    tracing::debug!(
+                        version = directory.version,
+                        keys = directory.keys.len(),
+                        "loaded updated identities"
+                    );
                     self.directory.store(Arc::new(directory));
                 }
                 *self.confirmed.lock() = Some(asked);
             }
-            Err(error) => tracing::debug!(%error, "the copy of the identities could not be confirmed"),
+            Err(error) => tracing::debug!(%error, "failed to refresh the cached identities"),
         }
     }
 
     /// The copy as it is.
-    pub fn directory(&self) -> Arc<Directory> {
+    pub fn directory(&self) -> Arc<IdentityDirectory> {
         self.directory.load_full()
     }
 
@@ -170,7 +176,7 @@ impl Keyring {
     }
 
     /// The keys of sessions.
-    pub fn sessions(&self) -> &Sessions {
+    pub fn sessions(&self) -> &SessionIssuer {
         &self.sessions
     }
 
@@ -184,10 +190,10 @@ impl Keyring {
     }
 
     /// The copy, if it is fresh enough, with `access_key` in it, if root knows it.
-    async fn copy_for(&self, access_key: &str) -> Result<Arc<Directory>, NoKey> {
+    async fn copy_for(&self, access_key: &str) -> Result<Arc<IdentityDirectory>, KeyLookupError> {
         // What does not work is asked about whether it is known or not: the time tells strangers nothing of which it is, and a
         // key that was enabled a moment ago works, too.
-        let works = |directory: &Directory| {
+        let works = |directory: &IdentityDirectory| {
             directory.keys.get(access_key).is_some_and(|key| self.works(key.enabled, key.expires_ms))
         };
         let mut directory = self.directory();
@@ -196,47 +202,47 @@ impl Keyring {
         if missing || age.is_none_or(|age| age > STALE_AFTER) {
             let asking = async {
                 // A key that was made a moment ago is waited for; strangers' keys cost root no more questions than this.
-                sleep(ASK_AGAIN.saturating_sub(age.unwrap_or(ASK_AGAIN))).await;
+                sleep(RETRY_DELAY.saturating_sub(age.unwrap_or(RETRY_DELAY))).await;
                 self.confirm(arrived).await;
             };
             // Elapsed or refreshed: what is there then is looked at.
-            let _ = tokio::time::timeout(ASK_WITHIN, asking).await;
+            let _ = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
             directory = self.directory();
         }
         match self.age() {
             Some(age) if age <= STALE_AFTER => Ok(directory),
             _ if self.source.is_none() => Ok(directory),
-            _ => Err(NoKey::Stale),
+            _ => Err(KeyLookupError::Stale),
         }
     }
 
     /// Who a verified access key is. `token`: the session token that came with it.
-    pub async fn identify(&self, access_key: &str, token: Option<&str>) -> S3Result<Who> {
+    pub async fn identify(&self, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
         if self.root.is(access_key) {
             no_token(token)?;
-            return Ok(Who::Root { access_key: access_key.into() });
+            return Ok(CallerIdentity::Root { access_key: access_key.into() });
         }
         let directory = self.copy_for(access_key).await?;
         if self.sessions.is_one(access_key) {
             let identified = self.sessions.identify(access_key, token, &directory, self.now_ms());
-            let is_newer = |claims: Claims| claims.provenance.version > directory.version;
+            let is_newer = |claims: SessionClaims| claims.provenance.version > directory.version;
             // The session may be of a role or user that another gateway has learned of first.
             if identified.is_err()
                 && token.and_then(|token| self.sessions.claims(access_key, token)).is_some_and(is_newer)
             {
-                let _ = tokio::time::timeout(ASK_WITHIN, self.refresh()).await;
+                let _ = tokio::time::timeout(REQUEST_TIMEOUT, self.refresh()).await;
                 return self.sessions.identify(access_key, token, &self.directory(), self.now_ms());
             }
             return identified;
         }
         no_token(token)?;
         let key = directory.keys.get(access_key).filter(|key| self.works(key.enabled, key.expires_ms));
-        Ok(key.ok_or(NoKey::Invalid)?.who.clone())
+        Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
     }
 
     /// Whether `secret` is that of a key that works. An unknown key and a wrong secret look alike.
     pub async fn knows(self: &Arc<Self>, access_key: &str, secret: &str) -> S3Result<bool> {
-        match Provider(self.clone()).get_secret_key(access_key).await {
+        match SecretProvider(self.clone()).get_secret_key(access_key).await {
             // Hashes are compared: that takes no time that depends on where the two differ.
             Ok(known) => Ok(Sha256::digest(known.expose()) == Sha256::digest(secret)),
             Err(error) if *error.code() == S3ErrorCode::InvalidAccessKeyId => Ok(false),
@@ -245,7 +251,7 @@ impl Keyring {
     }
 
     /// What changes when a user's key is sealed anew; the root key and sessions have no such thing.
-    pub fn mark(&self, access_key: &str) -> Option<Mark> {
+    pub fn mark(&self, access_key: &str) -> Option<Fingerprint> {
         self.directory.load().keys.get(access_key).map(|key| key.mark)
     }
 
@@ -268,10 +274,10 @@ fn no_token(token: Option<&str>) -> S3Result<()> {
 
 /// Hands a key's secret to the signature check.
 #[derive(Clone, Debug)]
-pub struct Provider(pub Arc<Keyring>);
+pub struct SecretProvider(pub Arc<Keyring>);
 
 #[async_trait::async_trait]
-impl S3Auth for Provider {
+impl S3Auth for SecretProvider {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
         let ring = &self.0;
         // Cloned for known and unknown keys alike.
@@ -287,7 +293,7 @@ impl S3Auth for Provider {
         let secret = found.map_or(root, |key| key.secret.key());
         match found {
             Some(key) if ring.works(key.enabled, key.expires_ms) => Ok(secret),
-            _ => Err(NoKey::Invalid.into()),
+            _ => Err(KeyLookupError::Invalid.into()),
         }
     }
 }

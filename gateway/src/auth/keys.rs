@@ -6,9 +6,9 @@ use s3s::auth::SecretKey;
 
 /// A secret: never printed, wiped from memory when dropped.
 #[derive(Clone)]
-pub struct Secret(SecretKey);
+pub struct SigningSecret(SecretKey);
 
-impl Secret {
+impl SigningSecret {
     /// Takes a secret.
     pub fn new(text: impl Into<Box<str>>) -> Self {
         Self(SecretKey::from(text.into()))
@@ -25,7 +25,7 @@ impl Secret {
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for SigningSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(…)")
     }
@@ -35,12 +35,10 @@ impl fmt::Debug for Secret {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The access key cannot stand in a credential scope.
-    #[error(
-        "the root access key must have 3 to 128 characters, none of them a space, a comma, an equals sign or a slash"
-    )]
+    #[error("the root access key must be 3 to 128 characters long and contain no space, comma, equals sign or slash")]
     AccessKey,
     /// The secret is too short to resist guessing.
-    #[error("the root secret key must have at least 8 characters")]
+    #[error("the root secret key must be at least 8 characters long")]
     SecretKey,
 }
 
@@ -48,12 +46,12 @@ pub enum KeyError {
 #[derive(Clone, Debug)]
 pub struct RootKey {
     access_key: String,
-    secret_key: Secret,
+    secret_key: SigningSecret,
 }
 
 impl RootKey {
     /// Checks and takes a key pair.
-    pub fn new(access_key: impl Into<String>, secret_key: Secret) -> Result<Self, KeyError> {
+    pub fn new(access_key: impl Into<String>, secret_key: SigningSecret) -> Result<Self, KeyError> {
         let access_key = access_key.into();
         let legal = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b',' | b'=' | b'/' | b';');
         if !(3..=128).contains(&access_key.len()) || !access_key.bytes().all(legal) {
@@ -71,7 +69,7 @@ impl RootKey {
     }
 
     /// The secret half.
-    pub fn secret_key(&self) -> &Secret {
+    pub fn secret_key(&self) -> &SigningSecret {
         &self.secret_key
     }
 
@@ -92,7 +90,7 @@ mod tests {
 
     #[test]
     fn secrets_are_not_printed() {
-        let key = RootKey::new("AKIAHOLDFAST", Secret::new("very-secret-words")).unwrap();
+        let key = RootKey::new("AKIAHOLDFAST", SigningSecret::new("very-secret-words")).unwrap();
         assert!(!format!("{key:?}").contains("very"));
         assert_eq!(key.secret_key().expose(), "very-secret-words");
     }
@@ -100,8 +98,8 @@ mod tests {
     #[test]
     fn unusable_keys_are_refused() {
         for access_key in ["", "ab", "a b c", "a/b/c", "a,b=c", "schlüssel"] {
-            assert_eq!(RootKey::new(access_key, Secret::new("12345678")).unwrap_err(), KeyError::AccessKey);
+            assert_eq!(RootKey::new(access_key, SigningSecret::new("12345678")).unwrap_err(), KeyError::AccessKey);
         }
-        assert_eq!(RootKey::new("access", Secret::new("1234567")).unwrap_err(), KeyError::SecretKey);
+        assert_eq!(RootKey::new("access", SigningSecret::new("1234567")).unwrap_err(), KeyError::SecretKey);
     }
 }

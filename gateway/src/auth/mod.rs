@@ -16,9 +16,9 @@ pub mod session;
 pub mod sign;
 mod upload;
 
-pub use self::access::{Access, Permit};
-pub use self::authorize::{Buckets, Lookup, Record, Unreadable};
-pub use self::keyring::{IdentitySource, Keyring, Provider};
-pub use self::keys::{KeyError, RootKey, Secret};
-pub use self::rights::{Asker, Rights};
-pub use self::sign::Signer;
+pub use self::access::{AccessChecker, AccessPermit};
+pub use self::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
+pub use self::keyring::{IdentitySource, Keyring, SecretProvider};
+pub use self::keys::{KeyError, RootKey, SigningSecret};
+pub use self::rights::{Requester, Rights};
+pub use self::sign::KeyringSigner;

@@ -4,13 +4,13 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 
 use crate::call::{Intent, ObjectName};
-use crate::operation::{On, Operation, When};
+use crate::operation::{Operation, RequirementCondition, RequirementTarget};
 use crate::ownership::Ownership;
 use crate::policy::keys::ActionKey;
 
 /// An object or a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct ResourceRef<'a> {
     /// The bucket.
     pub bucket: &'a str,
     /// The object's key; empty: the bucket itself.
@@ -19,7 +19,7 @@ pub struct Place<'a> {
     pub version: Option<&'a str>,
 }
 
-impl Place<'_> {
+impl ResourceRef<'_> {
     /// Its ARN; that of no bucket is what `*` and `arn:aws:s3:::*` match.
     pub fn arn(&self) -> String {
         match self.key {
@@ -29,7 +29,7 @@ impl Place<'_> {
     }
 }
 
-impl<'a> From<&'a ObjectName> for Place<'a> {
+impl<'a> From<&'a ObjectName> for ResourceRef<'a> {
     fn from(name: &'a ObjectName) -> Self {
         Self { bucket: &name.bucket, key: &name.key, version: name.version.as_deref() }
     }
@@ -37,18 +37,18 @@ impl<'a> From<&'a ObjectName> for Place<'a> {
 
 /// One action that has to be allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Required<'a> {
+pub struct RequiredAction<'a> {
     /// The action, such as `s3:GetObject`.
     pub action: &'a str,
     /// The resource.
-    pub place: Place<'a>,
+    pub place: ResourceRef<'a>,
     /// Why the request needs it.
-    pub reason: Reason,
+    pub reason: RequirementReason,
 }
 
 /// Why a request needs an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub enum RequirementReason {
     /// The request performs the action.
     Direct,
     /// Another action implies it: tagging by an upload, reading by a conditional write, or the tag count or 404 of a read.
@@ -58,51 +58,57 @@ pub enum Reason {
     NewAcl,
 }
 
-impl<'a> Required<'a> {
+impl<'a> RequiredAction<'a> {
     /// An action that the request performs.
-    pub fn new(action: &'a str, place: Place<'a>) -> Self {
-        Self { action, place, reason: Reason::Direct }
+    pub fn new(action: &'a str, place: ResourceRef<'a>) -> Self {
+        Self { action, place, reason: RequirementReason::Direct }
     }
 }
 
 /// All that has to be allowed for `operation` in the target's `bucket`; `None` if only the root key may perform it.
-pub fn required<'a>(operation: Operation, intent: &'a Intent, bucket: Option<&Bucket>) -> Option<Vec<Required<'a>>> {
-    let (target, params) = (Place::from(&intent.target), &intent.params);
+pub fn required<'a>(
+    operation: Operation,
+    intent: &'a Intent,
+    bucket: Option<&Bucket>,
+) -> Option<Vec<RequiredAction<'a>>> {
+    let (target, params) = (ResourceRef::from(&intent.target), &intent.params);
     let mut all = Vec::with_capacity(2);
     for need in operation.row().needs {
         let place = match need.on {
-            On::Account => Place::default(),
-            On::Bucket => Place { key: "", ..target },
-            On::Object => target,
-            On::Source => intent.source.as_ref()?.into(),
+            RequirementTarget::Account => ResourceRef::default(),
+            RequirementTarget::Bucket => ResourceRef { key: "", ..target },
+            RequirementTarget::Object => target,
+            RequirementTarget::Source => intent.source.as_ref()?.into(),
         };
         let applies = match need.when {
-            When::Always => true,
-            When::Current => place.version.is_none(),
-            When::Version => place.version.is_some(),
-            When::CurrentOrUnversioned => {
+            RequirementCondition::Always => true,
+            RequirementCondition::Current => place.version.is_none(),
+            RequirementCondition::Version => place.version.is_some(),
+            RequirementCondition::CurrentOrUnversioned => {
                 place.version.is_none() || bucket.is_none_or(|bucket| bucket.versioning() == Versioning::Off)
             }
-            When::Tags => !params.tags.is_empty(),
-            When::Retention => params.get(ActionKey::LockMode).or(params.get(ActionKey::RetainUntil)).is_some(),
-            When::LegalHold => params.get(ActionKey::LegalHold).is_some(),
-            When::Bypass => params.bypass_governance,
+            RequirementCondition::Tags => !params.tags.is_empty(),
+            RequirementCondition::Retention => {
+                params.get(ActionKey::LockMode).or(params.get(ActionKey::RetainUntil)).is_some()
+            }
+            RequirementCondition::LegalHold => params.get(ActionKey::LegalHold).is_some(),
+            RequirementCondition::Bypass => params.bypass_governance,
             // Where ACLs are disabled, the operation refuses this one with an error that says so.
-            When::Shared if need.on == On::Object => {
+            RequirementCondition::Shared if need.on == RequirementTarget::Object => {
                 params.shares(bucket.map(|bucket| bucket.owner.as_str()))
                     && bucket.is_none_or(|bucket| Ownership::of(bucket).lists_count())
             }
-            When::Shared => params.shares(None),
-            When::ObjectLock => params.object_lock,
-            When::Ownership => params.get(ActionKey::ObjectOwnership).is_some(),
-            When::Probe => params.probes,
+            RequirementCondition::Shared => params.shares(None),
+            RequirementCondition::ObjectLock => params.object_lock,
+            RequirementCondition::Ownership => params.get(ActionKey::ObjectOwnership).is_some(),
+            RequirementCondition::Probe => params.probes,
         };
         let reason = match (need.when, need.on) {
-            (When::Tags | When::Probe, _) => Reason::Implied,
-            (When::Shared, On::Object) => Reason::NewAcl,
-            _ => Reason::Direct,
+            (RequirementCondition::Tags | RequirementCondition::Probe, _) => RequirementReason::Implied,
+            (RequirementCondition::Shared, RequirementTarget::Object) => RequirementReason::NewAcl,
+            _ => RequirementReason::Direct,
         };
-        all.extend(applies.then_some(Required { action: need.action, place, reason }));
+        all.extend(applies.then_some(RequiredAction { action: need.action, place, reason }));
     }
     (!all.is_empty()).then_some(all)
 }
@@ -112,7 +118,7 @@ mod tests {
     use super::*;
 
     fn needs(operation: Operation, intent: &Intent) -> Option<Vec<String>> {
-        let shown = |required: &Required<'_>| format!("{} {}", required.action, required.place.arn());
+        let shown = |required: &RequiredAction<'_>| format!("{} {}", required.action, required.place.arn());
         Some(required(operation, intent, None)?.iter().map(shown).collect())
     }
 

@@ -21,9 +21,9 @@ use s3s::{S3Error, S3ErrorCode, S3Result};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
-use super::directory::Directory;
-use super::keys::Secret;
-use crate::call::{Provenance, Who};
+use super::directory::IdentityDirectory;
+use super::keys::SigningSecret;
+use crate::call::{CallerIdentity, Provenance};
 use crate::error::custom;
 use crate::policy::Policy;
 
@@ -32,7 +32,7 @@ pub const PREFIX: &str = crate::guard::credentials::SESSION_PREFIX;
 
 /// What a token says.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claims {
+pub struct SessionClaims {
     /// The role.
     pub role: String,
     /// What the session calls itself.
@@ -59,13 +59,13 @@ pub struct SessionKey {
     /// Public half.
     pub access_key: String,
     /// Secret half.
-    pub secret: Secret,
+    pub secret: SigningSecret,
     /// Token.
     pub token: String,
 }
 
 /// Makes and reads session keys.
-pub struct Sessions {
+pub struct SessionIssuer {
     seal: Seal,
     /// Keys that secret halves are derived under: of the cluster's secret and, while that is changed, of the other one.
     secrets: Vec<[u8; 32]>,
@@ -89,7 +89,7 @@ fn mark(key: &[u8], start: &str) -> String {
     letters(&hmac(key, start)[..3])
 }
 
-impl Sessions {
+impl SessionIssuer {
     /// Under the cluster's secret.
     pub fn new(secret: &ClusterSecret) -> Self {
         Self { seal: Seal::new(secret, "session tokens"), secrets: secret.derive("session secrets").collect() }
@@ -101,7 +101,7 @@ impl Sessions {
     }
 
     /// The secret half of a session's key.
-    pub fn secret(&self, access_key: &str) -> Secret {
+    pub fn secret(&self, access_key: &str) -> SigningSecret {
         let made_under = |key: &&[u8; 32]| {
             let at = PREFIX.len() + RANDOM;
             access_key.split_at_checked(at).is_some_and(|(start, end)| end == mark(*key, start))
@@ -110,11 +110,11 @@ impl Sessions {
         let key = self.secrets.iter().find(made_under).unwrap_or(&self.secrets[0]);
         let mut text = STANDARD.encode(hmac(key, access_key));
         text.truncate(40);
-        Secret::new(text)
+        SigningSecret::new(text)
     }
 
     /// A new key for what `claims` say.
-    pub fn issue(&self, random: &dyn Random, claims: &Claims) -> SessionKey {
+    pub fn issue(&self, random: &dyn Random, claims: &SessionClaims) -> SessionKey {
         let mut bytes = [0; RANDOM];
         random.fill(&mut bytes);
         let start = format!("{PREFIX}{}", letters(&bytes));
@@ -125,20 +125,26 @@ impl Sessions {
     }
 
     /// What the token says that came with a key.
-    pub fn claims(&self, access_key: &str, token: &str) -> Option<Claims> {
+    pub fn claims(&self, access_key: &str, token: &str) -> Option<SessionClaims> {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         let plain = self.seal.open(access_key.as_bytes(), &sealed).ok()?;
-        let (claims, rest): (Claims, _) = postcard::take_from_bytes(&plain).ok()?;
+        let (claims, rest): (SessionClaims, _) = postcard::take_from_bytes(&plain).ok()?;
         let provenance = match rest {
             // An older release issued it. The earliest possible time lets no revocation miss it.
             [] => Provenance { issued_ms: claims.expires_ms.saturating_sub(SESSION_MAX_MS), ..Provenance::default() },
             _ => postcard::from_bytes(rest).ok()?,
         };
-        Some(Claims { provenance, ..claims })
+        Some(SessionClaims { provenance, ..claims })
     }
 
     /// Whose session a verified key is.
-    pub fn identify(&self, access_key: &str, token: Option<&str>, directory: &Directory, now_ms: u64) -> S3Result<Who> {
+    pub fn identify(
+        &self,
+        access_key: &str,
+        token: Option<&str>,
+        directory: &IdentityDirectory,
+        now_ms: u64,
+    ) -> S3Result<CallerIdentity> {
         let token = token.ok_or_else(|| S3Error::new(S3ErrorCode::InvalidAccessKeyId))?;
         let claims = self.claims(access_key, token).ok_or_else(invalid_token)?;
         if now_ms >= claims.expires_ms {
@@ -155,7 +161,7 @@ impl Sessions {
             None => Vec::new(),
             Some(text) => vec![("session".to_owned(), Arc::new(Policy::identity(text).map_err(|_| invalid_token())?))],
         };
-        Ok(Who::Session {
+        Ok(CallerIdentity::Session {
             role: claims.role.into(),
             id: role.id.clone(),
             session: claims.session.into(),
@@ -183,14 +189,14 @@ mod tests {
 
     #[test]
     fn tokens_are_read_across_releases() {
-        let sessions = Sessions::new(&ClusterSecret::new("secret"));
+        let sessions = SessionIssuer::new(&ClusterSecret::new("secret"));
         let released: Released = ("role".to_owned(), "name".to_owned(), None, SESSION_MAX_MS + 7);
         let sealed = sessions.seal.seal(&OsRandom, b"ASIA", &postcard::to_stdvec(&released).unwrap());
         let claims = sessions.claims("ASIA", &URL_SAFE_NO_PAD.encode(sealed)).unwrap();
         assert_eq!((&*claims.role, claims.provenance.issued_ms), ("role", 7), "the earliest time of issue");
 
         let provenance = Provenance { version: 3, user: Some("ann".to_owned()), ..Provenance::default() };
-        let claims = Claims { provenance, ..claims };
+        let claims = SessionClaims { provenance, ..claims };
         let key = sessions.issue(&OsRandom, &claims);
         assert_eq!(sessions.claims(&key.access_key, &key.token), Some(claims));
         let plain = sessions.seal.open(key.access_key.as_bytes(), &URL_SAFE_NO_PAD.decode(&key.token).unwrap());

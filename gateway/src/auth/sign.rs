@@ -12,7 +12,7 @@ use s3s_sigv4::{AmzDate, Payload};
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-use super::keyring::{Keyring, Provider};
+use super::keyring::{Keyring, SecretProvider};
 use crate::guard::query;
 
 /// What stands in a URL as it is.
@@ -37,21 +37,21 @@ pub fn parameters<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> St
 }
 
 /// Signs with anybody's key.
-pub struct Signer {
+pub struct KeyringSigner {
     keyring: Arc<Keyring>,
     region: String,
 }
 
 /// A key by its public half, with the token that belongs to it where it is a session's.
 #[derive(Clone, Copy, Debug)]
-pub struct With<'a> {
+pub struct SigningIdentity<'a> {
     /// The public half.
     pub access_key: &'a str,
     /// The session's token.
     pub token: Option<&'a str>,
 }
 
-impl Signer {
+impl KeyringSigner {
     /// With the keys of `keyring`, for `region`.
     pub fn new(keyring: Arc<Keyring>, region: String) -> Self {
         Self { keyring, region }
@@ -61,11 +61,12 @@ impl Signer {
         let now = OffsetDateTime::from_unix_timestamp((self.keyring.now_ms() / 1000) as i64);
         let format = format_description!("[year][month][day]T[hour][minute][second]Z");
         let text = now.ok().and_then(|now| now.format(format).ok()).unwrap_or_default();
-        AmzDate::parse(&text).unwrap_or_else(|_| AmzDate::parse("19700101T000000Z").expect("a date"))
+        AmzDate::parse(&text)
+            .unwrap_or_else(|_| AmzDate::parse("19700101T000000Z").expect("the constant is a valid date"))
     }
 
     async fn signature(&self, canonical: &str, date: &AmzDate, access_key: &str) -> S3Result<String> {
-        let secret = Provider(self.keyring.clone()).get_secret_key(access_key).await?;
+        let secret = SecretProvider(self.keyring.clone()).get_secret_key(access_key).await?;
         let to_sign = s3s_sigv4::create_string_to_sign(canonical, date, &self.region, "s3");
         let key = s3s_sigv4::derive_signing_key(secret.expose(), date, &self.region, "s3");
         Ok(hex::encode(s3s_sigv4::calculate_signature_with_key(&to_sign, &key)))
@@ -76,7 +77,7 @@ impl Signer {
     }
 
     /// Signs a request, which has a `Host` already. Its body is not covered: it does not leave the process.
-    pub async fn sign(&self, parts: &mut Parts, with: With<'_>) -> S3Result<()> {
+    pub async fn sign(&self, parts: &mut Parts, with: SigningIdentity<'_>) -> S3Result<()> {
         let date = self.now();
         let set = [
             ("x-amz-date", Some(date.fmt_iso8601().to_string())),
@@ -121,7 +122,7 @@ impl Signer {
         endpoint: &str,
         (bucket, key, version): (&str, &str, Option<&str>),
         seconds: u32,
-        with: With<'_>,
+        with: SigningIdentity<'_>,
     ) -> S3Result<String> {
         let (date, seconds) = (self.now(), seconds.to_string());
         let (stamp, credential) = (date.fmt_iso8601(), format!("{}/{}", with.access_key, self.scope(&date)));

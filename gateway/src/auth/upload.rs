@@ -12,7 +12,7 @@ use holdfast_wire::sealed::SealedBy;
 use crate::call::Params;
 use crate::ownership::Ownership;
 use crate::policy::keys::ActionKey;
-use crate::s3::grants::{self, Parties};
+use crate::s3::grants::{self, AclOwners};
 use crate::s3::lock;
 use crate::s3s::intent::timestamp;
 
@@ -63,7 +63,7 @@ fn vary(all: Vec<Params>, key: ActionKey, values: &[Option<&str>]) -> Vec<Params
 
 /// Each canned ACL with the upload's effect, and the grant headers with that effect.
 fn acls(params: Params, upload: &Upload, bucket: &Bucket) -> Vec<Params> {
-    let parties = Parties { owner: &upload.owner, bucket: &bucket.owner, object: true };
+    let parties = AclOwners { owner: &upload.owner, bucket: &bucket.owner, object: true };
     let list = upload.attributes.acl.clone().unwrap_or_else(|| Acl::private(&upload.owner));
     let same = |name: &&str| grants::canned(name, &parties).is_ok_and(|canned| canned == list);
     let mut names: Vec<_> = grants::CANNED.into_iter().filter(same).map(Some).collect();

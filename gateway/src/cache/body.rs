@@ -12,7 +12,7 @@ pub const BLOCK: u64 = 1 << 20;
 
 /// All that tells one body from any other: under the same identity there are always the same bytes.
 #[derive(Serialize)]
-pub enum Identity<'a> {
+pub enum BodyIdentity<'a> {
     /// Of a version in this cluster, as its record has it.
     Here {
         /// Numbers of writes begin anew in another one.
@@ -41,7 +41,7 @@ pub enum Identity<'a> {
 
 /// The bytes of one version of an object, as they are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Body {
+pub struct CacheableBody {
     id: [u8; 32],
     /// How many.
     pub len: u64,
@@ -51,15 +51,15 @@ pub struct Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Block {
     /// Of this body.
-    pub body: Body,
+    pub body: CacheableBody,
     /// From 0.
     pub number: u64,
 }
 
-impl Body {
+impl CacheableBody {
     /// The body with this identity and so many bytes.
-    pub fn new(identity: &Identity<'_>, len: u64) -> Self {
-        let encoded = postcard::to_stdvec(&(identity, len)).expect("plain data has an encoding");
+    pub fn new(identity: &BodyIdentity<'_>, len: u64) -> Self {
+        let encoded = postcard::to_stdvec(&(identity, len)).expect("plain data is always serializable");
         Self { id: Sha256::digest(encoded).into(), len }
     }
 
@@ -87,18 +87,18 @@ pub mod tests {
     use super::*;
 
     /// A body of its own for each name.
-    pub fn body(name: &str, len: u64) -> Body {
-        let identity = Identity::There { endpoint: "e", path: name, version: None, etag: b"\"t\"", modified: None };
-        Body::new(&identity, len)
+    pub fn body(name: &str, len: u64) -> CacheableBody {
+        let identity = BodyIdentity::There { endpoint: "e", path: name, version: None, etag: b"\"t\"", modified: None };
+        CacheableBody::new(&identity, len)
     }
 
     #[test]
     fn whatever_differs_makes_another_body() {
         let of = |seq, etag, pieces: &[Piece], len| {
-            Body::new(&Identity::Here { cluster: ClusterId(1), seq, etag, pieces }, len)
+            CacheableBody::new(&BodyIdentity::Here { cluster: ClusterId(1), seq, etag, pieces }, len)
         };
         let (one, two) = (Seq::default(), Seq { index: 2, ..Seq::default() });
-        let piece = Piece { source: holdfast_wire::object::Source::Inline(1), len: 3 };
+        let piece = Piece { source: holdfast_wire::object::PieceSource::Inline(1), len: 3 };
         let all = [
             of(one, "a", &[], 3),
             of(two, "a", &[], 3),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 /// The counters of one tier.
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct TierCounters {
     /// Blocks that it had.
     pub hits: AtomicU64,
     /// Blocks that it was asked for in vain.
@@ -19,7 +19,7 @@ pub struct Counts {
     pub failures: AtomicU64,
 }
 
-impl Counts {
+impl TierCounters {
     /// Counts what came of a question for a block, and gives it.
     pub(super) fn looked(&self, found: Option<Bytes>) -> Option<Bytes> {
         match &found {

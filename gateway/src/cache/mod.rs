@@ -6,14 +6,14 @@
 //!                                                                 ▼                         ▼
 //!                                                    all bytes, as without a cache    the rest, of this very version
 //! ```
-//! What an object is now, its shard or its store says at every request: only bytes come from here, and only those of the [`Identity`] that was said.
+//! What an object is now, its shard or its store says at every request: only bytes come from here, and only those of the [`BodyIdentity`] that was said.
 //! So nothing has to be invalidated, nothing expires, and a tier that forgets, hangs or lies costs time.
 
 mod body;
 mod counts;
-mod cutter;
 mod seal;
 mod serving;
+mod splitter;
 pub mod tier;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -29,80 +29,84 @@ use holdfast_wire::seam::Random;
 use quick_cache::sync::{self, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, UnitWeighter, Weighter};
 
-use self::cutter::Cutter;
-use self::seal::Sealer;
-use self::tier::{Distrusted, Tier};
+use self::seal::BlockCipher;
+use self::splitter::BlockSplitter;
+use self::tier::{GuardedTier, Tier};
 
-pub use self::body::{BLOCK, Block, Body, Identity};
-pub use self::counts::Counts;
-pub use self::serving::Rest;
+pub use self::body::{BLOCK, Block, BodyIdentity, CacheableBody};
+pub use self::counts::TierCounters;
+pub use self::serving::FetchRemainder;
 
 /// Without a seed: simulated gateways do the same in every run.
-type Hasher = BuildHasherDefault<DefaultHasher>;
-type Table<K, V, W = UnitWeighter> = sync::Cache<K, V, W, Hasher>;
+type UnseededHasher = BuildHasherDefault<DefaultHasher>;
+type CacheTable<K, V, W = UnitWeighter> = sync::Cache<K, V, W, UnseededHasher>;
 
 /// What the memory tier is called.
 const MEMORY: &str = "memory";
 /// What a block in memory takes up besides its bytes.
 const OVERHEAD: u64 = 256;
 /// Places and blocks that are remembered without their bytes: some 10 MB.
-const REMEMBERED: usize = 1 << 16;
+const TRACKED_MAX: usize = 1 << 16;
 
 /// Where clients look for a body: a bucket, a key, perhaps a version. Two places may be taken for one; that costs time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Place(u64);
+pub struct CacheKey(u64);
 
 /// The body that was read last at a place.
 #[derive(Clone, Copy, Debug)]
-struct Last {
-    body: Body,
+struct LastReadBody {
+    body: CacheableBody,
     /// The object's bytes: fewer than the body's where it is encrypted.
     size: u64,
 }
 
 /// A block that is here, of the body that was read last at a place.
-pub struct Found {
+pub struct CacheHit {
     block: Block,
     bytes: Bytes,
 }
 
-impl Found {
+impl CacheHit {
     /// Of which body it is.
-    pub fn body(&self) -> Body {
+    pub fn body(&self) -> CacheableBody {
         self.block.body
     }
 }
 
 #[derive(Clone)]
-struct Weigh;
+struct BlockWeighter;
 
-impl Weighter<Block, Bytes> for Weigh {
+impl Weighter<Block, Bytes> for BlockWeighter {
     fn weight(&self, _: &Block, bytes: &Bytes) -> u64 {
         bytes.len() as u64 + OVERHEAD
     }
 }
 
 /// The cache of one gateway.
-pub struct Cache {
-    memory: Option<(Table<Block, Bytes, Weigh>, Counts)>,
+pub struct BodyCache {
+    memory: Option<(CacheTable<Block, Bytes, BlockWeighter>, TierCounters)>,
     /// The nearest first.
-    tiers: Vec<Distrusted>,
+    tiers: Vec<GuardedTier>,
     /// Blocks that somebody wanted lately, and whether the tiers beyond memory are to have them.
-    wanted: Table<Block, bool>,
-    last: Table<Place, Last>,
+    wanted: CacheTable<Block, bool>,
+    last: CacheTable<CacheKey, LastReadBody>,
 }
 
-fn table<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(items: usize, weight: u64, weigh: W) -> Table<K, V, W> {
+fn table<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
+    items: usize,
+    weight: u64,
+    weigh: W,
+) -> CacheTable<K, V, W> {
     let options = OptionsBuilder::new().shards(8).estimated_items_capacity(items).weight_capacity(weight).build();
     sync::Cache::with_options(
         options.expect("both capacities are given"),
         weigh,
-        Hasher::default(),
+        UnseededHasher::default(),
         DefaultLifecycle::default(),
     )
 }
 
-impl Cache {
+impl BodyCache {
     /// With so many bytes of memory, if any, and with tiers beyond it, the nearest first. What leaves the process is sealed under the cluster's secret;
     /// without one nobody can read it after a restart. Runs tasks, so it is made within a runtime.
     pub fn new(
@@ -111,29 +115,30 @@ impl Cache {
         secret: Option<&ClusterSecret>,
         random: Arc<dyn Random>,
     ) -> Self {
-        let sealer = Arc::new(Sealer::new(secret, random));
+        let sealer = Arc::new(BlockCipher::new(secret, random));
         Self {
-            memory: memory.map(|bytes| (table((bytes / BLOCK) as usize, bytes, Weigh), Counts::default())),
-            tiers: tiers.into_iter().map(|tier| Distrusted::new(tier, sealer.clone())).collect(),
-            wanted: table(REMEMBERED, REMEMBERED as u64, UnitWeighter),
-            last: table(REMEMBERED, REMEMBERED as u64, UnitWeighter),
+            memory: memory
+                .map(|bytes| (table((bytes / BLOCK) as usize, bytes, BlockWeighter), TierCounters::default())),
+            tiers: tiers.into_iter().map(|tier| GuardedTier::new(tier, sealer.clone())).collect(),
+            wanted: table(TRACKED_MAX, TRACKED_MAX as u64, UnitWeighter),
+            last: table(TRACKED_MAX, TRACKED_MAX as u64, UnitWeighter),
         }
     }
 
     /// What each tier has counted, by its name.
-    pub fn counts(&self) -> Vec<(&'static str, &Counts)> {
+    pub fn counts(&self) -> Vec<(&'static str, &TierCounters)> {
         let memory = self.memory.iter().map(|(_, counts)| (MEMORY, counts));
         memory.chain(self.tiers.iter().map(|tier| (tier.label(), tier.counts()))).collect()
     }
 
     /// The place that `what` names.
-    pub fn place(&self, what: &impl Hash) -> Place {
-        Place(Hasher::default().hash_one(what))
+    pub fn place(&self, what: &impl Hash) -> CacheKey {
+        CacheKey(UnseededHasher::default().hash_one(what))
     }
 
     /// The block with which an answer about `range` would begin, if the object at this place is still the one that was read last. Nobody knows that yet.
-    pub async fn look(&self, place: Place, range: RangeSpec) -> Option<Found> {
-        let Last { body, size } = self.last.get(&place)?;
+    pub async fn look(&self, place: CacheKey, range: RangeSpec) -> Option<CacheHit> {
+        let LastReadBody { body, size } = self.last.get(&place)?;
         let first = match range {
             RangeSpec::All => 0,
             RangeSpec::FromTo { first, .. } | RangeSpec::From(first) => first,
@@ -147,28 +152,28 @@ impl Cache {
         // Encryption adds the same share everywhere. A guess that is a block off costs time.
         let offset = u128::from(first) * u128::from(body.len) / u128::from(size);
         let block = body.block_at(offset as u64);
-        Some(Found { block, bytes: self.find(block).await? })
+        Some(CacheHit { block, bytes: self.find(block).await? })
     }
 
     /// Keeps what passes of a body, from its byte `first` on. At this place there is an object of `size` bytes now.
     pub fn keep(
         self: &Arc<Self>,
-        (place, size): (Place, u64),
-        body: Body,
+        (place, size): (CacheKey, u64),
+        body: CacheableBody,
         first: u64,
         bytes: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> BoxStream<'static, Result<Bytes, CallError>> {
-        self.last.insert(place, Last { body, size });
+        self.last.insert(place, LastReadBody { body, size });
         self.passing(body, first, bytes)
     }
 
     fn passing(
         self: &Arc<Self>,
-        body: Body,
+        body: CacheableBody,
         first: u64,
         bytes: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> BoxStream<'static, Result<Bytes, CallError>> {
-        let (cache, mut cutter) = (self.clone(), Cutter::new(body, first));
+        let (cache, mut cutter) = (self.clone(), BlockSplitter::new(body, first));
         let keep = move |bytes: &Bytes| {
             cutter.take(bytes, |block| cache.wants(block), |block, bytes| cache.put(block, bytes));
         };

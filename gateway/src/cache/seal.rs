@@ -15,18 +15,18 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
 use super::body::Block;
-use super::tier::Name;
+use super::tier::BlockName;
 
 const PURPOSE: &str = "cached blocks";
 const TAG: usize = 16;
 
 /// Seals and opens blocks.
-pub struct Sealer {
+pub struct BlockCipher {
     key: hmac::Key,
     random: Arc<dyn Random>,
 }
 
-impl Sealer {
+impl BlockCipher {
     /// Under the cluster's secret, or a key that nobody else has.
     pub fn new(secret: Option<&ClusterSecret>, random: Arc<dyn Random>) -> Self {
         let drawn = || {
@@ -39,8 +39,8 @@ impl Sealer {
     }
 
     /// What the block is called outside.
-    pub fn name(&self, block: Block) -> Name {
-        Name(self.derive(b"name", &context(block)))
+    pub fn name(&self, block: Block) -> BlockName {
+        BlockName(self.derive(b"name", &context(block)))
     }
 
     /// The block as it is stored outside.
@@ -52,7 +52,7 @@ impl Sealer {
         sealed.extend_from_slice(plain);
         let (nonce, aad) = (Nonce::assume_unique_for_key(nonce), Aad::from(context(block)));
         let tag = self.cipher(block).seal_in_place_separate_tag(nonce, aad, &mut sealed[NONCE_LEN..]);
-        sealed.extend_from_slice(tag.expect("a block is not too long").as_ref());
+        sealed.extend_from_slice(tag.expect("a block is within the AES-GCM length limit").as_ref());
         sealed
     }
 
@@ -67,7 +67,7 @@ impl Sealer {
 
     fn cipher(&self, block: Block) -> LessSafeKey {
         let key = self.derive(b"key", block.body.id());
-        LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &key).expect("a key of 32 bytes"))
+        LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &key).expect("the key is 32 bytes long"))
     }
 
     fn derive(&self, label: &[u8], of: &[u8]) -> [u8; 32] {
@@ -94,8 +94,8 @@ mod tests {
     use crate::cache::body::BLOCK;
     use crate::cache::body::tests::body;
 
-    fn sealer(secret: Option<&str>) -> Sealer {
-        Sealer::new(secret.map(ClusterSecret::new).as_ref(), Arc::new(OsRandom))
+    fn sealer(secret: Option<&str>) -> BlockCipher {
+        BlockCipher::new(secret.map(ClusterSecret::new).as_ref(), Arc::new(OsRandom))
     }
 
     #[test]

@@ -8,8 +8,8 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
 
-use super::{Cache, Found};
-use crate::cache::body::Body;
+use super::{BodyCache, CacheHit};
+use crate::cache::body::CacheableBody;
 
 /// A client gets a block in pieces of this size, so that a slow one is seen to move.
 const PIECE: usize = 256 << 10;
@@ -17,27 +17,27 @@ const PIECE: usize = 256 << 10;
 const AHEAD: usize = 2;
 
 /// Bytes, or why there are no more.
-type Passing = BoxStream<'static, Result<Bytes, CallError>>;
+type ChunkResult = BoxStream<'static, Result<Bytes, CallError>>;
 
 /// Fetches so many bytes from this one on, of the very version that is being served. An error, if that is gone.
-pub type Rest = Box<dyn FnOnce(u64, u64) -> BoxFuture<'static, Result<Passing, CallError>> + Send>;
+pub type FetchRemainder = Box<dyn FnOnce(u64, u64) -> BoxFuture<'static, Result<ChunkResult, CallError>> + Send>;
 
-struct Serving {
-    cache: Arc<Cache>,
-    body: Body,
+struct CachedBodyReader {
+    cache: Arc<BodyCache>,
+    body: CacheableBody,
     next: u64,
     left: u64,
     /// From that with the next byte on; `None`: it is lost.
     blocks: BoxStream<'static, Option<Bytes>>,
     /// What is to be sent of the last one.
     block: Bytes,
-    rest: Option<Rest>,
-    source: Option<Passing>,
+    rest: Option<FetchRemainder>,
+    source: Option<ChunkResult>,
 }
 
-impl Cache {
+impl BodyCache {
     /// So many bytes of the body that was found, from this one on.
-    pub fn serve(self: &Arc<Self>, found: Found, (first, count): (u64, u64), rest: Rest) -> Passing {
+    pub fn serve(self: &Arc<Self>, found: CacheHit, (first, count): (u64, u64), rest: FetchRemainder) -> ChunkResult {
         let (cache, body) = (self.clone(), found.body());
         let numbers = body.block_at(first).number..=body.block_at(first + count.saturating_sub(1)).number;
         let blocks = stream::iter(numbers).map({
@@ -53,7 +53,7 @@ impl Cache {
         let blocks = blocks.buffered(AHEAD).boxed();
         let rest = Some(rest);
         let serving =
-            Serving { cache, body, next: first, left: count, blocks, block: Bytes::new(), rest, source: None };
+            CachedBodyReader { cache, body, next: first, left: count, blocks, block: Bytes::new(), rest, source: None };
         stream::try_unfold(
             serving,
             |mut serving| async move { Ok(serving.piece().await?.map(|piece| (piece, serving))) },
@@ -62,7 +62,7 @@ impl Cache {
     }
 }
 
-impl Serving {
+impl CachedBodyReader {
     async fn piece(&mut self) -> Result<Option<Bytes>, CallError> {
         if self.left == 0 {
             return Ok(None);

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::body::tests::body;
-use super::tier::{Name, TierError};
+use super::tier::{BlockName, TierError};
 use super::*;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -21,7 +21,7 @@ enum Mood {
 }
 
 struct Fake {
-    kept: Mutex<HashMap<Name, Vec<u8>>>,
+    kept: Mutex<HashMap<BlockName, Vec<u8>>>,
     mood: Mutex<Mood>,
     asked: Mutex<u32>,
 }
@@ -32,7 +32,7 @@ impl Tier for Fake {
         "fake"
     }
 
-    async fn get(&self, name: Name) -> Result<Option<Vec<u8>>, TierError> {
+    async fn get(&self, name: BlockName) -> Result<Option<Vec<u8>>, TierError> {
         *self.asked.lock() += 1;
         let mood = *self.mood.lock();
         match mood {
@@ -42,7 +42,7 @@ impl Tier for Fake {
         }
     }
 
-    async fn put(&self, name: Name, sealed: Vec<u8>) -> Result<(), TierError> {
+    async fn put(&self, name: BlockName, sealed: Vec<u8>) -> Result<(), TierError> {
         self.kept.lock().insert(name, sealed);
         Ok(())
     }
@@ -68,7 +68,7 @@ async fn all(stream: BoxStream<'static, Result<Bytes, CallError>>) -> Result<Byt
 struct Source(Arc<Mutex<Option<(u64, u64)>>>);
 
 impl Source {
-    fn rest(&self) -> Rest {
+    fn rest(&self) -> FetchRemainder {
         let asked = self.0.clone();
         Box::new(move |first, count| {
             *asked.lock() = Some((first, count));
@@ -79,16 +79,16 @@ impl Source {
 }
 
 struct Stand {
-    cache: Arc<Cache>,
+    cache: Arc<BodyCache>,
     tier: Arc<Fake>,
-    place: Place,
+    place: CacheKey,
 }
 
 impl Stand {
     /// Without memory. All blocks of a body are in the tier: it has passed twice.
     async fn start() -> Self {
         let tier = Arc::new(Fake { kept: Mutex::default(), mood: Mutex::new(Mood::Well), asked: Mutex::default() });
-        let cache = Arc::new(Cache::new(None, vec![tier.clone()], None, Arc::new(OsRandom)));
+        let cache = Arc::new(BodyCache::new(None, vec![tier.clone()], None, Arc::new(OsRandom)));
         let place = cache.place(&"k");
         let stand = Self { cache, tier, place };
         stand.pass().await;
@@ -112,11 +112,11 @@ impl Stand {
         timeout(Duration::from_secs(10), stored).await.expect("blocks are stored");
     }
 
-    async fn look(&self) -> Option<Found> {
+    async fn look(&self) -> Option<CacheHit> {
         self.cache.look(self.place, RangeSpec::All).await
     }
 
-    fn count(&self, which: impl Fn(&Counts) -> u64) -> u64 {
+    fn count(&self, which: impl Fn(&TierCounters) -> u64) -> u64 {
         which(self.cache.counts()[0].1)
     }
 }
@@ -152,8 +152,8 @@ async fn from_the_first_lost_block_on_the_rest_comes_from_the_source() {
 async fn a_forged_block_counts_as_a_miss() {
     let stand = Stand::start().await;
     let (misses, unopened) = (
-        |counts: &Counts| counts.misses.load(Ordering::Relaxed),
-        |counts: &Counts| counts.unopened.load(Ordering::Relaxed),
+        |counts: &TierCounters| counts.misses.load(Ordering::Relaxed),
+        |counts: &TierCounters| counts.unopened.load(Ordering::Relaxed),
     );
     let before = stand.count(misses);
     // Every block in the place of another, all of them once made by this very cache.
@@ -187,7 +187,7 @@ async fn a_tier_that_hangs_or_fails_is_left_alone() {
 
 #[tokio::test]
 async fn memory_keeps_no_more_than_it_may() {
-    let cache = Arc::new(Cache::new(Some(16 << 20), Vec::new(), None, Arc::new(OsRandom)));
+    let cache = Arc::new(BodyCache::new(Some(16 << 20), Vec::new(), None, Arc::new(OsRandom)));
     let bytes = bytes();
     for name in 0..20 {
         let name = name.to_string();

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 /// The fields: names in lower case, each once; what stands there twice is a list, as in the conditions of policies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fields(BTreeMap<String, String>);
+pub struct FormFields(BTreeMap<String, String>);
 
-impl Fields {
+impl FormFields {
     /// The value of a field, whose name is given in lower case.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
@@ -37,7 +37,7 @@ impl Fields {
     }
 }
 
-impl<const N: usize> From<[(&str, &str); N]> for Fields {
+impl<const N: usize> From<[(&str, &str); N]> for FormFields {
     fn from(pairs: [(&str, &str); N]) -> Self {
         let mut fields = Self::default();
         pairs.into_iter().for_each(|(name, value)| fields.add(name, value.to_owned()));

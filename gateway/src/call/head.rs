@@ -9,7 +9,7 @@ use crate::guard::query;
 
 /// The parts of a request that its signature covers.
 #[derive(Clone, Debug)]
-pub struct Head {
+pub struct SignedHead {
     /// The method.
     pub method: Method,
     /// The target.
@@ -19,7 +19,7 @@ pub struct Head {
     pub headers: HeaderMap,
 }
 
-impl Head {
+impl SignedHead {
     /// Keeps the parts of a request's head.
     pub fn of(parts: &http::request::Parts) -> Self {
         let (method, uri, headers) = (parts.method.clone(), parts.uri.clone(), parts.headers.clone());

@@ -7,12 +7,12 @@
 //! Each fact is filled in once, by whoever finds it out, and read by all who come later. The record travels in the request's extensions:
 //! nothing on the wire becomes one, so only the server can hand it in.
 
+mod caller;
 mod form;
 mod head;
 mod intent;
 mod notes;
 mod origin;
-mod who;
 
 use std::sync::{Arc, OnceLock};
 
@@ -23,39 +23,39 @@ use http::{Extensions, Response};
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
-pub use self::form::Fields;
-pub use self::head::Head;
+pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Policies, Provenance, named};
+pub use self::form::FormFields;
+pub use self::head::SignedHead;
 pub use self::intent::{Intent, ObjectName, Params, Tags};
-pub use self::notes::{BadArgument, Notes, Refused};
-pub use self::origin::Origin;
-pub use self::who::{ANONYMOUS, Federation, Named, Policies, Provenance, Who, named};
-use crate::auth::Permit;
-use crate::guard::hoisted::Lifted;
+pub use self::notes::{BadArgument, CallNotes, DeniedAction};
+pub use self::origin::ClientOrigin;
+use crate::auth::AccessPermit;
+use crate::guard::hoisted::HoistedHeaders;
 use crate::guard::request_id::RequestId;
 use crate::operation::Operation;
 
 /// The object that a decision was made about, where it depended on the object's access control list or its tags: what is
 /// answered must be about the same one. `None`: there was none.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BasedOn(pub Option<Basis>);
+pub struct DecisionSubject(pub Option<ObjectFingerprint>);
 
 /// What tells an object from the one that replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Basis {
+pub enum ObjectFingerprint {
     /// The write that made it.
     Write(Seq),
     /// Its entity tag in another store, quotes included.
     Etag(String),
 }
 
-impl Default for Basis {
+impl Default for ObjectFingerprint {
     fn default() -> Self {
         Self::Write(Seq::default())
     }
 }
 
 /// Whether the caller may list a bucket's objects, and so learn that it is there.
-pub type Shows = dyn for<'a> Fn(&'a Call, &'a Bucket) -> BoxFuture<'a, bool> + Send + Sync;
+pub type ListPermission = dyn for<'a> Fn(&'a Call, &'a Bucket) -> BoxFuture<'a, bool> + Send + Sync;
 
 /// What is known of one request.
 pub struct Call {
@@ -64,30 +64,30 @@ pub struct Call {
     /// What is asked for.
     pub operation: Operation,
     /// Where it comes from.
-    pub origin: Origin,
+    pub origin: ClientOrigin,
     /// Its head, as it was signed.
-    pub head: Head,
+    pub head: SignedHead,
     /// The headers of it that its query brought.
-    pub lifted: Lifted,
-    form: OnceLock<Fields>,
+    pub lifted: HoistedHeaders,
+    form: OnceLock<FormFields>,
     document: OnceLock<String>,
     answer: Mutex<Option<Response<s3s::Body>>>,
-    who: OnceLock<Who>,
+    who: OnceLock<CallerIdentity>,
     admitted: OnceLock<()>,
-    shows: OnceLock<Box<Shows>>,
-    permit: OnceLock<Permit>,
-    notes: Mutex<Notes>,
+    shows: OnceLock<Box<ListPermission>>,
+    permit: OnceLock<AccessPermit>,
+    notes: Mutex<CallNotes>,
 }
 
 impl Call {
     /// A request of which only the head has been read.
-    pub fn new(id: RequestId, operation: Operation, origin: Origin, head: Head) -> Self {
+    pub fn new(id: RequestId, operation: Operation, origin: ClientOrigin, head: SignedHead) -> Self {
         Self {
             id,
             operation,
             origin,
             head,
-            lifted: Lifted::default(),
+            lifted: HoistedHeaders::default(),
             form: OnceLock::new(),
             document: OnceLock::new(),
             answer: Mutex::default(),
@@ -105,12 +105,12 @@ impl Call {
     }
 
     /// What a form upload says before its file.
-    pub fn form(&self) -> Option<&Fields> {
+    pub fn form(&self) -> Option<&FormFields> {
         self.form.get()
     }
 
     /// The form was read.
-    pub fn read_form(&self, fields: Fields) {
+    pub fn read_form(&self, fields: FormFields) {
         // There is one form to a request.
         let _ = self.form.set(fields);
     }
@@ -136,12 +136,12 @@ impl Call {
     }
 
     /// Who asks; `None`: the signature was not good, or has not been checked.
-    pub fn who(&self) -> Option<&Who> {
+    pub fn who(&self) -> Option<&CallerIdentity> {
         self.who.get()
     }
 
     /// The signature was checked, or there is none. The first word counts.
-    pub fn identify(&self, who: Who) -> &Who {
+    pub fn identify(&self, who: CallerIdentity) -> &CallerIdentity {
         self.who.get_or_init(|| who)
     }
 
@@ -157,17 +157,17 @@ impl Call {
     }
 
     /// What the access check has allowed. No operation is carried out without it.
-    pub fn permit(&self) -> S3Result<&Permit> {
+    pub fn permit(&self) -> S3Result<&AccessPermit> {
         self.permit.get().ok_or_else(|| s3_error!(AccessDenied, "Access Denied"))
     }
 
     /// Keeps the result of the access check.
-    pub fn grant(&self, permit: Permit) -> &Permit {
+    pub fn grant(&self, permit: AccessPermit) -> &AccessPermit {
         self.permit.get_or_init(|| permit)
     }
 
     /// The object on which the permission depended, if it did.
-    pub fn based_on(&self) -> Option<BasedOn> {
+    pub fn based_on(&self) -> Option<DecisionSubject> {
         self.permit.get()?.based_on().cloned()
     }
 
@@ -180,7 +180,7 @@ impl Call {
     }
 
     /// What decides which buckets are shown.
-    pub fn show(&self, shows: Box<Shows>) {
+    pub fn show(&self, shows: Box<ListPermission>) {
         let _ = self.shows.set(shows);
     }
 
@@ -192,7 +192,7 @@ impl Call {
     }
 
     /// What whoever answers and logs has to know besides.
-    pub fn notes(&self) -> MutexGuard<'_, Notes> {
+    pub fn notes(&self) -> MutexGuard<'_, CallNotes> {
         self.notes.lock()
     }
 }

@@ -4,9 +4,9 @@ use crate::policy::Decision;
 
 /// What was found out.
 #[derive(Debug, Default)]
-pub struct Notes {
+pub struct CallNotes {
     /// What was refused last, and why.
-    pub refused: Option<Refused>,
+    pub refused: Option<DeniedAction>,
     /// Keys of a bulk delete that were refused, although the answer as a whole is a success.
     pub refused_keys: Vec<String>,
     /// Keys that a bulk delete removed which asked to go past retentions. Both with the version, where one was named.
@@ -17,7 +17,7 @@ pub struct Notes {
 
 /// One action that was refused.
 #[derive(Debug)]
-pub struct Refused {
+pub struct DeniedAction {
     /// The action; empty: the operation is nobody's but the root key's.
     pub action: String,
     /// The resource's ARN.

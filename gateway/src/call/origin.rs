@@ -4,21 +4,21 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use http::HeaderMap;
 
-use crate::policy::value::Network;
+use crate::policy::value::IpNetwork;
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub struct ClientOrigin {
     /// The client's address. It is unspecified (`0.0.0.0`) if a trusted proxy reported something that is not an address.
     pub address: IpAddr,
     /// Whether the client speaks TLS.
     pub secure: bool,
 }
 
-impl Origin {
+impl ClientOrigin {
     /// Of a request over a connection from `peer`, over TLS or not. Forwarding headers count only if `peer` is one of the
     /// `trusted` proxies; then the last address that is not itself a trusted proxy's is the client's.
-    pub fn of(peer: IpAddr, secure: bool, headers: &HeaderMap, trusted: &[Network]) -> Self {
+    pub fn of(peer: IpAddr, secure: bool, headers: &HeaderMap, trusted: &[IpNetwork]) -> Self {
         let direct = Self { address: peer.to_canonical(), secure };
         let is_trusted = |address: IpAddr| trusted.iter().any(|network| network.contains(address));
         if !is_trusted(peer) {
@@ -69,13 +69,13 @@ mod tests {
 
     #[test]
     fn only_trusted_proxies_speak_for_others() {
-        let trusted = [Network::parse("10.0.0.0/8").unwrap()];
+        let trusted = [IpNetwork::parse("10.0.0.0/8").unwrap()];
         let from = |peer: &str, forwarded: &str| {
             let headers = HeaderMap::from_iter([
                 ("x-forwarded-for".parse().unwrap(), forwarded.parse().unwrap()),
                 ("x-forwarded-proto".parse().unwrap(), "https".parse().unwrap()),
             ]);
-            let origin = Origin::of(peer.parse().unwrap(), false, &headers, &trusted);
+            let origin = ClientOrigin::of(peer.parse().unwrap(), false, &headers, &trusted);
             (origin.address.to_string(), origin.secure)
         };
         assert_eq!(from("192.0.2.1", "198.51.100.1"), ("192.0.2.1".to_owned(), false));
@@ -90,10 +90,10 @@ mod tests {
 
     #[test]
     fn other_forwarding_headers_count_only_without_the_usual_one() {
-        let trusted = [Network::parse("10.0.0.0/8").unwrap()];
+        let trusted = [IpNetwork::parse("10.0.0.0/8").unwrap()];
         let from = |pairs: &[(&'static str, &'static str)]| {
             let headers = pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
-            let origin = Origin::of("10.0.0.1".parse().unwrap(), false, &headers, &trusted);
+            let origin = ClientOrigin::of("10.0.0.1".parse().unwrap(), false, &headers, &trusted);
             (origin.address.to_string(), origin.secure)
         };
         let standard = ("forwarded", r#"for=192.0.2.1, For="[2001:db8::1]:80";proto=https"#);

@@ -3,14 +3,14 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use http::HeaderMap;
 
 use super::{DEFAULT, by_header, by_name, decode, full, header, name};
 
 /// Why what a client says about its body makes no sense.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadClaim {
+pub enum ChecksumClaimError {
     /// `Content-MD5` is not the base64 of 16 bytes.
     #[error("The Content-MD5 you specified was invalid.")]
     Md5,
@@ -36,7 +36,7 @@ pub enum BadClaim {
 
 /// Why a body is not what the client said.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Mismatch {
+pub enum ChecksumMismatch {
     /// Not the MD5 of `Content-MD5`.
     #[error("The Content-MD5 you specified did not match what we received.")]
     Md5,
@@ -53,7 +53,7 @@ pub enum Mismatch {
 
 /// Where the client's checksum is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Claimed {
+enum ChecksumLocation {
     Nothing,
     Value(ChecksumAlgorithm, Vec<u8>),
     Trailer(ChecksumAlgorithm),
@@ -61,16 +61,16 @@ enum Claimed {
 
 /// What a client says about its body.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct ChecksumClaim {
     md5: Option<[u8; 16]>,
-    claimed: Claimed,
+    claimed: ChecksumLocation,
     /// What to compute when the client names nothing.
     otherwise: ChecksumAlgorithm,
 }
 
-impl Claim {
+impl ChecksumClaim {
     /// Nothing.
-    pub const NONE: Self = Self { md5: None, claimed: Claimed::Nothing, otherwise: DEFAULT };
+    pub const NONE: Self = Self { md5: None, claimed: ChecksumLocation::Nothing, otherwise: DEFAULT };
 
     /// From the value of `Content-MD5`, the checksums in headers (or a form's fields), and the request's headers
     /// (`x-amz-trailer`, `x-amz-sdk-checksum-algorithm`).
@@ -78,43 +78,48 @@ impl Claim {
         content_md5: Option<&str>,
         values: &[(ChecksumAlgorithm, &str)],
         headers: &HeaderMap,
-    ) -> Result<Self, BadClaim> {
+    ) -> Result<Self, ChecksumClaimError> {
         let md5 = content_md5
-            .map(|text| STANDARD.decode(text).ok().and_then(|bytes| bytes.try_into().ok()).ok_or(BadClaim::Md5))
+            .map(|text| {
+                STANDARD.decode(text).ok().and_then(|bytes| bytes.try_into().ok()).ok_or(ChecksumClaimError::Md5)
+            })
             .transpose()?;
         let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-        let mut claimed = Claimed::Nothing;
+        let mut claimed = ChecksumLocation::Nothing;
         for &(algorithm, value) in values {
-            if claimed != Claimed::Nothing {
-                return Err(BadClaim::Several);
+            if claimed != ChecksumLocation::Nothing {
+                return Err(ChecksumClaimError::Several);
             }
-            claimed = Claimed::Value(algorithm, decode(algorithm, value).ok_or(BadClaim::Value(algorithm))?);
+            claimed = ChecksumLocation::Value(
+                algorithm,
+                decode(algorithm, value).ok_or(ChecksumClaimError::Value(algorithm))?,
+            );
         }
         for trailer in text("x-amz-trailer").into_iter().flat_map(|names| names.split(',')).map(str::trim) {
             if trailer.is_empty() {
                 continue;
             }
-            if claimed != Claimed::Nothing {
-                return Err(BadClaim::Several);
+            if claimed != ChecksumLocation::Nothing {
+                return Err(ChecksumClaimError::Several);
             }
-            claimed = Claimed::Trailer(by_header(trailer).ok_or(BadClaim::Trailer)?);
+            claimed = ChecksumLocation::Trailer(by_header(trailer).ok_or(ChecksumClaimError::Trailer)?);
         }
         if let Some(named) = text("x-amz-sdk-checksum-algorithm").filter(|named| !named.is_empty()) {
-            let named = by_name(named).ok_or(BadClaim::Algorithm)?;
+            let named = by_name(named).ok_or(ChecksumClaimError::Algorithm)?;
             match claimed {
-                Claimed::Nothing if md5.is_some() => {}
-                Claimed::Nothing => return Err(BadClaim::NoChecksum),
-                Claimed::Value(algorithm, _) | Claimed::Trailer(algorithm) if algorithm != named => {
-                    return Err(BadClaim::Algorithm);
+                ChecksumLocation::Nothing if md5.is_some() => {}
+                ChecksumLocation::Nothing => return Err(ChecksumClaimError::NoChecksum),
+                ChecksumLocation::Value(algorithm, _) | ChecksumLocation::Trailer(algorithm) if algorithm != named => {
+                    return Err(ChecksumClaimError::Algorithm);
                 }
-                Claimed::Value(..) | Claimed::Trailer(_) => {}
+                ChecksumLocation::Value(..) | ChecksumLocation::Trailer(_) => {}
             }
         }
         Ok(Self { md5, claimed, otherwise: DEFAULT })
     }
 
     /// From a request's headers alone.
-    pub fn of_headers(headers: &HeaderMap) -> Result<Self, BadClaim> {
+    pub fn of_headers(headers: &HeaderMap) -> Result<Self, ChecksumClaimError> {
         let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
         let values: Vec<_> =
             super::ALL.into_iter().filter_map(|algorithm| Some((algorithm, text(header(algorithm))?))).collect();
@@ -129,8 +134,8 @@ impl Claim {
     /// The algorithm of the client's checksum, if it sends one.
     pub fn named(&self) -> Option<ChecksumAlgorithm> {
         match self.claimed {
-            Claimed::Nothing => None,
-            Claimed::Value(algorithm, _) | Claimed::Trailer(algorithm) => Some(algorithm),
+            ChecksumLocation::Nothing => None,
+            ChecksumLocation::Value(algorithm, _) | ChecksumLocation::Trailer(algorithm) => Some(algorithm),
         }
     }
 
@@ -141,27 +146,31 @@ impl Claim {
 
     /// Holds the client to what it said. `value` is of [`algorithm`](Self::algorithm); `trailers` are those that
     /// arrived behind the body.
-    pub fn judge(&self, md5: &[u8], value: &[u8], trailers: Option<&HeaderMap>) -> Result<Checksum, Mismatch> {
+    pub fn judge(&self, md5: &[u8], value: &[u8], trailers: Option<&HeaderMap>) -> Result<Checksum, ChecksumMismatch> {
         let algorithm = self.algorithm();
         if self.md5.is_some_and(|claimed| claimed != md5) {
-            return Err(Mismatch::Md5);
+            return Err(ChecksumMismatch::Md5);
         }
         let arrived = trailers.into_iter().flat_map(HeaderMap::iter);
         let arrived: Vec<_> = arrived.filter_map(|(name, text)| Some((by_header(name.as_str())?, text))).collect();
         match &self.claimed {
-            Claimed::Nothing | Claimed::Value(..) if !arrived.is_empty() => return Err(Mismatch::Trailer),
-            Claimed::Value(_, claimed) if claimed != value => return Err(Mismatch::Checksum(algorithm)),
-            Claimed::Nothing | Claimed::Value(..) => {}
-            Claimed::Trailer(_) if arrived.is_empty() && Fault::TrailerUnsigned.is_planted() => {}
-            Claimed::Trailer(_) => {
+            ChecksumLocation::Nothing | ChecksumLocation::Value(..) if !arrived.is_empty() => {
+                return Err(ChecksumMismatch::Trailer);
+            }
+            ChecksumLocation::Value(_, claimed) if claimed != value => {
+                return Err(ChecksumMismatch::Checksum(algorithm));
+            }
+            ChecksumLocation::Nothing | ChecksumLocation::Value(..) => {}
+            ChecksumLocation::Trailer(_) if arrived.is_empty() && PlantedBug::TrailerUnsigned.is_planted() => {}
+            ChecksumLocation::Trailer(_) => {
                 let sent = match arrived[..] {
                     [(arrived, text)] if arrived == algorithm => text.to_str().ok(),
                     _ => None,
                 };
-                let sent = sent.ok_or(Mismatch::Trailer)?;
-                let sent = decode(algorithm, sent.trim()).ok_or(Mismatch::Value(algorithm))?;
+                let sent = sent.ok_or(ChecksumMismatch::Trailer)?;
+                let sent = decode(algorithm, sent.trim()).ok_or(ChecksumMismatch::Value(algorithm))?;
                 if sent != value {
-                    return Err(Mismatch::Checksum(algorithm));
+                    return Err(ChecksumMismatch::Checksum(algorithm));
                 }
             }
         }
@@ -180,14 +189,14 @@ mod tests {
         pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
     }
 
-    fn judge(claim: &Claim, body: &[u8], trailers: Option<&HeaderMap>) -> Result<Checksum, Mismatch> {
+    fn judge(claim: &ChecksumClaim, body: &[u8], trailers: Option<&HeaderMap>) -> Result<Checksum, ChecksumMismatch> {
         claim.judge(&of(ChecksumAlgorithm::Md5, body), &of(claim.algorithm(), body), trailers)
     }
 
     #[test]
     fn without_a_claim_the_default_is_computed() {
-        let claim = Claim::of_headers(&headers(&[])).unwrap();
-        assert_eq!(claim, Claim::NONE);
+        let claim = ChecksumClaim::of_headers(&headers(&[])).unwrap();
+        assert_eq!(claim, ChecksumClaim::NONE);
         let checksum = judge(&claim, b"x", None).unwrap();
         assert_eq!(checksum, full(DEFAULT, &of(DEFAULT, b"x")));
     }
@@ -195,18 +204,18 @@ mod tests {
     #[test]
     fn headers_hold() {
         let md5 = encode(&of(ChecksumAlgorithm::Md5, b"x"));
-        let claim = Claim::of_headers(&headers(&[("content-md5", &md5)])).unwrap();
+        let claim = ChecksumClaim::of_headers(&headers(&[("content-md5", &md5)])).unwrap();
         assert!(judge(&claim, b"x", None).is_ok());
-        assert_eq!(judge(&claim, b"y", None), Err(Mismatch::Md5));
+        assert_eq!(judge(&claim, b"y", None), Err(ChecksumMismatch::Md5));
         let crc = encode(&of(CRC, b"x"));
-        let claim = Claim::of_headers(&headers(&[("x-amz-checksum-crc32", &crc)])).unwrap();
+        let claim = ChecksumClaim::of_headers(&headers(&[("x-amz-checksum-crc32", &crc)])).unwrap();
         assert_eq!(judge(&claim, b"x", None).unwrap().value, crc);
-        assert_eq!(judge(&claim, b"y", None), Err(Mismatch::Checksum(CRC)));
+        assert_eq!(judge(&claim, b"y", None), Err(ChecksumMismatch::Checksum(CRC)));
     }
 
     #[test]
     fn an_announced_trailer_must_arrive_and_be_the_announced_one() {
-        let claim = Claim::of_headers(&headers(&[
+        let claim = ChecksumClaim::of_headers(&headers(&[
             ("x-amz-trailer", "x-amz-checksum-crc32"),
             ("x-amz-sdk-checksum-algorithm", "CRC32"),
         ]))
@@ -215,39 +224,42 @@ mod tests {
         assert!(judge(&claim, b"x", Some(&headers(&[("x-amz-checksum-crc32", &crc)]))).is_ok());
         assert_eq!(
             judge(&claim, b"y", Some(&headers(&[("x-amz-checksum-crc32", &crc)]))),
-            Err(Mismatch::Checksum(CRC))
+            Err(ChecksumMismatch::Checksum(CRC))
         );
-        assert_eq!(judge(&claim, b"x", None), Err(Mismatch::Trailer));
-        assert_eq!(judge(&claim, b"x", Some(&headers(&[]))), Err(Mismatch::Trailer));
-        assert_eq!(judge(&claim, b"x", Some(&headers(&[("x-amz-checksum-crc32c", &crc)]))), Err(Mismatch::Trailer));
+        assert_eq!(judge(&claim, b"x", None), Err(ChecksumMismatch::Trailer));
+        assert_eq!(judge(&claim, b"x", Some(&headers(&[]))), Err(ChecksumMismatch::Trailer));
+        assert_eq!(
+            judge(&claim, b"x", Some(&headers(&[("x-amz-checksum-crc32c", &crc)]))),
+            Err(ChecksumMismatch::Trailer)
+        );
         for value in ["AA==", "no base64", ""] {
             let trailers = headers(&[("x-amz-checksum-crc32", value)]);
-            assert_eq!(judge(&claim, b"x", Some(&trailers)), Err(Mismatch::Value(CRC)), "{value}");
+            assert_eq!(judge(&claim, b"x", Some(&trailers)), Err(ChecksumMismatch::Value(CRC)), "{value}");
         }
         assert_eq!(
-            judge(&Claim::NONE, b"x", Some(&headers(&[("x-amz-checksum-crc32", &crc)]))),
-            Err(Mismatch::Trailer)
+            judge(&ChecksumClaim::NONE, b"x", Some(&headers(&[("x-amz-checksum-crc32", &crc)]))),
+            Err(ChecksumMismatch::Trailer)
         );
     }
 
     #[test]
     fn nonsense_is_refused() {
-        let refused = |pairs: &[(&'static str, &str)]| Claim::of_headers(&headers(pairs)).unwrap_err();
-        assert_eq!(refused(&[("content-md5", "short")]), BadClaim::Md5);
-        assert_eq!(refused(&[("x-amz-checksum-crc32", "no")]), BadClaim::Value(CRC));
+        let refused = |pairs: &[(&'static str, &str)]| ChecksumClaim::of_headers(&headers(pairs)).unwrap_err();
+        assert_eq!(refused(&[("content-md5", "short")]), ChecksumClaimError::Md5);
+        assert_eq!(refused(&[("x-amz-checksum-crc32", "no")]), ChecksumClaimError::Value(CRC));
         assert_eq!(
             refused(&[("x-amz-checksum-crc32", "AAAAAA=="), ("x-amz-checksum-crc32c", "AAAAAA==")]),
-            BadClaim::Several
+            ChecksumClaimError::Several
         );
         assert_eq!(
             refused(&[("x-amz-checksum-crc32", "AAAAAA=="), ("x-amz-trailer", "x-amz-checksum-crc32")]),
-            BadClaim::Several
+            ChecksumClaimError::Several
         );
-        assert_eq!(refused(&[("x-amz-trailer", "x-other")]), BadClaim::Trailer);
-        assert_eq!(refused(&[("x-amz-sdk-checksum-algorithm", "CRC32")]), BadClaim::NoChecksum);
+        assert_eq!(refused(&[("x-amz-trailer", "x-other")]), ChecksumClaimError::Trailer);
+        assert_eq!(refused(&[("x-amz-sdk-checksum-algorithm", "CRC32")]), ChecksumClaimError::NoChecksum);
         assert_eq!(
             refused(&[("x-amz-sdk-checksum-algorithm", "CRC32C"), ("x-amz-checksum-crc32", "AAAAAA==")]),
-            BadClaim::Algorithm
+            ChecksumClaimError::Algorithm
         );
     }
 }

@@ -99,7 +99,7 @@ pub fn full(algorithm: ChecksumAlgorithm, bytes: &[u8]) -> Checksum {
 }
 
 /// One checksum being computed.
-pub enum Hasher {
+pub enum ChecksumHasher {
     #[doc(hidden)]
     Crc32(Crc32),
     #[doc(hidden)]
@@ -122,7 +122,7 @@ pub enum Hasher {
     XxHash128(Box<XxHash128>),
 }
 
-impl Hasher {
+impl ChecksumHasher {
     /// Of no bytes yet.
     pub fn new(algorithm: ChecksumAlgorithm) -> Self {
         match algorithm {
@@ -174,7 +174,7 @@ impl Hasher {
 
 /// The value of `bytes`.
 pub fn of(algorithm: ChecksumAlgorithm, bytes: &[u8]) -> Vec<u8> {
-    let mut hasher = Hasher::new(algorithm);
+    let mut hasher = ChecksumHasher::new(algorithm);
     hasher.update(bytes);
     hasher.finish()
 }
@@ -222,7 +222,7 @@ mod tests {
         /// The assembly against plain Rust, however the bytes come.
         #[test]
         fn md5_is_md5_in_whatever_pieces(pieces in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 0..8)) {
-            let mut hasher = Hasher::new(ChecksumAlgorithm::Md5);
+            let mut hasher = ChecksumHasher::new(ChecksumAlgorithm::Md5);
             pieces.iter().for_each(|piece| hasher.update(piece));
             prop_assert_eq!(hasher.finish(), md5::Md5::digest(pieces.concat()).to_vec());
         }

@@ -10,9 +10,9 @@ use s3s::StdError;
 use s3s_multipart::{Boundary, Error, FinalPartDataStream, Multipart, parse_content_disposition};
 
 use super::{bad, invalid, malformed};
-use crate::call::Fields;
+use crate::call::FormFields;
 use crate::guard::head;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// Bytes of all fields together, and of all their heads. Amazon's limit is 20 KB; tokens of sessions are long.
 pub const FIELDS_MAX: usize = 256 << 10;
@@ -24,13 +24,13 @@ pub const PARTS_MAX: usize = 100;
 const AROUND_LAST_BOUNDARY: u64 = 8;
 
 /// The body that a form is read from.
-pub type Source = Pin<Box<dyn Stream<Item = Result<Bytes, Error>> + Send + Sync>>;
+pub type FormBody = Pin<Box<dyn Stream<Item = Result<Bytes, Error>> + Send + Sync>>;
 
 /// A file's bytes.
-pub type FileStream = FinalPartDataStream<Source>;
+pub type FileStream = FinalPartDataStream<FormBody>;
 
 /// A form's file.
-pub struct File {
+pub struct FormFile {
     /// Its bytes; an error where the form does not end behind it.
     pub stream: FileStream,
     /// How many there are, as the request's length has it.
@@ -38,14 +38,15 @@ pub struct File {
 }
 
 /// Reads a form up to its file.
-pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(Fields, File), Refusal> {
+pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFile), GuardRefusal> {
     let kind = parts.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let boundary = kind.and_then(boundary).ok_or_else(malformed)?;
     let boundary = Boundary::new(boundary.as_bytes()).map_err(|_| malformed())?;
     let length = head::length(&parts.headers).ok_or_else(malformed)?;
-    let source: Source = Box::pin(body.map(|piece: Result<Bytes, StdError>| piece.map_err(Error::stream_read_failed)));
+    let source: FormBody =
+        Box::pin(body.map(|piece: Result<Bytes, StdError>| piece.map_err(Error::stream_read_failed)));
     let mut parser = Multipart::new(source, &boundary, FIELD_MAX);
-    let mut fields = Fields::default();
+    let mut fields = FormFields::default();
     let (mut size, mut count) = (0, 0);
     while let Some(mut part) = parser.next_part().await.map_err(broken)? {
         count += 1;
@@ -68,7 +69,7 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(Fields, File), Refu
             let len = length.checked_sub(stream.multipart_consumed()).and_then(|rest| rest.checked_sub(behind));
             let len = len.ok_or_else(malformed)?;
             name_file(&mut fields, &file_name.unwrap_or_default());
-            return Ok((fields, File { stream, len }));
+            return Ok((fields, FormFile { stream, len }));
         }
         let mut value = Vec::new();
         while let Some(piece) = part.next_data().await.map_err(broken)? {
@@ -84,7 +85,7 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(Fields, File), Refu
 }
 
 /// The key may name the file, wherever it wants to: before the policy sees it.
-fn name_file(fields: &mut Fields, file_name: &str) {
+fn name_file(fields: &mut FormFields, file_name: &str) {
     if let Some(key) = fields.get_mut("key").filter(|key| key.contains("${filename}")) {
         // Browsers once sent whole paths.
         let last = file_name.rsplit(['/', '\\']).next().unwrap_or(file_name);
@@ -92,7 +93,7 @@ fn name_file(fields: &mut Fields, file_name: &str) {
     }
 }
 
-fn text(bytes: &[u8]) -> Result<String, Refusal> {
+fn text(bytes: &[u8]) -> Result<String, GuardRefusal> {
     std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| malformed())
 }
 
@@ -106,17 +107,17 @@ fn boundary(kind: &str) -> Option<&str> {
     Some(value).filter(|value| !value.is_empty())
 }
 
-fn too_large() -> Refusal {
+fn too_large() -> GuardRefusal {
     bad("MaxPostPreDataLengthExceededError", "Your POST request fields preceding the upload file were too large.")
 }
 
-fn broken(error: Error) -> Refusal {
+fn broken(error: Error) -> GuardRefusal {
     match error {
-        Error::StreamReadFailed(_) => Refusal::new(
+        Error::StreamReadFailed(_) => GuardRefusal::new(
             http::StatusCode::BAD_REQUEST,
             "IncompleteBody",
             "You did not provide the number of bytes specified by the Content-Length HTTP header.",
-            Cause::BrokenBody,
+            RefusalCause::BrokenBody,
         ),
         Error::HeaderSizeExceeded { .. } => too_large(),
         _ => malformed(),
@@ -137,13 +138,13 @@ mod tests {
 
     #[test]
     fn names_are_lower_case_and_twice_is_a_list() {
-        let fields = Fields::from([("Key", "a"), ("KEY", "b"), ("x-amz-meta-A", "1")]);
+        let fields = FormFields::from([("Key", "a"), ("KEY", "b"), ("x-amz-meta-A", "1")]);
         assert_eq!(fields.iter().collect::<Vec<_>>(), [("key", "a,b"), ("x-amz-meta-a", "1")]);
     }
 
     #[test]
     fn a_key_may_name_the_file() {
-        let mut fields = Fields::from([("key", "up/${filename}/${filename}")]);
+        let mut fields = FormFields::from([("key", "up/${filename}/${filename}")]);
         name_file(&mut fields, "C:\\docs\\one.txt");
         assert_eq!(fields.get("key"), Some("up/one.txt/one.txt"));
     }

@@ -20,25 +20,25 @@ use s3s::S3Error;
 
 use crate::auth::Keyring;
 use crate::call::Call;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// Why a form goes no further.
 #[derive(Debug)]
-pub enum Rejected {
+pub enum FormRejection {
     /// What is wrong with it.
-    Refused(Refusal),
+    Refused(GuardRefusal),
     /// What is wrong with its key.
     Key(S3Error),
 }
 
-impl From<Refusal> for Rejected {
-    fn from(refusal: Refusal) -> Self {
+impl From<GuardRefusal> for FormRejection {
+    fn from(refusal: GuardRefusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
 /// What judging a form takes.
-pub struct Judge {
+pub struct FormValidator {
     /// Whose keys there are.
     pub keyring: Arc<Keyring>,
     /// What time it is.
@@ -49,7 +49,7 @@ pub struct Judge {
     pub region: String,
 }
 
-impl Judge {
+impl FormValidator {
     /// Reads and judges the form of a request to `bucket`; on success its head and the returned body are those of the
     /// plain form.
     pub async fn admit(
@@ -58,14 +58,14 @@ impl Judge {
         bucket: &str,
         parts: &mut Parts,
         body: s3s::Body,
-    ) -> Result<s3s::Body, Rejected> {
+    ) -> Result<s3s::Body, FormRejection> {
         let (fields, file) = fields::read(parts, body).await?;
         let now_ms = self.clock.unix_millis();
         if let Some(signed) = signature::signed(&fields)? {
             call.identify(signed.check(self, now_ms).await?);
-            policy::Policy::parse(signed.policy)?.judge(&fields, bucket, file.len, now_ms)?;
+            policy::PostPolicy::parse(signed.policy)?.judge(&fields, bucket, file.len, now_ms)?;
         }
-        let plain = plain::Plain::of(&fields, file.len, self.random.as_ref())?;
+        let plain = plain::NormalizedForm::of(&fields, file.len, self.random.as_ref())?;
         let text = |text: String| HeaderValue::try_from(text).map_err(|_| malformed());
         parts.headers.insert(header::CONTENT_TYPE, text(plain.content_type())?);
         parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(plain.length()));
@@ -82,26 +82,26 @@ impl Judge {
     }
 }
 
-fn bad(code: &'static str, message: &'static str) -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, code, message, Cause::Form)
+fn bad(code: &'static str, message: &'static str) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Form)
 }
 
 /// 400 `MalformedPOSTRequest`
-fn malformed() -> Refusal {
+fn malformed() -> GuardRefusal {
     bad("MalformedPOSTRequest", "The body of your POST request is not well-formed multipart/form-data.")
 }
 
 /// 400 `InvalidArgument`: a field that has to be there is not.
-fn missing(field: &'static str) -> Refusal {
+fn missing(field: &'static str) -> GuardRefusal {
     let message = format!(
         "Bucket POST must contain a field named '{field}'.  If it is specified, please check the order of the fields."
     );
-    Refusal::invalid_argument(message, Cause::Form).with("ArgumentName", field).with("ArgumentValue", "")
+    GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", field).with("ArgumentValue", "")
 }
 
 /// 400 `InvalidArgument`: a field's value makes no sense.
-fn invalid(field: &'static str, value: &str, message: &'static str) -> Refusal {
-    Refusal::invalid_argument(message, Cause::Form).with("ArgumentName", field).with("ArgumentValue", value)
+fn invalid(field: &'static str, value: &str, message: &'static str) -> GuardRefusal {
+    GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", field).with("ArgumentValue", value)
 }
 
 #[cfg(test)]

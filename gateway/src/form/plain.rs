@@ -14,9 +14,9 @@ use url::Url;
 
 use super::fields::FileStream;
 use super::{bad, missing};
-use crate::call::Fields;
+use crate::call::FormFields;
 use crate::guard::headers;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 use crate::xml;
 
@@ -34,19 +34,19 @@ const KNOWN: [&str; 10] = [
     "key",
 ];
 /// Fields that s3s must not see: the signature has been checked, the token been taken.
-const SPENT: [&str; 5] =
+const CONSUMED_FIELDS: [&str; 5] =
     ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token", "x-amz-signature"];
 
 /// A form that is all fields and has its file still to come.
-pub struct Plain {
+pub struct NormalizedForm {
     boundary: String,
     head: String,
     file: u64,
 }
 
-impl Plain {
+impl NormalizedForm {
     /// The form of an object with these fields and so many bytes.
-    pub fn of(fields: &Fields, file: u64, random: &dyn Random) -> Result<Self, Refusal> {
+    pub fn of(fields: &FormFields, file: u64, random: &dyn Random) -> Result<Self, GuardRefusal> {
         let mut plain = Self { boundary: format!("{:032x}", random.next_u128()), head: String::new(), file };
         if fields.get("key").is_none() {
             return Err(missing("key"));
@@ -54,7 +54,7 @@ impl Plain {
         for (name, value) in fields.iter() {
             let replaced = name == "x-amz-acl" && fields.get("acl").is_some()
                 || name == "x-amz-tagging" && fields.get("tagging").is_some();
-            if SPENT.contains(&name) {
+            if CONSUMED_FIELDS.contains(&name) {
                 continue;
             }
             headers::known(name)?;
@@ -117,12 +117,12 @@ impl Plain {
 }
 
 /// Makes sure that what is kept as a header can be answered as one. Metadata are encoded then.
-fn is_header(name: &str, value: &str) -> Result<(), Refusal> {
+fn is_header(name: &str, value: &str) -> Result<(), GuardRefusal> {
     if name == "key" || name.starts_with("x-amz-meta-") || HeaderValue::from_str(value).is_ok() {
         return Ok(());
     }
-    let message = format!("The field {name} has characters that no header can have.");
-    Err(Refusal::invalid_argument(message, Cause::Form).with("ArgumentName", name))
+    let message = format!("The field {name} contains characters that are not valid in an HTTP header.");
+    Err(GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", name))
 }
 
 /// Whether a browser can be sent there.
@@ -132,7 +132,7 @@ fn leads_somewhere(text: &str) -> bool {
 }
 
 /// The document of a field `tagging` as the header `x-amz-tagging` says it.
-fn header_of(document: &str) -> Result<String, Refusal> {
+fn header_of(document: &str) -> Result<String, GuardRefusal> {
     let malformed = || bad("MalformedXML", xml::MALFORMED);
     let document = xml::plain(Operation::PutObjectTagging, document.trim().as_bytes())?;
     let tagging = Tagging::deserialize(&mut Deserializer::new(document.as_bytes())).map_err(|_| malformed())?;
@@ -141,5 +141,5 @@ fn header_of(document: &str) -> Result<String, Refusal> {
         let key = key.as_deref().ok_or_else(malformed)?;
         Ok(format!("{}={}", encode(key), encode(value.as_deref().unwrap_or_default())))
     };
-    Ok(tagging.tag_set.iter().map(pair).collect::<Result<Vec<_>, Refusal>>()?.join("&"))
+    Ok(tagging.tag_set.iter().map(pair).collect::<Result<Vec<_>, GuardRefusal>>()?.join("&"))
 }

@@ -8,15 +8,15 @@ use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::call::Fields;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::call::FormFields;
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// Conditions of one policy.
 const CONDITIONS_MAX: usize = 1000;
 
 /// One condition; field names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Condition {
+enum PostCondition {
     /// A field is this.
     Eq { field: String, value: String },
     /// A field begins so.
@@ -27,15 +27,15 @@ enum Condition {
 
 /// A policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Policy {
+pub struct PostPolicy {
     /// Unix milliseconds.
     until_ms: i128,
-    conditions: Vec<Condition>,
+    conditions: Vec<PostCondition>,
 }
 
-impl Policy {
+impl PostPolicy {
     /// From the form's field.
-    pub fn parse(text: &str) -> Result<Self, Refusal> {
+    pub fn parse(text: &str) -> Result<Self, GuardRefusal> {
         let bytes = STANDARD.decode(text).map_err(|_| invalid("Invalid Base64."))?;
         let value: Value = serde_json::from_slice(&bytes).map_err(|_| invalid("Invalid JSON."))?;
         let members = value.as_object().ok_or_else(|| invalid("Invalid JSON."))?;
@@ -50,14 +50,14 @@ impl Policy {
         let conditions = members.get("conditions").ok_or_else(|| invalid("Policy missing conditions."))?;
         let conditions = conditions.as_array().ok_or_else(|| invalid("Invalid 'conditions' value: must be a List."))?;
         if conditions.len() > CONDITIONS_MAX {
-            return Err(invalid(format!("More than {CONDITIONS_MAX} conditions.")));
+            return Err(invalid(format!("The policy must not have more than {CONDITIONS_MAX} conditions.")));
         }
-        let conditions = conditions.iter().map(Condition::parse).collect::<Result<_, _>>()?;
+        let conditions = conditions.iter().map(PostCondition::parse).collect::<Result<_, _>>()?;
         Ok(Self { until_ms: parsed.unix_timestamp_nanos() / 1_000_000, conditions })
     }
 
     /// Whether a form for `bucket` with `file` bytes may be taken now.
-    pub fn judge(&self, fields: &Fields, bucket: &str, file: u64, now_ms: u64) -> Result<(), Refusal> {
+    pub fn judge(&self, fields: &FormFields, bucket: &str, file: u64, now_ms: u64) -> Result<(), GuardRefusal> {
         if self.until_ms <= i128::from(now_ms) {
             return Err(violated("Policy expired."));
         }
@@ -74,20 +74,20 @@ impl Policy {
         };
         for condition in &self.conditions {
             let met = match condition {
-                Condition::Eq { field, value } => said(field) == value,
-                Condition::StartsWith { field, value } if field == "content-type" => {
+                PostCondition::Eq { field, value } => said(field) == value,
+                PostCondition::StartsWith { field, value } if field == "content-type" => {
                     said(field).split(',').all(|one| one.trim_start().starts_with(value.as_str()))
                 }
-                Condition::StartsWith { field, value } => said(field).starts_with(value.as_str()),
-                Condition::Length { least, .. } if file < *least => {
+                PostCondition::StartsWith { field, value } => said(field).starts_with(value.as_str()),
+                PostCondition::Length { least, .. } if file < *least => {
                     let message = "Your proposed upload is smaller than the minimum allowed size";
                     return Err(of_size("EntityTooSmall", message, file).with("MinSizeAllowed", least.to_string()));
                 }
-                Condition::Length { most, .. } if file > *most => {
+                PostCondition::Length { most, .. } if file > *most => {
                     let message = "Your proposed upload exceeds the maximum allowed size";
                     return Err(of_size("EntityTooLarge", message, file).with("MaxSizeAllowed", most.to_string()));
                 }
-                Condition::Length { .. } => true,
+                PostCondition::Length { .. } => true,
             };
             if !met {
                 return Err(violated(format!("Policy Condition failed: {condition}")));
@@ -97,7 +97,7 @@ impl Policy {
     }
 }
 
-impl Condition {
+impl PostCondition {
     /// The field that it is about.
     fn field(&self) -> Option<&str> {
         match self {
@@ -106,7 +106,7 @@ impl Condition {
         }
     }
 
-    fn parse(value: &Value) -> Result<Self, Refusal> {
+    fn parse(value: &Value) -> Result<Self, GuardRefusal> {
         match value {
             Value::Object(members) => Self::simple(members),
             Value::Array(items) => Self::listed(items),
@@ -114,7 +114,7 @@ impl Condition {
         }
     }
 
-    fn simple(members: &Map<String, Value>) -> Result<Self, Refusal> {
+    fn simple(members: &Map<String, Value>) -> Result<Self, GuardRefusal> {
         let only = members.iter().next().filter(|_| members.len() == 1);
         let message = "Invalid Simple-Condition: Simple-Conditions must have exactly one property specified.";
         let (name, value) = only.ok_or_else(|| invalid(message))?;
@@ -122,18 +122,18 @@ impl Condition {
         Ok(Self::Eq { field: name.to_ascii_lowercase(), value: value.to_owned() })
     }
 
-    fn listed(items: &[Value]) -> Result<Self, Refusal> {
+    fn listed(items: &[Value]) -> Result<Self, GuardRefusal> {
         let [operator, first, second] = items else {
-            return Err(invalid("Invalid Condition: there must be three elements."));
+            return Err(invalid("Invalid Condition: a condition must have exactly three elements."));
         };
         let operator = operator.as_str().unwrap_or_default().to_ascii_lowercase();
         if operator == "content-length-range" {
-            let message = "Invalid content-length-range: both bounds must be numbers, the first not above the second.";
+            let message = "Invalid content-length-range: the limits must be numbers, with the minimum first.";
             let number = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok());
             let bounds = number(first).zip(number(second)).filter(|(least, most)| least <= most);
             return bounds.map(|(least, most)| Self::Length { least, most }).ok_or_else(|| invalid(message));
         }
-        let message = "Invalid Condition: the second element must be a field's name after a dollar sign.";
+        let message = "Invalid Condition: the second element must be a field name that starts with a dollar sign.";
         let field = first.as_str().and_then(|name| name.strip_prefix('$')).ok_or_else(|| invalid(message))?;
         let field = field.to_ascii_lowercase();
         let value = second.as_str().ok_or_else(|| invalid("Invalid Condition: the third element must be a string."))?;
@@ -146,7 +146,7 @@ impl Condition {
     }
 }
 
-impl std::fmt::Display for Condition {
+impl std::fmt::Display for PostCondition {
     /// As a list of a policy.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (operator, field, value) = match self {
@@ -160,18 +160,18 @@ impl std::fmt::Display for Condition {
 }
 
 /// 400 `InvalidPolicyDocument`: it is no policy.
-fn invalid(what: impl AsRef<str>) -> Refusal {
+fn invalid(what: impl AsRef<str>) -> GuardRefusal {
     let message = format!("Invalid Policy: {}", what.as_ref());
-    Refusal::new(StatusCode::BAD_REQUEST, "InvalidPolicyDocument", message, Cause::Form)
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "InvalidPolicyDocument", message, RefusalCause::Form)
 }
 
 /// 403 `AccessDenied`: the form is not what its policy allows.
-fn violated(what: impl AsRef<str>) -> Refusal {
-    Refusal::access_denied(format!("Invalid according to Policy: {}", what.as_ref()), Cause::Form)
+fn violated(what: impl AsRef<str>) -> GuardRefusal {
+    GuardRefusal::access_denied(format!("Invalid according to Policy: {}", what.as_ref()), RefusalCause::Form)
 }
 
-fn of_size(code: &'static str, message: &'static str, file: u64) -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, code, message, Cause::Form).with("ProposedSize", file.to_string())
+fn of_size(code: &'static str, message: &'static str, file: u64) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Form).with("ProposedSize", file.to_string())
 }
 
 #[cfg(test)]
@@ -180,20 +180,20 @@ mod tests {
 
     const NOW: u64 = 1_700_000_000_000;
 
-    fn policy(conditions: &str) -> Result<Policy, Refusal> {
+    fn policy(conditions: &str) -> Result<PostPolicy, GuardRefusal> {
         let text = format!(r#"{{"expiration":"2999-01-01T00:00:00.000Z","conditions":{conditions}}}"#);
-        Policy::parse(&STANDARD.encode(text))
+        PostPolicy::parse(&STANDARD.encode(text))
     }
 
-    fn judged(conditions: &str, fields: &Fields, file: u64) -> Option<(&'static str, String)> {
+    fn judged(conditions: &str, fields: &FormFields, file: u64) -> Option<(&'static str, String)> {
         let judged = policy(conditions).unwrap().judge(fields, "b", file, NOW);
         judged.err().map(|refusal| (refusal.code, refusal.message.into_owned()))
     }
 
     #[test]
     fn what_is_no_policy_is_said_to_be_none_and_why() {
-        let of = |text: &str| Policy::parse(&STANDARD.encode(text)).unwrap_err().message.into_owned();
-        assert_eq!(Policy::parse("!!").unwrap_err().message, "Invalid Policy: Invalid Base64.");
+        let of = |text: &str| PostPolicy::parse(&STANDARD.encode(text)).unwrap_err().message.into_owned();
+        assert_eq!(PostPolicy::parse("!!").unwrap_err().message, "Invalid Policy: Invalid Base64.");
         assert_eq!(of("hello"), "Invalid Policy: Invalid JSON.");
         assert_eq!(of("[]"), "Invalid Policy: Invalid JSON.");
         assert_eq!(of(r#"{"conditions":[]}"#), "Invalid Policy: Policy missing expiration.");
@@ -225,28 +225,29 @@ mod tests {
 
     #[test]
     fn every_field_is_spoken_of_and_every_condition_met() {
-        let fields = Fields::from([("Key", "up/one"), ("Content-Type", "image/png, image/gif"), ("x-ignore-me", "1")]);
+        let fields =
+            FormFields::from([("Key", "up/one"), ("Content-Type", "image/png, image/gif"), ("x-ignore-me", "1")]);
         let all = r#"[{"bucket":"b"},["Starts-With","$kEy","up/"],["starts-with","$Content-Type","image/"],["content-length-range","1",5]]"#;
         assert_eq!(judged(all, &fields, 5), None);
         assert_eq!(judged(all, &fields, 6).unwrap().0, "EntityTooLarge");
         assert_eq!(judged(all, &fields, 0).unwrap().0, "EntityTooSmall");
-        let denied = |conditions: &str, fields: &Fields| judged(conditions, fields, 1).unwrap();
+        let denied = |conditions: &str, fields: &FormFields| judged(conditions, fields, 1).unwrap();
         let failed = |what: &str| ("AccessDenied", format!("Invalid according to Policy: {what}"));
         assert_eq!(denied(r#"[["starts-with","$key",""]]"#, &fields), failed("Extra input fields: content-type"));
         let no_type = r#"[["starts-with","$key",""],["starts-with","$content-type","image/p"]]"#;
         let expected = failed(r#"Policy Condition failed: ["starts-with", "$content-type", "image/p"]"#);
         assert_eq!(denied(no_type, &fields), expected);
-        let key = Fields::from([("key", "a"), ("bucket", "c")]);
+        let key = FormFields::from([("key", "a"), ("bucket", "c")]);
         let bucket = r#"[{"key":"a"},{"bucket":"b"}]"#;
         assert_eq!(denied(bucket, &key), failed(r#"Policy Condition failed: ["eq", "$bucket", "b"]"#));
-        assert_eq!(denied(r#"[{"key":"a"},{"bucket":"c"}]"#, &Fields::from([("key", "a")])).0, "AccessDenied");
+        assert_eq!(denied(r#"[{"key":"a"},{"bucket":"c"}]"#, &FormFields::from([("key", "a")])).0, "AccessDenied");
     }
 
     #[test]
     fn it_ends_when_it_says() {
         let text = STANDARD.encode(r#"{"expiration":"2023-11-14T22:13:20.000Z","conditions":[]}"#);
-        let policy = Policy::parse(&text).unwrap();
-        let empty = Fields::default();
+        let policy = PostPolicy::parse(&text).unwrap();
+        let empty = FormFields::default();
         assert_eq!(
             policy.judge(&empty, "b", 0, NOW).unwrap_err().message,
             "Invalid according to Policy: Policy expired."

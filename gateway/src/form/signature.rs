@@ -7,12 +7,12 @@ use s3s::auth::S3Auth;
 use s3s_sigv4::{AmzDate, CredentialV4};
 use sha2::Sha256;
 
-use super::{Judge, Rejected, invalid, missing};
-use crate::auth::Provider;
-use crate::call::{Fields, Who};
+use super::{FormRejection, FormValidator, invalid, missing};
+use crate::auth::SecretProvider;
+use crate::call::{CallerIdentity, FormFields};
 use crate::guard::credentials;
 use crate::guard::error_xml::iso_8601;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// A form is signed once and used for as long as its policy says, but no longer than a signing key is good.
@@ -21,7 +21,7 @@ const OLDEST_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const AHEAD_MS: u64 = 15 * 60 * 1000;
 
 /// What a form is signed with.
-pub struct Signed<'a> {
+pub struct FormSignature<'a> {
     /// The policy as it was sent.
     pub policy: &'a str,
     signature: &'a str,
@@ -31,12 +31,12 @@ pub struct Signed<'a> {
 }
 
 /// What a form is signed with; `None`: with nothing.
-pub fn signed(fields: &Fields) -> Result<Option<Signed<'_>>, Refusal> {
+pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRefusal> {
     let token = fields.get("x-amz-security-token");
     let Some(signature) = fields.get("x-amz-signature") else {
         if fields.get("signature").is_some() || fields.get("awsaccesskeyid").is_some() {
-            let Refusal { message, .. } = credentials::unsupported_version();
-            return Err(Refusal::access_denied(message, Cause::Credentials));
+            let GuardRefusal { message, .. } = credentials::unsupported_version();
+            return Err(GuardRefusal::access_denied(message, RefusalCause::Credentials));
         }
         if fields.get("policy").is_some() || fields.get("x-amz-credential").is_some() {
             return Err(missing("X-Amz-Signature"));
@@ -53,39 +53,47 @@ pub fn signed(fields: &Fields) -> Result<Option<Signed<'_>>, Refusal> {
     }
     let message = "X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\"";
     let parsed = AmzDate::parse(date).map_err(|_| invalid("X-Amz-Date", date, message))?;
-    let message = "Error parsing the X-Amz-Credential parameter; it is ACCESS-KEY/DATE/REGION/s3/aws4_request";
+    let message = "Error parsing the X-Amz-Credential parameter; expecting ACCESS-KEY/DATE/REGION/s3/aws4_request";
     let credential = CredentialV4::parse(credential).map_err(|_| invalid("X-Amz-Credential", credential, message))?;
-    Ok(Some(Signed { policy, signature, credential, date: parsed, token }))
+    Ok(Some(FormSignature { policy, signature, credential, date: parsed, token }))
 }
 
-impl Signed<'_> {
+impl FormSignature<'_> {
     /// Who signed it.
-    pub async fn check(&self, judge: &Judge, now_ms: u64) -> Result<Who, Rejected> {
+    pub async fn check(&self, judge: &FormValidator, now_ms: u64) -> Result<CallerIdentity, FormRejection> {
         self.scope(&judge.region)?;
         self.age(now_ms)?;
         let CredentialV4 { access_key_id, aws_region, aws_service, .. } = self.credential;
-        let secret = Provider(judge.keyring.clone()).get_secret_key(access_key_id).await.map_err(Rejected::Key)?;
+        let secret =
+            SecretProvider(judge.keyring.clone()).get_secret_key(access_key_id).await.map_err(FormRejection::Key)?;
         let key = s3s_sigv4::derive_signing_key(secret.expose(), &self.date, aws_region, aws_service);
-        let mut mac = Hmac::<Sha256>::new_from_slice(&key).expect("a key of any length will do");
+        let mut mac = Hmac::<Sha256>::new_from_slice(&key).expect("HMAC accepts keys of any length");
         mac.update(self.policy.as_bytes());
         // Compared in constant time.
         let good = hex::decode(self.signature).is_ok_and(|signature| mac.verify_slice(&signature).is_ok());
         if !good {
             return Err(self.mismatch().into());
         }
-        judge.keyring.identify(access_key_id, self.token).await.map_err(Rejected::Key)
+        judge.keyring.identify(access_key_id, self.token).await.map_err(FormRejection::Key)
     }
 
     /// The day, the region and the service that the key was derived for.
-    fn scope(&self, region: &str) -> Result<(), Refusal> {
+    fn scope(&self, region: &str) -> Result<(), GuardRefusal> {
         let wrong = |message: String| {
-            Refusal::new(StatusCode::BAD_REQUEST, "AuthorizationHeaderMalformed", message, Cause::Credentials)
-                .with("Region", region)
+            GuardRefusal::new(
+                StatusCode::BAD_REQUEST,
+                "AuthorizationHeaderMalformed",
+                message,
+                RefusalCause::Credentials,
+            )
+            .with("Region", region)
         };
         let found = &self.credential;
         if found.aws_service != "s3" {
-            let message =
-                format!("The credential is malformed; incorrect service \"{}\". This is S3.", found.aws_service);
+            let message = format!(
+                "The credential is malformed; incorrect service \"{}\". This endpoint belongs to \"s3\".",
+                found.aws_service
+            );
             return Err(wrong(message));
         }
         if found.aws_region != region {
@@ -100,26 +108,34 @@ impl Signed<'_> {
         Ok(())
     }
 
-    fn age(&self, now_ms: u64) -> Result<(), Refusal> {
+    fn age(&self, now_ms: u64) -> Result<(), GuardRefusal> {
         let at = self.date.to_time().map_or(0, |time| u64::try_from(time.as_millisecond()).unwrap_or(0));
         if at > now_ms.saturating_add(AHEAD_MS) {
             let message = "The difference between the request time and the current time is too large.";
-            return Err(Refusal::new(StatusCode::FORBIDDEN, "RequestTimeTooSkewed", message, Cause::Credentials)
-                .with("RequestTime", self.date.fmt_iso8601().as_str())
-                .with("ServerTime", iso_8601(now_ms).unwrap_or_default())
-                .with("MaxAllowedSkewMilliseconds", AHEAD_MS.to_string()));
+            return Err(GuardRefusal::new(
+                StatusCode::FORBIDDEN,
+                "RequestTimeTooSkewed",
+                message,
+                RefusalCause::Credentials,
+            )
+            .with("RequestTime", self.date.fmt_iso8601().as_str())
+            .with("ServerTime", iso_8601(now_ms).unwrap_or_default())
+            .with("MaxAllowedSkewMilliseconds", AHEAD_MS.to_string()));
         }
         if now_ms.saturating_sub(at) > OLDEST_MS {
-            return Err(Refusal::access_denied("Invalid according to Policy: Policy expired.", Cause::Credentials));
+            return Err(GuardRefusal::access_denied(
+                "Invalid according to Policy: Policy expired.",
+                RefusalCause::Credentials,
+            ));
         }
         Ok(())
     }
 
     /// 403 `SignatureDoesNotMatch`, with what was to be signed.
-    fn mismatch(&self) -> Refusal {
+    fn mismatch(&self) -> GuardRefusal {
         let message = "The request signature we calculated does not match the signature you provided. Check your key and \
                        signing method.";
-        Refusal::new(StatusCode::FORBIDDEN, "SignatureDoesNotMatch", message, Cause::Credentials)
+        GuardRefusal::new(StatusCode::FORBIDDEN, "SignatureDoesNotMatch", message, RefusalCause::Credentials)
             .with("AWSAccessKeyId", self.credential.access_key_id)
             .with("StringToSign", self.policy)
             .with("SignatureProvided", self.signature)

@@ -3,9 +3,9 @@ use holdfast_wire::seam::Random;
 use http_body_util::BodyExt as _;
 
 use super::fields::read;
-use super::plain::Plain;
+use super::plain::NormalizedForm;
 use super::*;
-use crate::call::Fields;
+use crate::call::FormFields;
 
 struct Sevens;
 
@@ -53,11 +53,11 @@ async fn what_is_no_form_is_refused_as_what_it_is() {
 }
 
 /// The fields and the file of the form that s3s would get.
-async fn plain(fields: &[(&str, &str)], file: &str) -> Result<(Vec<(String, String)>, String), Refusal> {
+async fn plain(fields: &[(&str, &str)], file: &str) -> Result<(Vec<(String, String)>, String), GuardRefusal> {
     let body = form(fields, file);
     let (read_fields, found) = read(&head("edge", &body), s3s::Body::from(body.clone())).await?;
     assert_eq!(found.len, file.len() as u64);
-    let plain = Plain::of(&read_fields, found.len, &Sevens)?;
+    let plain = NormalizedForm::of(&read_fields, found.len, &Sevens)?;
     let (kind, len) = (plain.content_type(), plain.length());
     let bytes = plain.body(found.stream).collect().await.unwrap().to_bytes();
     assert_eq!(bytes.len() as u64, len, "the length that is declared");
@@ -120,10 +120,11 @@ async fn nothing_may_stand_behind_the_file() {
 
 #[test]
 fn half_a_signature_is_none() {
-    let code = |fields: Fields| signature::signed(&fields).map(|found| found.is_some()).map_err(|refusal| refusal.code);
-    assert_eq!(code(Fields::default()), Ok(false));
-    assert_eq!(code(Fields::from([("policy", "p")])), Err("InvalidArgument"));
-    assert_eq!(code(Fields::from([("x-amz-signature", "s")])), Err("InvalidArgument"));
-    assert_eq!(code(Fields::from([("AWSAccessKeyId", "a"), ("signature", "s")])), Err("AccessDenied"));
-    assert_eq!(code(Fields::from([("x-amz-security-token", "t")])), Err("InvalidToken"));
+    let code =
+        |fields: FormFields| signature::signed(&fields).map(|found| found.is_some()).map_err(|refusal| refusal.code);
+    assert_eq!(code(FormFields::default()), Ok(false));
+    assert_eq!(code(FormFields::from([("policy", "p")])), Err("InvalidArgument"));
+    assert_eq!(code(FormFields::from([("x-amz-signature", "s")])), Err("InvalidArgument"));
+    assert_eq!(code(FormFields::from([("AWSAccessKeyId", "a"), ("signature", "s")])), Err("AccessDenied"));
+    assert_eq!(code(FormFields::from([("x-amz-security-token", "t")])), Err("InvalidToken"));
 }

@@ -12,10 +12,10 @@ pub fn source(headers: &HeaderMap) -> Option<CopySource> {
 }
 
 /// Bucket, key and version of an object.
-pub type Named = (Box<str>, Box<str>, Option<Box<str>>);
+pub type SourceObject = (Box<str>, Box<str>, Option<Box<str>>);
 
 /// The same, where it is an object of a bucket.
-pub fn object(headers: &HeaderMap) -> Option<Named> {
+pub fn object(headers: &HeaderMap) -> Option<SourceObject> {
     match source(headers)? {
         CopySource::Bucket { bucket, key, version_id } => Some((bucket, key, version_id)),
         CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => None,

@@ -8,20 +8,20 @@
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use s3s::dto::{CORSConfiguration, CORSRule};
 
-use super::refusal::{Cause, Refusal};
-use crate::operation::Kind;
+use super::refusal::{GuardRefusal, RefusalCause};
+use crate::operation::PathKind;
 
 const VARY: HeaderValue =
     HeaderValue::from_static("Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
 
 /// What a request says of where it comes from.
-struct Asked<'a> {
+struct CorsRequest<'a> {
     origin: &'a str,
     method: &'a str,
     headers: Vec<String>,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> CorsRequest<'a> {
     /// `None`: no cross-origin request.
     fn new(headers: &'a HeaderMap, method: &'a str) -> Option<Self> {
         let origin = headers.get(header::ORIGIN)?.to_str().ok()?;
@@ -60,16 +60,16 @@ pub fn is_cross_origin(headers: &HeaderMap) -> bool {
 /// The answer to an `OPTIONS` request for a path of this kind in a bucket with these rules.
 pub fn preflight(
     headers: &HeaderMap,
-    kind: Kind,
+    kind: PathKind,
     rules: Option<&CORSConfiguration>,
-) -> Result<HeaderMap, Box<Refusal>> {
+) -> Result<HeaderMap, Box<GuardRefusal>> {
     let method = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD).and_then(|method| method.to_str().ok());
-    let Some((method, asked)) = method.and_then(|method| Some((method, Asked::new(headers, method)?))) else {
+    let Some((method, asked)) = method.and_then(|method| Some((method, CorsRequest::new(headers, method)?))) else {
         let message = "Insufficient information. Origin and Access-Control-Request-Method request headers needed.";
-        return Err(Box::new(Refusal::new(StatusCode::BAD_REQUEST, "BadRequest", message, Cause::Cors)));
+        return Err(Box::new(GuardRefusal::new(StatusCode::BAD_REQUEST, "BadRequest", message, RefusalCause::Cors)));
     };
     let refuse = |message| {
-        let refusal = Refusal::new(StatusCode::FORBIDDEN, "AccessForbidden", message, Cause::Cors);
+        let refusal = GuardRefusal::new(StatusCode::FORBIDDEN, "AccessForbidden", message, RefusalCause::Cors);
         Err(Box::new(refusal.with("Method", method).with("ResourceType", kind.name())))
     };
     let Some(rules) = rules else { return refuse("CORSResponse: CORS is not enabled for this bucket.") };
@@ -92,7 +92,7 @@ pub fn preflight(
 /// What the answer to an actual request gets besides.
 pub fn actual(headers: &HeaderMap, method: &str, rules: &CORSConfiguration) -> HeaderMap {
     let named = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD).and_then(|method| method.to_str().ok());
-    let Some(asked) = Asked::new(headers, named.unwrap_or(method)) else { return HeaderMap::new() };
+    let Some(asked) = CorsRequest::new(headers, named.unwrap_or(method)) else { return HeaderMap::new() };
     match asked.rule(rules) {
         Some((rule, origin)) => allowance(rule, origin),
         // A cache must not give this answer to an origin that is allowed.
@@ -155,7 +155,7 @@ mod tests {
     }
 
     fn asked(pairs: &[(&'static str, &'static str)]) -> Result<HeaderMap, (u16, &'static str)> {
-        preflight(&headers(pairs), Kind::Object, Some(&rules()))
+        preflight(&headers(pairs), PathKind::Object, Some(&rules()))
             .map_err(|refusal| (refusal.status.as_u16(), refusal.code))
     }
 
@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(named.unwrap_err(), (403, "AccessForbidden"));
         assert_eq!(asked(&[("origin", "https://a.example.com")]).unwrap_err(), (400, "BadRequest"));
         assert_eq!(asked(&[(METHOD, "GET")]).unwrap_err(), (400, "BadRequest"));
-        let none = preflight(&headers(&[("origin", "x"), (METHOD, "GET")]), Kind::Bucket, None).unwrap_err();
+        let none = preflight(&headers(&[("origin", "x"), (METHOD, "GET")]), PathKind::Bucket, None).unwrap_err();
         assert!(String::from_utf8_lossy(&none.xml("/", "1", "2")).contains("CORS is not enabled for this bucket"));
     }
 

@@ -8,8 +8,8 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
 use s3s_sigv4::CredentialV4;
 
-use super::query::{self, Pair};
-use super::refusal::{Cause, Refusal};
+use super::query::{self, QueryPair};
+use super::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 
 /// What the public halves of session keys begin with. No other key may.
@@ -17,7 +17,7 @@ pub const SESSION_PREFIX: &str = "ASIA";
 
 /// The credentials that a query carries.
 #[derive(Default)]
-struct InQuery {
+struct QueryCredentials {
     version_4: bool,
     version_2: bool,
     signature: bool,
@@ -28,7 +28,7 @@ struct InQuery {
     elsewhere: Option<String>,
 }
 
-impl InQuery {
+impl QueryCredentials {
     fn read(query: &str) -> Self {
         let mut found = Self::default();
         for pair in query::pairs(query) {
@@ -37,7 +37,7 @@ impl InQuery {
         found
     }
 
-    fn note(&mut self, pair: &Pair<'_>) {
+    fn note(&mut self, pair: &QueryPair<'_>) {
         match pair.name.as_ref() {
             "X-Amz-Credential" => {
                 (self.version_4, self.session_key) = (true, pair.value.starts_with(SESSION_PREFIX));
@@ -54,8 +54,8 @@ impl InQuery {
 }
 
 /// Checks the credentials' form. Anonymous requests pass: whether they may do anything is not decided here.
-pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Refusal> {
-    let in_query = InQuery::read(query);
+pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), GuardRefusal> {
+    let in_query = QueryCredentials::read(query);
     let in_header = parts.headers.get(header::AUTHORIZATION);
     if in_query.version_2 && in_header.is_none() {
         return Err(unsupported_version());
@@ -65,10 +65,10 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Ref
         return Err(invalid_token());
     }
     if in_header.is_some() && (in_query.version_4 || in_query.version_2 || operation == Operation::PostObject) {
-        return Err(Refusal::invalid_argument(
+        return Err(GuardRefusal::invalid_argument(
             "Only one auth mechanism allowed; only the X-Amz-Algorithm query parameter, Signature query string \
              parameter or the Authorization header should be specified",
-            Cause::Credentials,
+            RefusalCause::Credentials,
         )
         .with("ArgumentName", "Authorization"));
     }
@@ -79,9 +79,9 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Ref
 }
 
 /// 400 `InvalidToken`: a session token, wherever it stands.
-pub fn invalid_token() -> Refusal {
+pub fn invalid_token() -> GuardRefusal {
     let message = "The provided token is malformed or otherwise invalid.";
-    Refusal::new(StatusCode::BAD_REQUEST, "InvalidToken", message, Cause::Credentials)
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "InvalidToken", message, RefusalCause::Credentials)
 }
 
 fn names_session_key(value: &HeaderValue) -> bool {
@@ -89,12 +89,12 @@ fn names_session_key(value: &HeaderValue) -> bool {
     text.split_once("Credential=").is_some_and(|(_, rest)| rest.starts_with(SESSION_PREFIX))
 }
 
-fn presigned(found: &InQuery) -> Result<(), Refusal> {
+fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
     if !found.signature {
         let message = "Query-string authentication version 4 requires the X-Amz-Algorithm, X-Amz-Credential, \
                        X-Amz-Signature, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters.";
         let code = "AuthorizationQueryParametersError";
-        return Err(Refusal::new(StatusCode::BAD_REQUEST, code, message, Cause::Credentials));
+        return Err(GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Credentials));
     }
     if !found.signs_host {
         return Err(host_not_signed());
@@ -120,16 +120,16 @@ fn elsewhere(credential: &str) -> Option<String> {
 /// Characters of a service's name that are told back.
 const SERVICE_MAX: usize = 64;
 
-fn wrong_service(code: &'static str, what: &str, service: &str) -> Refusal {
+fn wrong_service(code: &'static str, what: &str, service: &str) -> GuardRefusal {
     let message = format!("{what}; incorrect service \"{service}\". This endpoint belongs to \"s3\".");
-    Refusal::new(StatusCode::BAD_REQUEST, code, message, Cause::Credentials)
+    GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Credentials)
 }
 
-fn authorization(value: &HeaderValue) -> Result<(), Refusal> {
+fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
     let text = String::from_utf8_lossy(value.as_bytes());
     let text = text.trim();
     if text.is_empty() {
-        return Err(Refusal::access_denied("Access Denied", Cause::Credentials));
+        return Err(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials));
     }
     if !text.starts_with("AWS4-") {
         let version_2 = text.strip_prefix("AWS ").is_some_and(|rest| rest.contains(':'));
@@ -157,22 +157,22 @@ fn covers_host(list: &str) -> bool {
     list.split(';').any(|name| name.trim().eq_ignore_ascii_case("host"))
 }
 
-fn host_not_signed() -> Refusal {
+fn host_not_signed() -> GuardRefusal {
     let message = "There were headers present in the request which were not signed";
-    Refusal::access_denied(message, Cause::Credentials).with("HeadersNotSigned", "host")
+    GuardRefusal::access_denied(message, RefusalCause::Credentials).with("HeadersNotSigned", "host")
 }
 
 /// 400 `InvalidRequest`: signed with version 2, which some clients still do unless they are told otherwise, and here they are.
-pub fn unsupported_version() -> Refusal {
+pub fn unsupported_version() -> GuardRefusal {
     let message = "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256: set signature_version \
                    to s3v4, in boto3 by Config(signature_version='s3v4'), in the AWS CLI by 'aws configure set \
                    default.s3.signature_version s3v4'.";
-    Refusal::invalid_request(message, Cause::Credentials)
+    GuardRefusal::invalid_request(message, RefusalCause::Credentials)
 }
 
-fn unsupported_type(text: &str) -> Refusal {
+fn unsupported_type(text: &str) -> GuardRefusal {
     let scheme = text.split(' ').next().unwrap_or_default();
-    Refusal::invalid_argument("Unsupported Authorization Type", Cause::Credentials)
+    GuardRefusal::invalid_argument("Unsupported Authorization Type", RefusalCause::Credentials)
         .with("ArgumentName", "Authorization")
         .with("ArgumentValue", scheme.chars().take(32).collect::<String>())
 }

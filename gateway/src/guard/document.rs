@@ -3,12 +3,12 @@
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 
-use super::refusal::{Cause, Refusal};
-use crate::checksum::claim::{BadClaim, Claim};
+use super::refusal::{GuardRefusal, RefusalCause};
+use crate::checksum::claim::{ChecksumClaim, ChecksumClaimError};
 use crate::operation::Operation;
 
 /// What `headers` say about a document; `None`: nothing, or the body is no document.
-pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<Claim>, Refusal> {
+pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<ChecksumClaim>, GuardRefusal> {
     // To s3s, and so to whoever stores a body, an empty header is none.
     if headers.get("content-md5").is_some_and(HeaderValue::is_empty) {
         return Err(invalid_digest());
@@ -19,43 +19,43 @@ pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<Claim>,
     let declared = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes);
     if declared.is_some_and(|declared| declared.starts_with(b"STREAMING-")) {
         // What stands in chunks is an object's content, to S3; a document's checksum could not be held to here.
-        return Err(Refusal::not_implemented(Cause::Head).with("Header", "x-amz-content-sha256"));
+        return Err(GuardRefusal::not_implemented(RefusalCause::Head).with("Header", "x-amz-content-sha256"));
     }
     let claim = match operation {
         // Its checksum headers speak of the object that comes to be.
         Operation::CompleteMultipartUpload => {
             let md5 = headers.get("content-md5").map(|value| value.to_str().unwrap_or_default());
-            Claim::new(md5, &[], &HeaderMap::new())
+            ChecksumClaim::new(md5, &[], &HeaderMap::new())
         }
-        _ => Claim::of_headers(headers),
+        _ => ChecksumClaim::of_headers(headers),
     };
     match claim {
-        Ok(Claim::NONE) => Ok(None),
+        Ok(ChecksumClaim::NONE) => Ok(None),
         Ok(claim) => Ok(Some(claim)),
-        Err(BadClaim::Md5) => Err(invalid_digest()),
-        Err(error) => Err(Refusal::invalid_request(error.to_string(), Cause::Head)),
+        Err(ChecksumClaimError::Md5) => Err(invalid_digest()),
+        Err(error) => Err(GuardRefusal::invalid_request(error.to_string(), RefusalCause::Head)),
     }
 }
 
 /// Holds a body that is empty to what `headers` declare: s3s reads none, and so neither compares its hash nor asks for
 /// the last chunk, which even an object without bytes has where chunks are signed.
-pub fn nothing(operation: Operation, headers: &HeaderMap) -> Result<(), Refusal> {
+pub fn nothing(operation: Operation, headers: &HeaderMap) -> Result<(), GuardRefusal> {
     const EMPTY: &[u8] = b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
     let Some(declared) = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes) else { return Ok(()) };
     if operation.streams() && declared.starts_with(b"STREAMING-AWS4-") {
-        let message = "The request's body came without its last chunk.";
-        return Err(Refusal::new(StatusCode::BAD_REQUEST, "IncompleteBody", message, Cause::BrokenBody));
+        let message = "The request body ended before its final chunk.";
+        return Err(GuardRefusal::new(StatusCode::BAD_REQUEST, "IncompleteBody", message, RefusalCause::BrokenBody));
     }
     let is_hash = declared.len() == EMPTY.len() && declared.iter().all(u8::is_ascii_hexdigit);
     if !is_hash || declared.eq_ignore_ascii_case(EMPTY) {
         return Ok(());
     }
     let message = "The provided 'x-amz-content-sha256' header does not match what was computed.";
-    Err(Refusal::new(StatusCode::BAD_REQUEST, "XAmzContentSHA256Mismatch", message, Cause::Head))
+    Err(GuardRefusal::new(StatusCode::BAD_REQUEST, "XAmzContentSHA256Mismatch", message, RefusalCause::Head))
 }
 
-fn invalid_digest() -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, "InvalidDigest", BadClaim::Md5.to_string(), Cause::Head)
+fn invalid_digest() -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "InvalidDigest", ChecksumClaimError::Md5.to_string(), RefusalCause::Head)
 }
 
 #[cfg(test)]

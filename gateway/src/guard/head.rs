@@ -3,7 +3,7 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header};
 
-use super::refusal::{Cause, Refusal};
+use super::refusal::{GuardRefusal, RefusalCause};
 use crate::limits::Limits;
 use crate::operation::Operation;
 
@@ -48,7 +48,7 @@ pub fn fold(headers: &mut HeaderMap) {
 }
 
 /// Checks size, repeated headers, host and framing.
-pub fn check(parts: &Parts, limits: &Limits) -> Result<(), Refusal> {
+pub fn check(parts: &Parts, limits: &Limits) -> Result<(), GuardRefusal> {
     size(parts, limits)?;
     let headers = &parts.headers;
     // As many names as values: nothing stands twice.
@@ -60,49 +60,49 @@ pub fn check(parts: &Parts, limits: &Limits) -> Result<(), Refusal> {
         }
     }
     if headers.contains_key(header::CONTENT_LENGTH) && headers.contains_key(header::TRANSFER_ENCODING) {
-        return Err(bad("Content-Length and Transfer-Encoding must not be given together"));
+        return Err(bad("Content-Length and Transfer-Encoding must not both be specified"));
     }
     if let Some(encoding) = headers.get(header::TRANSFER_ENCODING)
         && !encoding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked")
     {
-        return Err(Refusal::not_implemented(Cause::Head).with("Header", "Transfer-Encoding"));
+        return Err(GuardRefusal::not_implemented(RefusalCause::Head).with("Header", "Transfer-Encoding"));
     }
     if !parts.uri.path().starts_with('/') {
-        return Err(Refusal::new(
+        return Err(GuardRefusal::new(
             StatusCode::BAD_REQUEST,
             "InvalidURI",
             "Couldn't parse the specified URI.",
-            Cause::Head,
+            RefusalCause::Head,
         ));
     }
     named_once(parts)
 }
 
-fn size(parts: &Parts, limits: &Limits) -> Result<(), Refusal> {
+fn size(parts: &Parts, limits: &Limits) -> Result<(), GuardRefusal> {
     let uri = parts.uri.path_and_query().map_or(0, |path| path.as_str().len());
     if uri > limits.max_uri_bytes {
         let message = "The length of the request URI exceeds the limit.";
-        return Err(Refusal::new(StatusCode::URI_TOO_LONG, "RequestURITooLong", message, Cause::Head));
+        return Err(GuardRefusal::new(StatusCode::URI_TOO_LONG, "RequestURITooLong", message, RefusalCause::Head));
     }
     let lines = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4);
     if lines.sum::<usize>() > limits.max_header_bytes {
         let message = "Your request header section exceeds the maximum allowed size.";
         let too_large = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-        return Err(Refusal::new(too_large, "RequestHeaderSectionTooLarge", message, Cause::Head)
+        return Err(GuardRefusal::new(too_large, "RequestHeaderSectionTooLarge", message, RefusalCause::Head)
             .with("MaxSizeAllowed", limits.max_header_bytes.to_string()));
     }
     Ok(())
 }
 
 /// A request names its host, and an authority in its target names no other one.
-fn named_once(parts: &Parts) -> Result<(), Refusal> {
+fn named_once(parts: &Parts) -> Result<(), GuardRefusal> {
     let host = parts.headers.get(header::HOST);
     let authority = parts.uri.authority();
     match (host, authority) {
         (None, None) if parts.version != Version::HTTP_10 => Err(bad("missing header: host")),
         (None, Some(_)) if parts.version == Version::HTTP_11 => Err(bad("missing header: host")),
         (Some(host), Some(authority)) if !host.as_bytes().eq_ignore_ascii_case(authority.as_str().as_bytes()) => {
-            Err(bad("the request's target and its host header name different hosts"))
+            Err(bad("The request target and the Host header specify different hosts"))
         }
         (Some(host), _) if host.to_str().is_err() => Err(bad("invalid header: host")),
         _ => Ok(()),
@@ -148,13 +148,18 @@ pub fn length(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// 400 `MaxMessageLengthExceeded`: a document that is longer than any that S3 knows.
-pub fn document_too_large() -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, "MaxMessageLengthExceeded", "Your request was too big.", Cause::Head)
+pub fn document_too_large() -> GuardRefusal {
+    GuardRefusal::new(
+        StatusCode::BAD_REQUEST,
+        "MaxMessageLengthExceeded",
+        "Your request was too big.",
+        RefusalCause::Head,
+    )
 }
 
 /// Checks that a document is small, and that an upload's length is told where it must be. A form upload without one would be gathered in memory
 /// before anybody asked who sent it.
-pub fn check_body(parts: &Parts, operation: Operation, limits: &Limits) -> Result<(), Refusal> {
+pub fn check_body(parts: &Parts, operation: Operation, limits: &Limits) -> Result<(), GuardRefusal> {
     if !operation.streams() && length(&parts.headers).is_some_and(|length| length > limits.max_document_bytes) {
         return Err(document_too_large());
     }
@@ -165,13 +170,18 @@ pub fn check_body(parts: &Parts, operation: Operation, limits: &Limits) -> Resul
     };
     if operation.streams() && !framed {
         let message = "You must provide the Content-Length HTTP header.";
-        return Err(Refusal::new(StatusCode::LENGTH_REQUIRED, "MissingContentLength", message, Cause::Head));
+        return Err(GuardRefusal::new(
+            StatusCode::LENGTH_REQUIRED,
+            "MissingContentLength",
+            message,
+            RefusalCause::Head,
+        ));
     }
     Ok(())
 }
 
-fn bad(message: impl Into<std::borrow::Cow<'static, str>>) -> Refusal {
-    Refusal::invalid_request(message, Cause::Head)
+fn bad(message: impl Into<std::borrow::Cow<'static, str>>) -> GuardRefusal {
+    GuardRefusal::invalid_request(message, RefusalCause::Head)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use http::request::Parts;
 use http::{HeaderName, Method, header};
 
-use super::refusal::{Cause, Refusal};
+use super::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 
 const PREFIX: &str = "x-amz-";
@@ -88,25 +88,25 @@ const READ: [&str; 71] = [
 
 /// What changes nothing here, each with its reason.
 const IDLE: [(&str, &str); 15] = [
-    ("x-amz-api-version", "the SDKs for C++ and .NET name that of S3, of which there is one"),
-    ("x-amz-bucket-object-lock-token", "locks need no leave of a support centre's"),
-    ("x-amz-cf-id", "what a content delivery network calls the request"),
-    ("x-amz-confirm-remove-self-bucket-access", "the root key always gets in"),
-    ("x-amz-id-2", "what a proxy got with another answer"),
-    ("x-amz-mfa", "deleting needs no second factor"),
+    ("x-amz-api-version", "the C++ and .NET SDKs send the S3 API version, and there is only one"),
+    ("x-amz-bucket-object-lock-token", "enabling Object Lock needs no token from AWS Support"),
+    ("x-amz-cf-id", "the request ID that a content delivery network adds"),
+    ("x-amz-confirm-remove-self-bucket-access", "the root key always has access"),
+    ("x-amz-id-2", "a response header that a proxy copied from another response"),
+    ("x-amz-mfa", "MFA delete is not supported"),
     ("x-amz-object-annotation-directive", "there are no annotations to copy"),
-    ("x-amz-optional-object-attributes", "there are no restored objects to tell of"),
-    ("x-amz-request-id", "what a proxy got with another answer"),
-    ("x-amz-request-payer", "the owner pays"),
-    ("x-amz-request-token", "of an operation that is refused"),
-    ("x-amz-skip-destination-validation", "there are no destinations of events"),
-    ("x-amz-te", "SDKs offer to take an MD5 behind the body"),
-    ("x-amz-user-agent", "the browser's SDK names itself"),
-    ("x-amz-version-id", "what a proxy got with another answer"),
+    ("x-amz-optional-object-attributes", "there are no restored objects to report"),
+    ("x-amz-request-id", "a response header that a proxy copied from another response"),
+    ("x-amz-request-payer", "the bucket owner always pays"),
+    ("x-amz-request-token", "belongs to an operation that is not implemented"),
+    ("x-amz-skip-destination-validation", "there are no event destinations"),
+    ("x-amz-te", "SDKs use it to accept an MD5 appended to the body"),
+    ("x-amz-user-agent", "identifies the SDK in a browser"),
+    ("x-amz-version-id", "a response header that a proxy copied from another response"),
 ];
 
 /// Refuses what changes the meaning of a request and is not read.
-pub fn check(parts: &Parts, operation: Operation) -> Result<(), Refusal> {
+pub fn check(parts: &Parts, operation: Operation) -> Result<(), GuardRefusal> {
     let writes = !matches!(parts.method, Method::GET | Method::HEAD);
     for name in parts.headers.keys() {
         known(name.as_str())?;
@@ -118,16 +118,16 @@ pub fn check(parts: &Parts, operation: Operation) -> Result<(), Refusal> {
 }
 
 /// Refuses one header, or one field of a form, that nothing reads; its name in lower case.
-pub fn known(name: &str) -> Result<(), Refusal> {
+pub fn known(name: &str) -> Result<(), GuardRefusal> {
     let of_s3 = name.strip_prefix(PREFIX).is_some_and(|rest| rest.contains('-') && !rest.starts_with("meta-"));
     if !of_s3 || READ.binary_search(&name).is_ok() || IDLE.iter().any(|(idle, _)| *idle == name) {
         return Ok(());
     }
     // A checksum is meant to be checked, by whatever algorithm.
     match name.starts_with(CHECKSUM) {
-        true => Err(Refusal::invalid_request(
+        true => Err(GuardRefusal::invalid_request(
             "The algorithm type you specified in x-amz-checksum- header is invalid.",
-            Cause::Head,
+            RefusalCause::Head,
         )),
         false => Err(not_implemented(name)),
     }
@@ -150,8 +150,8 @@ fn obeys(operation: Operation, name: &HeaderName) -> bool {
     }
 }
 
-fn not_implemented(name: &str) -> Refusal {
-    Refusal::not_implemented(Cause::Head).with("Header", name)
+fn not_implemented(name: &str) -> GuardRefusal {
+    GuardRefusal::not_implemented(RefusalCause::Head).with("Header", name)
 }
 
 #[cfg(test)]

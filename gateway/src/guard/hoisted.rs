@@ -7,7 +7,7 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue};
 
 use super::query;
-use super::refusal::{Cause, Refusal};
+use super::refusal::{GuardRefusal, RefusalCause};
 
 const PREFIX: &str = "x-amz-";
 /// The signature's own parameters, and what stands in for a header of the signature.
@@ -24,13 +24,13 @@ const SIGNATURE: [&str; 8] = [
 
 /// The headers of a request that its query brought.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lifted(pub Arc<[HeaderName]>);
+pub struct HoistedHeaders(pub Arc<[HeaderName]>);
 
 /// Gives a presigned request the headers that stand in its query. One that is there as a header, too, must say the same.
-pub fn lift(parts: &mut Parts) -> Result<Lifted, Refusal> {
+pub fn lift(parts: &mut Parts) -> Result<HoistedHeaders, GuardRefusal> {
     let query = parts.uri.query().unwrap_or_default();
     if !query::pairs(query).any(|pair| pair.name.eq_ignore_ascii_case("x-amz-signature")) {
-        return Ok(Lifted::default());
+        return Ok(HoistedHeaders::default());
     }
     let mut lifted: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for pair in query::pairs(query) {
@@ -38,24 +38,28 @@ pub fn lift(parts: &mut Parts) -> Result<Lifted, Refusal> {
         if !name.starts_with(PREFIX) || SIGNATURE.contains(&name.as_str()) {
             continue;
         }
-        let bad =
-            || Refusal::invalid_request(format!("the query parameter {} cannot be a header", pair.name), Cause::Query);
+        let bad = || {
+            GuardRefusal::invalid_request(
+                format!("The query parameter {} is not a valid header", pair.name),
+                RefusalCause::Query,
+            )
+        };
         let value = HeaderValue::from_str(&pair.value).map_err(|_| bad())?;
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| bad())?;
         let given =
             parts.headers.get(&name).or(lifted.iter().find(|(known, _)| *known == name).map(|(_, value)| value));
         match given {
             Some(given) if *given != value => {
-                let message = format!("{name} is given twice, in two ways");
-                return Err(Refusal::invalid_request(message, Cause::Query));
+                let message = format!("{name} is specified twice with different values");
+                return Err(GuardRefusal::invalid_request(message, RefusalCause::Query));
             }
             _ => lifted.push((name, value)),
         }
     }
     if lifted.is_empty() {
-        return Ok(Lifted::default());
+        return Ok(HoistedHeaders::default());
     }
-    let names = Lifted(lifted.iter().map(|(name, _)| name.clone()).collect());
+    let names = HoistedHeaders(lifted.iter().map(|(name, _)| name.clone()).collect());
     lifted.into_iter().for_each(|(name, value)| drop(parts.headers.insert(name, value)));
     Ok(names)
 }

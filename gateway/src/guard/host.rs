@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 use s3s::host::{S3Host, VirtualHost};
 use s3s::{S3Error, S3ErrorCode, S3Result};
 
-use super::refusal::{Cause, Refusal};
+use super::refusal::{GuardRefusal, RefusalCause};
 
 /// Why a configured domain is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DomainError {
     /// Not a host name.
-    #[error("{0:?} is not a host name")]
+    #[error("{0:?} is not a valid host name")]
     NotAHostName(String),
     /// One domain lies within another, so that a host name would mean two things.
     #[error("the domains {0:?} and {1:?} overlap")]
@@ -40,7 +40,7 @@ impl Domains {
     }
 
     /// The bucket that `host` (perhaps with a port) carries; an error when `host` is no host name.
-    pub fn bucket<'a>(&self, host: &'a str) -> Result<Option<&'a str>, Refusal> {
+    pub fn bucket<'a>(&self, host: &'a str) -> Result<Option<&'a str>, GuardRefusal> {
         let name = without_port(host);
         if is_address(host) || is_address(name) {
             return Ok(None);
@@ -53,7 +53,7 @@ impl Domains {
         if is_host_name(name) {
             return Ok(None);
         }
-        Err(Refusal::invalid_request("Invalid host header", Cause::Head))
+        Err(GuardRefusal::invalid_request("Invalid host header", RefusalCause::Head))
     }
 }
 

@@ -15,7 +15,7 @@ const DEPTH_MAX: usize = 24;
 pub fn element(document: &[u8]) -> Option<String> {
     let mut reader = Reader::from_reader(document);
     let mut open: Vec<String> = Vec::new();
-    let mut around = Around::default();
+    let mut around = EnclosingElement::default();
     for _ in 0..ELEMENTS_MAX {
         match reader.read_event() {
             Ok(Event::Start(start)) => {
@@ -48,13 +48,13 @@ fn path(elements: &[String]) -> Option<String> {
 
 /// The innermost element that holds all that was seen of a document.
 #[derive(Default)]
-struct Around {
+struct EnclosingElement {
     path: Vec<String>,
     /// An element with more than one child was found: it gets no longer.
     parted: bool,
 }
 
-impl Around {
+impl EnclosingElement {
     /// An element begins, the last of those that are open.
     fn enter(&mut self, open: &[String]) {
         let outside = open.len() - 1;

@@ -25,21 +25,25 @@ pub mod selection;
 use http::request::Parts;
 
 use self::host::Domains;
-use self::refusal::Refusal;
+use self::refusal::GuardRefusal;
 use crate::limits::Limits;
-use crate::operation::{Kind, Operation};
+use crate::operation::{Operation, PathKind};
 
 /// What the head of a request says, once it is certain that s3s will read it the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Inspected {
+pub struct InspectedRequest {
     /// What is asked for.
     pub operation: Operation,
     /// What the path names.
-    pub kind: Kind,
+    pub kind: PathKind,
 }
 
 /// What a preflight is about, and which bucket, where one is named.
-pub fn inspect_preflight(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<(Kind, Option<String>), Refusal> {
+pub fn inspect_preflight(
+    parts: &Parts,
+    domains: &Domains,
+    limits: &Limits,
+) -> Result<(PathKind, Option<String>), GuardRefusal> {
     head::check(parts, limits)?;
     let in_host = bucket_in_host(parts, domains)?;
     let kind = path::kind(parts.uri.path(), in_host.is_some());
@@ -65,7 +69,7 @@ pub fn is_token_request(parts: &Parts, domains: &Domains) -> bool {
         && matches!(bucket_in_host(parts, domains), Ok(None))
 }
 
-fn bucket_in_host(parts: &Parts, domains: &Domains) -> Result<Option<String>, Refusal> {
+fn bucket_in_host(parts: &Parts, domains: &Domains) -> Result<Option<String>, GuardRefusal> {
     match head::host(parts) {
         Some(host) => Ok(domains.bucket(host)?.map(str::to_owned)),
         None => Ok(None),
@@ -76,11 +80,11 @@ fn bucket_in_host(parts: &Parts, domains: &Domains) -> Result<Option<String>, Re
 const CONTROL: &str = "/v20180820/";
 
 /// Checks a request's head. `Ok` means that the request may go to s3s.
-pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Inspected, Refusal> {
+pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<InspectedRequest, GuardRefusal> {
     head::check(parts, limits)?;
     // Clients that find another endpoint than Amazon's ask S3 itself after this answer.
     if parts.uri.path().starts_with(CONTROL) && parts.headers.contains_key("x-amz-account-id") {
-        return Err(Refusal::method_not_allowed(refusal::Cause::Query));
+        return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Query));
     }
     let bucket_in_host = match head::host(parts) {
         Some(host) => domains.bucket(host)?.is_some(),
@@ -88,14 +92,14 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
     };
     let kind = path::kind(parts.uri.path(), bucket_in_host);
     if parts.method == http::Method::OPTIONS {
-        return Err(Refusal::method_not_allowed(refusal::Cause::Cors));
+        return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Cors));
     }
     let query = parts.uri.query().unwrap_or_default();
     let operation = selection::operation(&parts.method, kind, query, &parts.headers)?;
     headers::check(parts, operation)?;
     head::check_body(parts, operation, limits)?;
     credentials::check(parts, operation, query)?;
-    Ok(Inspected { operation, kind })
+    Ok(InspectedRequest { operation, kind })
 }
 
 #[cfg(test)]

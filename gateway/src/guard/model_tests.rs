@@ -8,9 +8,9 @@ use http::request::{Builder, Parts};
 use serde_json::{Map, Value};
 
 use super::host::Domains;
-use super::refusal::Refusal;
+use super::refusal::GuardRefusal;
 use crate::limits::Limits;
-use crate::operation::{Fate, Operation};
+use crate::operation::{Operation, OperationSupport};
 use crate::{guard, xml};
 
 /// Prints the version of botocore, and its model of S3.
@@ -80,7 +80,7 @@ fn request(operation: &Value, input: &Value, parameter: Option<&str>) -> Builder
     headers.into_iter().fold(request, |request, (name, value)| request.header(name, value))
 }
 
-fn inspect(request: Builder) -> Result<Operation, Refusal> {
+fn inspect(request: Builder) -> Result<Operation, GuardRefusal> {
     let parts: Parts = request.body(()).expect("a request").into_parts().0;
     let domains = Domains::new(&[]).expect("no domains");
     guard::inspect(&parts, &domains, &Limits::default()).map(|inspected| inspected.operation)
@@ -132,7 +132,7 @@ fn all_that_s3_has_is_known_or_refused() {
                 continue;
             }
         };
-        let mut judge = |what: &str, result: Result<(), Refusal>| match result {
+        let mut judge = |what: &str, result: Result<(), GuardRefusal>| match result {
             Ok(()) => {}
             Err(refusal) if refusal.status == 501 => refused.push(format!("{name} {what}")),
             Err(refusal) => panic!("{name} {what}: {refusal}"),
@@ -152,7 +152,7 @@ fn all_that_s3_has_is_known_or_refused() {
                     judge(wire, if wire == "list-type" { Ok(()) } else { inspect(value).map(drop) });
                 }
                 Some(_) => {}
-                None if found.row().fate == Fate::Refused || of["streaming"] == true => {}
+                None if found.row().fate == OperationSupport::Refused || of["streaming"] == true => {}
                 None => {
                     let mut elements = Vec::new();
                     documents(&model, of["shape"].as_str().expect("a shape"), &[wire], &mut elements);

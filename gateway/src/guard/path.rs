@@ -2,10 +2,10 @@
 
 use percent_encoding::percent_decode_str;
 
-use crate::operation::Kind;
+use crate::operation::PathKind;
 
 /// Classifies `path` (still percent-encoded); `bucket_in_host`: the bucket is the first label of the host.
-pub fn kind(path: &str, bucket_in_host: bool) -> Kind {
+pub fn kind(path: &str, bucket_in_host: bool) -> PathKind {
     if path.contains('%') {
         decoded(&percent_decode_str(path).decode_utf8_lossy(), bucket_in_host)
     } else {
@@ -28,15 +28,15 @@ pub fn key(path: &str, bucket_in_host: bool) -> Option<String> {
     (!key.is_empty()).then(|| key.to_owned())
 }
 
-fn decoded(path: &str, bucket_in_host: bool) -> Kind {
+fn decoded(path: &str, bucket_in_host: bool) -> PathKind {
     let rest = path.strip_prefix('/').unwrap_or(path);
     match (rest.is_empty(), bucket_in_host) {
-        (true, false) => Kind::Service,
-        (true, true) => Kind::Bucket,
-        (false, true) => Kind::Object,
+        (true, false) => PathKind::Service,
+        (true, true) => PathKind::Bucket,
+        (false, true) => PathKind::Object,
         (false, false) => match rest.split_once('/') {
-            None | Some((_, "")) => Kind::Bucket,
-            Some(_) => Kind::Object,
+            None | Some((_, "")) => PathKind::Bucket,
+            Some(_) => PathKind::Object,
         },
     }
 }
@@ -48,17 +48,17 @@ mod tests {
     #[test]
     fn a_path_is_classified_after_decoding() {
         for (path, in_host, expected) in [
-            ("/", false, Kind::Service),
-            ("/", true, Kind::Bucket),
-            ("/b", false, Kind::Bucket),
-            ("/b/", false, Kind::Bucket),
-            ("/b/k", false, Kind::Object),
-            ("/b//", false, Kind::Object),
-            ("/b%2Fk", false, Kind::Object),
-            ("/b%2F", false, Kind::Bucket),
-            ("/b", true, Kind::Object),
-            ("/b/", true, Kind::Object),
-            ("/%2F", false, Kind::Bucket),
+            ("/", false, PathKind::Service),
+            ("/", true, PathKind::Bucket),
+            ("/b", false, PathKind::Bucket),
+            ("/b/", false, PathKind::Bucket),
+            ("/b/k", false, PathKind::Object),
+            ("/b//", false, PathKind::Object),
+            ("/b%2Fk", false, PathKind::Object),
+            ("/b%2F", false, PathKind::Bucket),
+            ("/b", true, PathKind::Object),
+            ("/b/", true, PathKind::Object),
+            ("/%2F", false, PathKind::Bucket),
         ] {
             assert_eq!(kind(path, in_host), expected, "{path} {in_host}");
         }
@@ -73,9 +73,9 @@ mod tests {
                 let their_key = theirs.as_object().map(|(_, key)| key.to_owned());
                 proptest::prop_assert_eq!(key(&path, in_host), their_key);
                 let expected = match theirs {
-                    s3s::path::S3Path::Root => Kind::Service,
-                    s3s::path::S3Path::Bucket { .. } => Kind::Bucket,
-                    s3s::path::S3Path::Object { .. } => Kind::Object,
+                    s3s::path::S3Path::Root => PathKind::Service,
+                    s3s::path::S3Path::Bucket { .. } => PathKind::Bucket,
+                    s3s::path::S3Path::Object { .. } => PathKind::Object,
                 };
                 proptest::prop_assert_eq!(kind(&path, in_host), expected);
             }

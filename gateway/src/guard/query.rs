@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 
 /// One parameter of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair<'a> {
+pub struct QueryPair<'a> {
     /// The decoded name.
     pub name: Cow<'a, str>,
     /// The decoded value; empty when there is none.
@@ -14,10 +14,10 @@ pub struct Pair<'a> {
 }
 
 /// The parameters of `query` in the order sent. Empty segments (`a&&b`) are skipped.
-pub fn pairs(query: &str) -> impl Iterator<Item = Pair<'_>> {
+pub fn pairs(query: &str) -> impl Iterator<Item = QueryPair<'_>> {
     query.split('&').filter(|segment| !segment.is_empty()).map(|segment| {
         let (name, value) = segment.split_once('=').unwrap_or((segment, ""));
-        Pair { name: decode(name), value: decode(value) }
+        QueryPair { name: decode(name), value: decode(value) }
     })
 }
 

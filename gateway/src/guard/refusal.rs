@@ -11,11 +11,11 @@ macro_rules! causes {
     ($($(#[$doc:meta])* $name:ident = $label:literal),* $(,)?) => {
         /// Why something was refused; a metric's label.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Cause { $($(#[$doc])* $name),* }
+        pub enum RefusalCause { $($(#[$doc])* $name),* }
 
-        impl Cause {
+        impl RefusalCause {
             /// All of them, in the order of their discriminants.
-            pub const ALL: &'static [Cause] = &[$(Cause::$name),*];
+            pub const ALL: &'static [RefusalCause] = &[$(RefusalCause::$name),*];
 
             /// The label.
             pub fn label(self) -> &'static str {
@@ -61,7 +61,7 @@ causes! {
 /// The S3 error that a refused request gets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
-pub struct Refusal {
+pub struct GuardRefusal {
     /// The HTTP status.
     pub status: StatusCode,
     /// The S3 error code.
@@ -71,49 +71,54 @@ pub struct Refusal {
     /// Further elements of the error document, in order.
     pub details: Vec<(&'static str, String)>,
     /// Why, for the counters.
-    pub cause: Cause,
+    pub cause: RefusalCause,
 }
 
-impl Refusal {
+impl GuardRefusal {
     /// Any error.
-    pub fn new(status: StatusCode, code: &'static str, message: impl Into<Cow<'static, str>>, cause: Cause) -> Self {
+    pub fn new(
+        status: StatusCode,
+        code: &'static str,
+        message: impl Into<Cow<'static, str>>,
+        cause: RefusalCause,
+    ) -> Self {
         Self { status, code, message: message.into(), details: Vec::new(), cause }
     }
 
     /// 400 `InvalidArgument`.
-    pub fn invalid_argument(message: impl Into<Cow<'static, str>>, cause: Cause) -> Self {
+    pub fn invalid_argument(message: impl Into<Cow<'static, str>>, cause: RefusalCause) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "InvalidArgument", message, cause)
     }
 
     /// 400 `InvalidRequest`.
-    pub fn invalid_request(message: impl Into<Cow<'static, str>>, cause: Cause) -> Self {
+    pub fn invalid_request(message: impl Into<Cow<'static, str>>, cause: RefusalCause) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "InvalidRequest", message, cause)
     }
 
     /// 403 `AccessDenied`.
-    pub fn access_denied(message: impl Into<Cow<'static, str>>, cause: Cause) -> Self {
+    pub fn access_denied(message: impl Into<Cow<'static, str>>, cause: RefusalCause) -> Self {
         Self::new(StatusCode::FORBIDDEN, "AccessDenied", message, cause)
     }
 
     /// 405 `MethodNotAllowed`.
-    pub fn method_not_allowed(cause: Cause) -> Self {
+    pub fn method_not_allowed(cause: RefusalCause) -> Self {
         let message = "The specified method is not allowed against this resource.";
         Self::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", message, cause)
     }
 
     /// 501 `NotImplemented`.
-    pub fn not_implemented(cause: Cause) -> Self {
+    pub fn not_implemented(cause: RefusalCause) -> Self {
         let message = "A header or query you provided implies functionality that is not implemented.";
         Self::new(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message, cause)
     }
 
     /// 503 `SlowDown`.
-    pub fn slow_down(cause: Cause) -> Self {
+    pub fn slow_down(cause: RefusalCause) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "Please reduce your request rate.", cause)
     }
 
     /// 400 `RequestTimeout`: the client was too slow.
-    pub fn request_timeout(cause: Cause) -> Self {
+    pub fn request_timeout(cause: RefusalCause) -> Self {
         let message = "Your socket connection to the server was not read from or written to within the timeout period. \
                        Idle connections will be closed.";
         Self::new(StatusCode::BAD_REQUEST, "RequestTimeout", message, cause)

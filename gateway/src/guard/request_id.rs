@@ -29,7 +29,7 @@ impl RequestId {
 
     /// The id as a header's value.
     pub fn header(&self) -> HeaderValue {
-        HeaderValue::from_bytes(&self.0).expect("hexadecimal digits may stand in a header")
+        HeaderValue::from_bytes(&self.0).expect("hexadecimal digits are valid in a header")
     }
 }
 
@@ -59,7 +59,7 @@ impl RequestIds {
         let mut bytes = [0; 36];
         random.fill(&mut bytes);
         let host_text = STANDARD.encode(bytes);
-        let host = HeaderValue::from_str(&host_text).expect("base64 may stand in a header");
+        let host = HeaderValue::from_str(&host_text).expect("base64 is valid in a header");
         Self { seed: random.next_u64(), made: AtomicU64::new(0), host, host_text }
     }
 

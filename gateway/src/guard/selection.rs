@@ -9,14 +9,14 @@
 
 use http::{HeaderMap, Method, header};
 
-use super::query::{self, Pair};
-use super::refusal::{Cause, Refusal};
-use crate::operation::{Group, Kind, Operation};
+use super::query::{self, QueryPair};
+use super::refusal::{GuardRefusal, RefusalCause};
+use crate::operation::{Operation, OperationGroup, PathKind};
 
 use Operation as Op;
 
 /// Whether a parameter that the method does not take is a sub-resource: one that S3 has elsewhere, or may have.
-fn is_subresource(pair: &Pair<'_>, method: &Method, kind: Kind) -> bool {
+fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {
     // Those that select no operation here.
     const ELSEWHERE: [&str; 5] = ["append", "events", "list-type", "partNumber", "select-type"];
     let name = pair.name.as_ref();
@@ -29,11 +29,12 @@ fn is_subresource(pair: &Pair<'_>, method: &Method, kind: Kind) -> bool {
     let reads = matches!(*method, Method::GET | Method::HEAD);
     pair.value.is_empty()
         && match kind {
-            Kind::Object if reads => name == "part",
+            PathKind::Object if reads => name == "part",
             // Some clients send all parameters of listings, whether they have a value or not, and with everything; others a number
             // against caches.
-            Kind::Service | Kind::Bucket if reads => {
-                name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-') && !Group::has_modifier(name)
+            PathKind::Service | PathKind::Bucket if reads => {
+                name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
+                    && !OperationGroup::has_modifier(name)
             }
             _ => true,
         }
@@ -41,7 +42,7 @@ fn is_subresource(pair: &Pair<'_>, method: &Method, kind: Kind) -> bool {
 
 /// What the modifiers of a query said, as far as a rule asks for them.
 #[derive(Default)]
-struct Modified {
+struct QueryModifiers {
     part_number: bool,
     version: bool,
     list_type: bool,
@@ -54,15 +55,15 @@ struct Modified {
 }
 
 /// What `method` on a path of this kind with this query asks for.
-pub fn operation(method: &Method, kind: Kind, query: &str, headers: &HeaderMap) -> Result<Operation, Refusal> {
-    if kind == Kind::Service && is_token_request(method, query, headers) {
+pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderMap) -> Result<Operation, GuardRefusal> {
+    if kind == PathKind::Service && is_token_request(method, query, headers) {
         return Ok(Op::SecurityToken);
     }
-    let Some(group) = Group::of(method.as_str(), kind) else {
+    let Some(group) = OperationGroup::of(method.as_str(), kind) else {
         return Err(method_not_allowed(method));
     };
     let mut selected: Option<(usize, &'static str)> = None;
-    let mut modified = Modified::default();
+    let mut modified = QueryModifiers::default();
     for pair in query::pairs(query) {
         let name = pair.name.as_ref();
         if let Some((at, selector)) = group.selected(name) {
@@ -91,8 +92,8 @@ pub fn operation(method: &Method, kind: Kind, query: &str, headers: &HeaderMap) 
     Ok(group.told(at, |what| modified.has(what, headers)))
 }
 
-impl Modified {
-    fn note(&mut self, index: usize, pair: &Pair<'_>) -> Result<(), Refusal> {
+impl QueryModifiers {
+    fn note(&mut self, index: usize, pair: &QueryPair<'_>) -> Result<(), GuardRefusal> {
         let name = pair.name.as_ref();
         let bit = 1 << index;
         if self.seen & bit != 0 {
@@ -127,13 +128,17 @@ impl Modified {
     }
 
     /// Rules between a selector and its modifiers.
-    fn check(&self, operation: Operation, selected: bool) -> Result<(), Refusal> {
+    fn check(&self, operation: Operation, selected: bool) -> Result<(), GuardRefusal> {
         if let Some(name) = self.dependent.filter(|_| !selected) {
-            return Err(invalid("This parameter needs a sub-resource.", name, ""));
+            return Err(invalid("This parameter requires a subresource.", name, ""));
         }
         match operation {
-            Op::UploadPart if !self.part_number => Err(invalid("An uploadId needs a partNumber.", "uploadId", "")),
-            Op::PutObject if self.part_number => Err(invalid("A partNumber needs an uploadId.", "partNumber", "")),
+            Op::UploadPart if !self.part_number => {
+                Err(invalid("The uploadId parameter requires a partNumber.", "uploadId", ""))
+            }
+            Op::PutObject if self.part_number => {
+                Err(invalid("The partNumber parameter requires an uploadId.", "partNumber", ""))
+            }
             Op::PutObject if self.version => {
                 Err(invalid("This operation does not accept a version-id.", "versionId", ""))
             }
@@ -144,10 +149,12 @@ impl Modified {
             Op::CreateMultipartUpload if self.version => {
                 Err(invalid("This operation does not accept a version-id.", "versionId", ""))
             }
-            Op::SelectObjectContent if !self.select_type => Err(invalid("A select needs a select-type.", "select", "")),
-            _ if self.list_type && selected => Err(Refusal::invalid_argument(
+            Op::SelectObjectContent if !self.select_type => {
+                Err(invalid("The select parameter requires a select-type.", "select", ""))
+            }
+            _ if self.list_type && selected => Err(GuardRefusal::invalid_argument(
                 "Conflicting query string parameters: list-type and a sub-resource",
-                Cause::Query,
+                RefusalCause::Query,
             )),
             _ => Ok(()),
         }
@@ -177,27 +184,27 @@ pub fn is_urlencoded(headers: &HeaderMap) -> bool {
 }
 
 /// A browser's form upload names no operation in the query.
-fn posted_form(kind: Kind, headers: &HeaderMap) -> Option<Operation> {
-    let form = kind == Kind::Bucket && super::head::is_form(headers);
+fn posted_form(kind: PathKind, headers: &HeaderMap) -> Option<Operation> {
+    let form = kind == PathKind::Bucket && super::head::is_form(headers);
     form.then_some(Op::PostObject)
 }
 
-fn conflict(one: &str, other: &str) -> Refusal {
-    Refusal::invalid_argument(format!("Conflicting query string parameters: {one}, {other}"), Cause::Query)
+fn conflict(one: &str, other: &str) -> GuardRefusal {
+    GuardRefusal::invalid_argument(format!("Conflicting query string parameters: {one}, {other}"), RefusalCause::Query)
         .with("ArgumentName", "ResourceType")
         .with("ArgumentValue", one)
 }
 
-fn invalid(message: &'static str, name: &str, value: &str) -> Refusal {
-    Refusal::invalid_argument(message, Cause::Query).with("ArgumentName", name).with("ArgumentValue", value)
+fn invalid(message: &'static str, name: &str, value: &str) -> GuardRefusal {
+    GuardRefusal::invalid_argument(message, RefusalCause::Query).with("ArgumentName", name).with("ArgumentValue", value)
 }
 
-fn not_implemented(name: &str) -> Refusal {
-    Refusal::not_implemented(Cause::Query).with("Header", name)
+fn not_implemented(name: &str) -> GuardRefusal {
+    GuardRefusal::not_implemented(RefusalCause::Query).with("Header", name)
 }
 
-fn method_not_allowed(method: &Method) -> Refusal {
-    Refusal::method_not_allowed(Cause::Query).with("Method", method.as_str())
+fn method_not_allowed(method: &Method) -> GuardRefusal {
+    GuardRefusal::method_not_allowed(RefusalCause::Query).with("Method", method.as_str())
 }
 
 #[cfg(test)]

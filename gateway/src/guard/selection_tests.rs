@@ -2,7 +2,7 @@ use super::*;
 
 fn ask(
     method: &str,
-    kind: Kind,
+    kind: PathKind,
     query: &str,
     headers: &[(&'static str, &'static str)],
 ) -> Result<Operation, (u16, &'static str)> {
@@ -18,7 +18,7 @@ const FORM: &[(&str, &str)] = &[("content-type", "Multipart/Form-Data; boundary=
 
 #[test]
 fn what_is_allowed_is_named() {
-    use Kind::{Bucket, Object, Service};
+    use PathKind::{Bucket, Object, Service};
     for (method, kind, query, headers, expected) in [
         ("GET", Service, "", &[][..], Op::ListBuckets),
         ("GET", Service, "x-id=ListBuckets&max-buckets=3", &[], Op::ListBuckets),
@@ -76,7 +76,7 @@ fn what_is_allowed_is_named() {
 
 #[test]
 fn what_would_fall_through_is_refused() {
-    use Kind::{Bucket, Object, Service};
+    use PathKind::{Bucket, Object, Service};
     const ARGUMENT: (u16, &str) = (400, "InvalidArgument");
     const MISSING: (u16, &str) = (501, "NotImplemented");
     const METHOD: (u16, &str) = (405, "MethodNotAllowed");
@@ -155,7 +155,7 @@ fn what_would_fall_through_is_refused() {
 fn every_selector_stands_once_and_every_mask_has_room() {
     for (method, kind) in ["GET", "HEAD", "PUT", "POST", "DELETE"]
         .into_iter()
-        .flat_map(|method| [Kind::Service, Kind::Bucket, Kind::Object].map(|kind| (method, kind)))
+        .flat_map(|method| [PathKind::Service, PathKind::Bucket, PathKind::Object].map(|kind| (method, kind)))
     {
         let Some(group) = Group::of(method, kind) else { continue };
         assert!(group.modifiers.len() <= 64);
@@ -181,7 +181,7 @@ proptest::proptest! {
     #[test]
     fn no_subresource_reaches_a_plain_deletion(name in "[a-zA-Z-]{1,16}") {
         proptest::prop_assume!(!is_extension(&name));
-        for kind in [Kind::Bucket, Kind::Object] {
+        for kind in [PathKind::Bucket, PathKind::Object] {
             let asked = ask("DELETE", kind, &name, &[]);
             proptest::prop_assert!(!matches!(asked, Ok(Op::DeleteBucket | Op::DeleteObject)));
         }

@@ -9,13 +9,13 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use http::StatusCode;
 
-use super::Shared;
-use crate::guard::refusal::{Cause, Refusal};
+use super::GatewayShared;
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const VERSION: &[u8] = b"HTTP/1.1 ";
 
 /// The error for what hyper would say; `None` if that is no refusal of a head (in HTTP/2 it is a frame).
-fn refusal(answer: &[u8]) -> Option<Refusal> {
+fn refusal(answer: &[u8]) -> Option<GuardRefusal> {
     let status = std::str::from_utf8(answer.strip_prefix(VERSION)?.get(..3)?).ok()?;
     let (status, code, message): (_, _, Cow<'static, str>) = match status {
         "414" => {
@@ -32,15 +32,15 @@ fn refusal(answer: &[u8]) -> Option<Refusal> {
             (status, "BadRequest", "An error occurred when parsing the HTTP request.".into())
         }
     };
-    Some(Refusal::new(status, code, message, Cause::Head))
+    Some(GuardRefusal::new(status, code, message, RefusalCause::Head))
 }
 
 /// What is written instead of `answer`, head and document.
-pub fn instead(shared: &Shared, answer: &[u8]) -> Option<Bytes> {
+pub fn instead(shared: &GatewayShared, answer: &[u8]) -> Option<Bytes> {
     let refusal = refusal(answer)?;
     shared.metrics.refused(refusal.cause);
     let id = shared.ids.next();
-    tracing::debug!(%id, status = refusal.status.as_u16(), "a head could not be read");
+    tracing::debug!(%id, status = refusal.status.as_u16(), "failed to parse the request headers; rejected the request");
     let body = refusal.xml("/", id.as_str(), shared.ids.host());
     let head = format!(
         "HTTP/1.1 {}\r\ncontent-type: application/xml\r\ncontent-length: {}\r\nx-amz-request-id: {id}\r\nx-amz-id-2: {}\r\n\

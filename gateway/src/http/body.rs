@@ -12,41 +12,41 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
+use super::activity::ConnectionActivity;
 use super::completion::Completion;
 use super::last_chunk::LastChunk;
-use super::pulse::Pulse;
-use crate::checksum::Hasher;
-use crate::checksum::claim::{Claim, Mismatch};
+use crate::checksum::ChecksumHasher;
+use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use crate::limits::Limits;
 use crate::metrics::GatewayMetrics;
-use crate::pace::Pace;
+use crate::throughput::ThroughputMeter;
 
 /// Why a request's body was not delivered; what a handler finds as its stream's error.
 #[derive(Debug, thiserror::Error)]
-pub enum BodyError {
+pub enum RequestBodyError {
     /// The client sent too slowly.
-    #[error("the request's body came too slowly")]
+    #[error("the request body was sent too slowly")]
     TooSlow,
     /// A document is longer than any that S3 knows.
-    #[error("the request's document is too large")]
+    #[error("the XML request body is too large")]
     TooLarge,
     /// A document is not what the request's head says of it.
     #[error("{0}")]
-    Mismatch(Mismatch),
+    Mismatch(ChecksumMismatch),
     /// A document is read by the server itself.
-    #[error("the request's document is read elsewhere")]
+    #[error("the XML request body is read by the gateway, not through this stream")]
     Held,
     /// Signed chunks ended without the last, empty one.
-    #[error("the request's body came without its last chunk")]
+    #[error("the request body ended before its final chunk")]
     NoLastChunk,
     /// The connection broke off, or the framing was wrong.
-    #[error("the request's body broke off: {0}")]
+    #[error("the request body was interrupted: {0}")]
     Broken(#[from] hyper::Error),
 }
 
 /// How far a request's body came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum BodyProgress {
     /// Not to its end yet.
     Unread,
     /// To its end.
@@ -61,24 +61,28 @@ pub enum Progress {
 
 /// Where a request's body tells how far it came.
 #[derive(Clone, Debug)]
-pub struct Report(Arc<Told>);
+pub struct BodyReport(Arc<BodyReportState>);
 
 #[derive(Debug)]
-struct Told {
+struct BodyReportState {
     progress: AtomicU8,
     /// What came, of documents only; s3s holds the same bytes.
     kept: Option<Mutex<Vec<Bytes>>>,
     /// How a document differs from what the request's head says of it.
-    mismatch: OnceLock<Mismatch>,
+    mismatch: OnceLock<ChecksumMismatch>,
 }
 
-impl Report {
+impl BodyReport {
     fn new(keep: bool) -> Self {
         let kept = keep.then(Mutex::default);
-        Self(Arc::new(Told { progress: AtomicU8::new(Progress::Unread as u8), kept, mismatch: OnceLock::new() }))
+        Self(Arc::new(BodyReportState {
+            progress: AtomicU8::new(BodyProgress::Unread as u8),
+            kept,
+            mismatch: OnceLock::new(),
+        }))
     }
 
-    fn set(&self, progress: Progress) {
+    fn set(&self, progress: BodyProgress) {
         self.0.progress.store(progress as u8, Ordering::Relaxed);
     }
 
@@ -89,42 +93,47 @@ impl Report {
     }
 
     /// How far it came.
-    pub fn progress(&self) -> Progress {
-        const ALL: [Progress; 5] =
-            [Progress::Unread, Progress::Ended, Progress::TooSlow, Progress::Broken, Progress::TooLarge];
+    pub fn progress(&self) -> BodyProgress {
+        const ALL: [BodyProgress; 5] = [
+            BodyProgress::Unread,
+            BodyProgress::Ended,
+            BodyProgress::TooSlow,
+            BodyProgress::Broken,
+            BodyProgress::TooLarge,
+        ];
         ALL[usize::from(self.0.progress.load(Ordering::Relaxed))]
     }
 
     /// The body came to its end: holds a document to what its request's head says of it.
-    fn ended(&self, claim: Option<&Claim>) -> Result<(), BodyError> {
-        self.set(Progress::Ended);
+    fn ended(&self, claim: Option<&ChecksumClaim>) -> Result<(), RequestBodyError> {
+        self.set(BodyProgress::Ended);
         let (Some(claim), Some(kept)) = (claim, &self.0.kept) else { return Ok(()) };
         let kept = kept.lock();
         let hash = |algorithm| {
-            let mut hasher = Hasher::new(algorithm);
+            let mut hasher = ChecksumHasher::new(algorithm);
             kept.iter().for_each(|bytes| hasher.update(bytes));
             hasher.finish()
         };
         match claim.judge(&hash(ChecksumAlgorithm::Md5), &hash(claim.algorithm()), None) {
             Ok(_) => Ok(()),
-            Err(mismatch) => Err(BodyError::Mismatch(self.0.mismatch.get_or_init(|| mismatch).clone())),
+            Err(mismatch) => Err(RequestBodyError::Mismatch(self.0.mismatch.get_or_init(|| mismatch).clone())),
         }
     }
 
     /// How a document differs from what its request's head says of it.
-    pub fn mismatch(&self) -> Option<&Mismatch> {
+    pub fn mismatch(&self) -> Option<&ChecksumMismatch> {
         self.0.mismatch.get()
     }
 
     /// A document that came to its end.
     pub fn document(&self) -> Option<Vec<u8>> {
-        let kept = self.0.kept.as_ref().filter(|_| self.progress() == Progress::Ended)?;
+        let kept = self.0.kept.as_ref().filter(|_| self.progress() == BodyProgress::Ended)?;
         Some(kept.lock().concat())
     }
 
     /// The SHA-256 of a document that came to its end, in hexadecimal digits.
     pub fn document_hash(&self) -> Option<String> {
-        let kept = self.0.kept.as_ref().filter(|_| self.progress() == Progress::Ended)?;
+        let kept = self.0.kept.as_ref().filter(|_| self.progress() == BodyProgress::Ended)?;
         let hash = kept.lock().iter().fold(Sha256::new(), |hash, bytes| hash.chain_update(bytes));
         Some(hex::encode(hash.finalize()))
     }
@@ -140,65 +149,68 @@ fn fitting(bytes: Bytes) -> Bytes {
 }
 
 /// A request's body.
-pub struct Upload {
+pub struct RequestBody {
     inner: Incoming,
-    pace: Pace,
-    pulse: Arc<Pulse>,
+    pace: ThroughputMeter,
+    pulse: Arc<ConnectionActivity>,
     /// How many bytes may still come.
     room: u64,
     /// What its head says of a document, until it was held to it.
-    claim: Option<Claim>,
+    claim: Option<ChecksumClaim>,
     /// Of a body of signed chunks: whether it came to its last.
     last_chunk: Option<LastChunk>,
     metrics: Arc<GatewayMetrics>,
-    report: Report,
+    report: BodyReport,
 }
 
-impl Upload {
+impl RequestBody {
     /// Watches `inner`; a `document` is read whole by s3s, and is what `claim` says or ends in an error.
     pub fn new(
         inner: Incoming,
         document: bool,
-        claim: Option<Claim>,
+        claim: Option<ChecksumClaim>,
         last_chunk: Option<LastChunk>,
         limits: &Limits,
         metrics: Arc<GatewayMetrics>,
-        pulse: Arc<Pulse>,
-    ) -> (Self, Report) {
-        let report = Report::new(document);
-        let pace = Pace::new(limits.upload_timeout, limits.min_body_rate);
+        pulse: Arc<ConnectionActivity>,
+    ) -> (Self, BodyReport) {
+        let report = BodyReport::new(document);
+        let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
         let room = if document { limits.max_document_bytes } else { u64::MAX };
         (Self { inner, pace, pulse, room, claim, last_chunk, metrics, report: report.clone() }, report)
     }
 
     /// The body came to its end.
-    fn ended(&mut self) -> Result<(), BodyError> {
+    fn ended(&mut self) -> Result<(), RequestBodyError> {
         if self.last_chunk.take().is_some_and(|last_chunk| !last_chunk.came()) {
-            self.report.set(Progress::Broken);
-            return Err(BodyError::NoLastChunk);
+            self.report.set(BodyProgress::Broken);
+            return Err(RequestBodyError::NoLastChunk);
         }
         self.report.ended(self.claim.take().as_ref())
     }
 }
 
-impl Drop for Upload {
+impl Drop for RequestBody {
     fn drop(&mut self) {
         self.pulse.await_body(false);
     }
 }
 
-impl Body for Upload {
+impl Body for RequestBody {
     type Data = Bytes;
-    type Error = BodyError;
+    type Error = RequestBodyError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         let this = &mut *self;
         let polled = Pin::new(&mut this.inner).poll_frame(cx);
         this.pulse.await_body(polled.is_pending());
         match polled {
             Poll::Pending if this.pace.is_too_slow(cx) => {
-                this.report.set(Progress::TooSlow);
-                Poll::Ready(Some(Err(BodyError::TooSlow)))
+                this.report.set(BodyProgress::TooSlow);
+                Poll::Ready(Some(Err(RequestBodyError::TooSlow)))
             }
             Poll::Pending => Poll::Pending,
             Poll::Ready(Some(Ok(frame))) => {
@@ -207,8 +219,8 @@ impl Body for Upload {
                 this.pace.moved(bytes);
                 this.metrics.received(bytes);
                 let Some(room) = this.room.checked_sub(bytes) else {
-                    this.report.set(Progress::TooLarge);
-                    return Poll::Ready(Some(Err(BodyError::TooLarge)));
+                    this.report.set(BodyProgress::TooLarge);
+                    return Poll::Ready(Some(Err(RequestBodyError::TooLarge)));
                 };
                 this.room = room;
                 this.report.keep(frame.data_ref());
@@ -223,7 +235,7 @@ impl Body for Upload {
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                this.report.set(Progress::Broken);
+                this.report.set(BodyProgress::Broken);
                 Poll::Ready(Some(Err(error.into())))
             }
             Poll::Ready(None) => match this.ended() {
@@ -243,7 +255,7 @@ impl Body for Upload {
 }
 
 /// What a response's body is made of.
-pub enum Content {
+pub enum ResponseContent {
     /// At hand.
     Whole(Bytes),
     /// From s3s.
@@ -251,29 +263,29 @@ pub enum Content {
 }
 
 /// A response's body; dropping it ends the request.
-pub struct Reply {
-    content: Content,
+pub struct ResponseBody {
+    content: ResponseContent,
     completion: Completion,
 }
 
-impl Reply {
+impl ResponseBody {
     /// The body of that request's response.
-    pub fn new(content: Content, completion: Completion) -> Self {
+    pub fn new(content: ResponseContent, completion: Completion) -> Self {
         Self { content, completion }
     }
 }
 
-impl Body for Reply {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = s3s::StdError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
         let frame = match &mut this.content {
-            Content::Whole(bytes) => Some(Ok(Frame::data(std::mem::take(bytes)))).filter(|frame| {
+            ResponseContent::Whole(bytes) => Some(Ok(Frame::data(std::mem::take(bytes)))).filter(|frame| {
                 frame.as_ref().is_ok_and(|frame: &Frame<Bytes>| frame.data_ref().is_some_and(|data| !data.is_empty()))
             }),
-            Content::Streamed(body) => ready!(Pin::new(body).poll_frame(cx)),
+            ResponseContent::Streamed(body) => ready!(Pin::new(body).poll_frame(cx)),
         };
         match &frame {
             Some(Ok(frame)) => this.completion.sent(frame.data_ref().map_or(0, Bytes::len) as u64),
@@ -285,20 +297,20 @@ impl Body for Reply {
 
     fn is_end_stream(&self) -> bool {
         match &self.content {
-            Content::Whole(bytes) => bytes.is_empty(),
-            Content::Streamed(body) => body.is_end_stream(),
+            ResponseContent::Whole(bytes) => bytes.is_empty(),
+            ResponseContent::Streamed(body) => body.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.content {
-            Content::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Content::Streamed(body) => body.size_hint(),
+            ResponseContent::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            ResponseContent::Streamed(body) => body.size_hint(),
         }
     }
 }
 
-impl Drop for Reply {
+impl Drop for ResponseBody {
     fn drop(&mut self) {
         // A body whose end is known from its length is not asked for another frame.
         if self.is_end_stream() {

@@ -5,20 +5,20 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::context::{self, Context, RequestTag, Trace};
+use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri};
 use tokio::time::Instant;
 
-use super::Shared;
-use super::pulse::{Active, Pulse};
-use crate::audit::{self, Needed, Record};
-use crate::call::{Call, Origin, Who};
+use super::GatewayShared;
+use super::activity::{ActiveRequest, ConnectionActivity};
+use crate::audit::{self, AuditRecord, RequiredPermission};
+use crate::call::{Call, CallerIdentity, ClientOrigin};
 use crate::guard;
 use crate::guard::request_id::RequestId;
-use crate::limits::Permit;
+use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
-use crate::trace::Ended;
+use crate::trace::FinishedRequest;
 
 /// The code of an error, in the extensions of its answer.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub struct ErrorCode(pub Cow<'static, str>);
 
 /// What happens when a request is over, whichever way: it is counted, logged, and gives back its place.
 pub struct Completion {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GatewayShared>,
     pub(super) id: RequestId,
     pub(super) method: Method,
     pub(super) uri: Uri,
@@ -39,20 +39,20 @@ pub struct Completion {
     first_byte: Duration,
     sent: u64,
     whole: bool,
-    pub(super) origin: Origin,
+    pub(super) origin: ClientOrigin,
     /// What is known of it, if the guard let it through.
     pub(super) call: Option<Arc<Call>>,
     /// Its span and its parent's, if it is traced.
     trace: Option<(Trace, u64)>,
     /// Whether it asks to go past a retention.
     bypasses: bool,
-    pub(super) permit: Option<Permit>,
-    _active: Active,
+    pub(super) permit: Option<AdmissionPermit>,
+    _active: ActiveRequest,
 }
 
 impl Completion {
     /// Of a request whose head has arrived.
-    pub fn new(shared: Arc<Shared>, pulse: &Arc<Pulse>, parts: &Parts) -> Self {
+    pub fn new(shared: Arc<GatewayShared>, pulse: &Arc<ConnectionActivity>, parts: &Parts) -> Self {
         shared.metrics.begun();
         let id = shared.ids.next();
         Self {
@@ -68,7 +68,7 @@ impl Completion {
             first_byte: Duration::ZERO,
             sent: 0,
             whole: false,
-            origin: Origin::of(pulse.peer.ip(), pulse.secure, &parts.headers, &shared.trusted_proxies),
+            origin: ClientOrigin::of(pulse.peer.ip(), pulse.secure, &parts.headers, &shared.trusted_proxies),
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
             permit: None,
@@ -96,23 +96,24 @@ impl Completion {
         let Some(sink) = &self.shared.audit.0 else { return };
         let found = self.call.as_deref().and_then(Call::who);
         let code = self.code.as_ref().map(|ErrorCode(code)| &**code);
-        let record = |resource: &str, status: StatusCode, why: Option<String>, needed: Option<Needed<'_>>| {
-            sink.record(&Record {
-                time_ms: self.shared.clock.unix_millis(),
-                interface: "s3",
-                who: &found.map_or_else(|| "unknown".to_owned(), Who::arn),
-                access_key: found.and_then(Who::access_key),
-                what: self.operation.name(),
-                resource,
-                result: audit::result(status),
-                status: status.as_u16(),
-                code,
-                why,
-                needed,
-                source: Some(self.origin.address),
-                request_id: self.id.as_str(),
-            });
-        };
+        let record =
+            |resource: &str, status: StatusCode, why: Option<String>, needed: Option<RequiredPermission<'_>>| {
+                sink.record(&AuditRecord {
+                    time_ms: self.shared.clock.unix_millis(),
+                    interface: "s3",
+                    who: &found.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
+                    access_key: found.and_then(CallerIdentity::access_key),
+                    what: self.operation.name(),
+                    resource,
+                    result: audit::result(status),
+                    status: status.as_u16(),
+                    code,
+                    why,
+                    needed,
+                    source: Some(self.origin.address),
+                    request_id: self.id.as_str(),
+                });
+            };
         let keys = |keys: &[String], status: StatusCode| {
             let bucket = self.uri.path().trim_end_matches('/');
             keys.iter().for_each(|key| record(&format!("{bucket}/{key}"), status, None, None));
@@ -129,8 +130,8 @@ impl Completion {
     }
 
     /// Whose request it is, for all who have a part in it.
-    pub fn context(&self) -> Context {
-        Context { request: Some(RequestTag(self.id.number())), trace: self.trace.map(|(own, _)| own) }
+    pub fn context(&self) -> RequestContext {
+        RequestContext { request: Some(RequestTag(self.id.number())), trace: self.trace.map(|(own, _)| own) }
     }
 
     /// The response is ready to go out.
@@ -153,7 +154,7 @@ impl Completion {
 
     /// The response broke off.
     pub fn failed(&mut self, error: &s3s::StdError) {
-        tracing::warn!(id = %self.id, operation = self.operation.name(), %error, "a response broke off");
+        tracing::warn!(id = %self.id, operation = self.operation.name(), %error, "the response was interrupted");
     }
 }
 
@@ -162,12 +163,12 @@ impl Drop for Completion {
         let took = self.started.elapsed();
         self.shared.metrics.ended(self.operation, self.status, took, self.sent, self.whole);
         if let Some((own, parent)) = self.trace {
-            let (name, side, began) = (self.operation.name(), context::Side::Server, self.started);
+            let (name, side, began) = (self.operation.name(), context::SpanSide::Server, self.started);
             let (failed, status) = (self.status.is_server_error(), Some(self.status.as_u16()));
             let request = self.context().request;
-            context::Ended { own, parent, name, side, began, failed, request, status, node: None }.tell();
+            context::FinishedSpan { own, parent, name, side, began, failed, request, status, node: None }.tell();
         }
-        self.shared.metrics.tap().tell(|| Ended {
+        self.shared.metrics.tap().tell(|| FinishedRequest {
             id: self.id.to_string(),
             method: self.method.clone(),
             path: self.uri.path().to_owned(),

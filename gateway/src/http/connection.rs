@@ -1,4 +1,4 @@
-//! Serves one connection until it ends, its client is [too slow](super::pulse), or it has to [make room](super::crowd).
+//! Serves one connection until it ends, its client is [too slow](super::activity), or it has to [make room](super::registry).
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,25 +18,25 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep, sleep_until};
 
-use super::front::{self, Way};
-use super::pulse::{Judge, Next, Pulse};
-use super::{Entry, Shared, bare, exchange};
-use crate::guard::refusal::Cause;
+use super::activity::{ConnectionAction, ConnectionActivity, ConnectionWatchdog};
+use super::frontend::{self, S3Channel};
+use super::{GatewayShared, ListenerKind, bare, exchange};
+use crate::guard::refusal::RefusalCause;
 
 /// How long a closed connection is read on, so that the answer is not overtaken by a reset.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// Serves a connection to its end.
 pub async fn serve(
-    shared: Arc<Shared>,
-    entry: Entry,
+    shared: Arc<GatewayShared>,
+    entry: ListenerKind,
     (stream, peer): (Box<dyn Connection>, SocketAddr),
     _place: OwnedSemaphorePermit,
 ) {
     shared.metrics.opened();
-    let pulse = Arc::new(Pulse::new(peer, entry.secure));
+    let pulse = Arc::new(ConnectionActivity::new(peer, entry.secure));
     let _member = shared.crowd.join(pulse.clone());
-    let wire = TokioIo::new(Wire::new(shared.clone(), stream, pulse.clone()));
+    let wire = TokioIo::new(MonitoredSocket::new(shared.clone(), stream, pulse.clone()));
     let cause = match entry.front {
         None => {
             let answer =
@@ -44,19 +44,19 @@ pub async fn serve(
             run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await
         }
         Some(front) => {
-            let way = Way::new(shared.clone(), pulse.clone());
-            let answer = |request| front::answer(front.clone(), way.clone(), request);
+            let way = S3Channel::new(shared.clone(), pulse.clone());
+            let answer = |request| frontend::answer(front.clone(), way.clone(), request);
             run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await
         }
     };
     if let Some(cause) = cause {
         shared.metrics.refused(cause);
-        tracing::debug!(cause = cause.label(), "connection cut");
+        tracing::debug!(cause = cause.label(), "closed the connection");
     }
     shared.metrics.closed();
 }
 
-async fn run<C>(shared: &Shared, pulse: &Pulse, connection: C) -> Option<Cause>
+async fn run<C>(shared: &GatewayShared, pulse: &ConnectionActivity, connection: C) -> Option<RefusalCause>
 where
     C: GracefulConnection<Error: std::fmt::Display>,
 {
@@ -66,7 +66,7 @@ where
     };
     let shed = pulse.shed.notified();
     tokio::pin!(connection, stop, shed);
-    let mut judge = Judge::new(&shared.limits);
+    let mut judge = ConnectionWatchdog::new(&shared.limits);
     let mut ticks = tokio::time::interval_at(Instant::now() + judge.tick, judge.tick);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut closing = false;
@@ -80,30 +80,30 @@ where
                 }
                 return None;
             }
-            () = &mut shed => return Some(Cause::Shed),
+            () = &mut shed => return Some(RefusalCause::Shed),
             () = &mut stop, if !closing => {
                 closing = true;
                 connection.as_mut().graceful_shutdown();
             }
             _ = ticks.tick() => match judge.judge(pulse, &shared.limits) {
-                Next::Keep => {}
-                Next::Paused => shared.crowd.limit_paused(shared.limits.max_paused()),
-                Next::Close if closing => return None,
-                Next::Close => {
+                ConnectionAction::Keep => {}
+                ConnectionAction::Paused => shared.crowd.limit_paused(shared.limits.max_paused()),
+                ConnectionAction::Close if closing => return None,
+                ConnectionAction::Close => {
                     closing = true;
                     connection.as_mut().graceful_shutdown();
                 }
-                Next::Cut(cause) => return Some(cause),
+                ConnectionAction::Cut(cause) => return Some(cause),
             },
         }
     }
 }
 
 /// The socket, with its pulse taken.
-struct Wire {
-    shared: Arc<Shared>,
+struct MonitoredSocket {
+    shared: Arc<GatewayShared>,
     stream: Box<dyn Connection>,
-    pulse: Arc<Pulse>,
+    pulse: Arc<ConnectionActivity>,
     shut: bool,
     linger: Option<Pin<Box<Sleep>>>,
     /// Everything that was written has gone out.
@@ -114,8 +114,8 @@ struct Wire {
     instead: Option<Bytes>,
 }
 
-impl Wire {
-    fn new(shared: Arc<Shared>, stream: Box<dyn Connection>, pulse: Arc<Pulse>) -> Self {
+impl MonitoredSocket {
+    fn new(shared: Arc<GatewayShared>, stream: Box<dyn Connection>, pulse: Arc<ConnectionActivity>) -> Self {
         Self { shared, stream, pulse, shut: false, linger: None, flushed: true, alone: false, instead: None }
     }
 
@@ -171,7 +171,7 @@ impl Wire {
     }
 }
 
-impl AsyncRead for Wire {
+impl AsyncRead for MonitoredSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
         if self.pulse.bytes_came() {
@@ -181,7 +181,7 @@ impl AsyncRead for Wire {
     }
 }
 
-impl AsyncWrite for Wire {
+impl AsyncWrite for MonitoredSocket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if self.exchanges(bytes) {
             return self.poll_instead(cx, bytes.len());

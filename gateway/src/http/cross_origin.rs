@@ -5,11 +5,11 @@ use http::request::Parts;
 use http::{HeaderMap, Method, Response};
 use s3s::dto::CORSConfiguration;
 
-use super::Shared;
-use super::body::Content;
+use super::GatewayShared;
+use super::body::ResponseContent;
 use super::completion::Completion;
 use super::failure::refuse;
-use crate::auth::Lookup;
+use crate::auth::BucketLookup;
 use crate::guard::{self, cors};
 
 /// A cross-origin request, while s3s has it.
@@ -20,14 +20,18 @@ pub struct CrossOrigin {
 }
 
 /// What of a cross-origin request is needed for its answer.
-pub fn cross_origin(shared: &Shared, parts: &Parts) -> CrossOrigin {
+pub fn cross_origin(shared: &GatewayShared, parts: &Parts) -> CrossOrigin {
     let bucket = guard::bucket(parts, &shared.domains);
     CrossOrigin { bucket, method: parts.method.clone(), headers: parts.headers.clone() }
 }
 
 impl CrossOrigin {
     /// The answer with what the bucket's rules say of it. An answer to nobody known says nothing.
-    pub async fn allow(self, shared: &Shared, mut answer: Response<Content>) -> Response<Content> {
+    pub async fn allow(
+        self,
+        shared: &GatewayShared,
+        mut answer: Response<ResponseContent>,
+    ) -> Response<ResponseContent> {
         if let Some(rules) = cors_rules(shared, self.bucket.as_deref()).await {
             let allowed = cors::actual(&self.headers, self.method.as_str(), &rules);
             answer.headers_mut().extend(allowed);
@@ -36,15 +40,15 @@ impl CrossOrigin {
     }
 }
 
-async fn cors_rules(shared: &Shared, bucket: Option<&str>) -> Option<CORSConfiguration> {
+async fn cors_rules(shared: &GatewayShared, bucket: Option<&str>) -> Option<CORSConfiguration> {
     match shared.buckets.as_ref()?.find(bucket?).await {
-        Lookup::Found(bucket) => crate::s3::document::cors_rules(&bucket).ok()?,
-        Lookup::Missing | Lookup::Unknown => None,
+        BucketLookup::Found(bucket) => crate::s3::document::cors_rules(&bucket).ok()?,
+        BucketLookup::Missing | BucketLookup::Unknown => None,
     }
 }
 
 /// Answers a preflight.
-pub async fn preflight(shared: &Shared, parts: &Parts, completion: &Completion) -> Response<Content> {
+pub async fn preflight(shared: &GatewayShared, parts: &Parts, completion: &Completion) -> Response<ResponseContent> {
     let allowed = match guard::inspect_preflight(parts, &shared.domains, &shared.limits) {
         Ok((kind, bucket)) => {
             let rules = cors_rules(shared, bucket.as_deref()).await;
@@ -54,7 +58,7 @@ pub async fn preflight(shared: &Shared, parts: &Parts, completion: &Completion) 
     };
     match allowed {
         Ok(headers) => {
-            let mut response = Response::new(Content::Whole(Bytes::new()));
+            let mut response = Response::new(ResponseContent::Whole(Bytes::new()));
             *response.headers_mut() = headers;
             response
         }

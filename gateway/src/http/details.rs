@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
 
-use crate::call::{BadArgument, Head};
+use crate::call::{BadArgument, SignedHead};
 use crate::guard::error_xml::iso_8601;
 use crate::guard::host::Domains;
 use crate::guard::{self, copied, query};
@@ -16,7 +16,7 @@ use crate::xml;
 const MAX_SKEW_MS: u64 = 900_000;
 
 /// An error that s3s wrote.
-pub struct Failed<'a> {
+pub struct S3sError<'a> {
     /// Its code.
     pub code: &'a str,
     /// The argument that it is about, where its code does not say that.
@@ -24,7 +24,7 @@ pub struct Failed<'a> {
     /// The headers of the answer.
     pub answer: &'a HeaderMap,
     /// The request.
-    pub head: &'a Head,
+    pub head: &'a SignedHead,
     /// What buckets may stand before in a host.
     pub domains: &'a Domains,
     /// The region that signatures must name.
@@ -33,44 +33,44 @@ pub struct Failed<'a> {
 
 /// What is put into the document.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Details {
+pub struct ErrorDetails {
     /// Instead of the message that is there.
     pub message: Option<Cow<'static, str>>,
     /// Further elements.
     pub elements: Vec<(&'static str, String)>,
 }
 
-impl From<&'static str> for Details {
+impl From<&'static str> for ErrorDetails {
     fn from(message: &'static str) -> Self {
         Self { message: Some(message.into()), elements: Vec::new() }
     }
 }
 
-impl<const N: usize> From<[(&'static str, Option<String>); N]> for Details {
+impl<const N: usize> From<[(&'static str, Option<String>); N]> for ErrorDetails {
     fn from(elements: [(&'static str, Option<String>); N]) -> Self {
         let elements = elements.into_iter().filter_map(|(name, value)| Some((name, value?)));
         Self { message: None, elements: elements.collect() }
     }
 }
 
-impl Failed<'_> {
+impl S3sError<'_> {
     /// What is to be said of it; `document` is the request's, where it had one.
-    pub fn details(&self, document: impl FnOnce() -> Option<Vec<u8>>, now_ms: u64) -> Details {
+    pub fn details(&self, document: impl FnOnce() -> Option<Vec<u8>>, now_ms: u64) -> ErrorDetails {
         match self.code {
-            "SignatureDoesNotMatch" => Details { message: None, elements: self.head.explain() },
+            "SignatureDoesNotMatch" => ErrorDetails { message: None, elements: self.head.explain() },
             "AuthorizationHeaderMalformed" => self.region(),
             "RequestTimeTooSkewed" => self.skew(now_ms),
             "MissingRequestBodyError" => "Request Body is empty".into(),
             "MalformedXML" => {
                 let element = document().and_then(|text| guard::malformed::element(xml::text(&text).as_bytes()));
-                Details { message: Some(xml::MALFORMED.into()), ..[("Element", element)].into() }
+                ErrorDetails { message: Some(xml::MALFORMED.into()), ..[("Element", element)].into() }
             }
             _ => self.subject(),
         }
     }
 
     /// The region that was meant. Clients that were not told one take it from here.
-    fn region(&self) -> Details {
+    fn region(&self) -> ErrorDetails {
         let expected = self.region;
         let message = self.head.region().map(|wrong| {
             format!("The authorization header is malformed; the region '{wrong}' is wrong; expecting '{expected}'")
@@ -78,21 +78,21 @@ impl Failed<'_> {
         });
         let mut elements = vec![("Region", expected.to_owned())];
         elements.extend(self.head.explain());
-        Details { message, elements }
+        ErrorDetails { message, elements }
     }
 
-    fn skew(&self, now_ms: u64) -> Details {
+    fn skew(&self, now_ms: u64) -> ErrorDetails {
         let elements = [
             ("RequestTime", self.head.time()),
             ("ServerTime", iso_8601(now_ms)),
             ("MaxAllowedSkewMilliseconds", Some(MAX_SKEW_MS.to_string())),
         ];
         let message = "The difference between the request time and the current time is too large.";
-        Details { message: Some(message.into()), ..elements.into() }
+        ErrorDetails { message: Some(message.into()), ..elements.into() }
     }
 
     /// What the request was about.
-    fn subject(&self) -> Details {
+    fn subject(&self) -> ErrorDetails {
         let head = self.head.parts();
         let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
         match self.code {
@@ -100,7 +100,7 @@ impl Failed<'_> {
             "NoSuchKey" => [("Key", self.object(&head).map(|(key, _)| key))].into(),
             "NoSuchVersion" => match self.object(&head) {
                 Some((key, version)) => [("Key", Some(key)), ("VersionId", version)].into(),
-                None => Details::default(),
+                None => ErrorDetails::default(),
             },
             "PreconditionFailed" => [("Condition", condition(&head).map(str::to_owned))].into(),
             "InvalidRange" => {
@@ -115,7 +115,7 @@ impl Failed<'_> {
             _ => match self.argument {
                 Some(BadArgument::Version) => argument(named_version(&head)),
                 Some(BadArgument::CannedAcl) => argument(text("x-amz-acl").map(|value| ("x-amz-acl", value))),
-                None => Details::default(),
+                None => ErrorDetails::default(),
             },
         }
     }
@@ -144,7 +144,7 @@ impl Failed<'_> {
     }
 }
 
-fn argument(argument: Option<(&'static str, String)>) -> Details {
+fn argument(argument: Option<(&'static str, String)>) -> ErrorDetails {
     let (name, value) = argument.unzip();
     [("ArgumentName", name.map(str::to_owned)), ("ArgumentValue", value)].into()
 }
@@ -220,8 +220,14 @@ mod tests {
         let parts = request.header("host", "s3.test").body(()).unwrap().into_parts().0;
         let answer = answer.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         let domains = Domains::new(&[]).unwrap();
-        let failed =
-            Failed { code, argument, answer: &answer, head: &Head::of(&parts), domains: &domains, region: "us-east-1" };
+        let failed = S3sError {
+            code,
+            argument,
+            answer: &answer,
+            head: &SignedHead::of(&parts),
+            domains: &domains,
+            region: "us-east-1",
+        };
         let details = failed.details(|| Some(b"<Delete><Object/></Delete>".to_vec()), 1_000_000_000_000);
         let elements = details.elements.iter().map(|(name, value)| format!("{name}={value}"));
         elements.collect::<Vec<_>>().join(" ")

@@ -15,22 +15,22 @@ use http::{StatusCode, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 
-use super::body::{BodyError, Report, Upload};
+use super::body::{BodyReport, RequestBody, RequestBodyError};
 use super::failure::blame;
-use crate::call::Head;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::call::SignedHead;
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// A document that has not been read yet.
-pub struct Held {
-    upload: Upload,
+pub struct PendingDocument {
+    upload: RequestBody,
     asked: Arc<AtomicBool>,
 }
 
-impl Held {
+impl PendingDocument {
     /// Keeps `upload`; the body that is returned stands for it, and notes when somebody wants to read it.
-    pub fn new(upload: Upload) -> (Self, s3s::Body) {
+    pub fn new(upload: RequestBody) -> (Self, s3s::Body) {
         let asked = Arc::new(AtomicBool::new(false));
-        let placeholder = Unread { asked: asked.clone(), size: upload.size_hint() };
+        let placeholder = PlaceholderBody { asked: asked.clone(), size: upload.size_hint() };
         (Self { upload, asked }, s3s::Body::http_body(placeholder))
     }
 
@@ -40,7 +40,7 @@ impl Held {
     }
 
     /// Reads all of it, and makes sure that it is what the request's head says.
-    pub async fn read(mut self, head: &Head, report: &Report) -> Result<Vec<u8>, Refusal> {
+    pub async fn read(mut self, head: &SignedHead, report: &BodyReport) -> Result<Vec<u8>, GuardRefusal> {
         while let Some(Ok(_)) = self.upload.frame().await {}
         if let Some(refusal) = blame(StatusCode::INTERNAL_SERVER_ERROR, report, head) {
             return Err(refusal);
@@ -48,25 +48,30 @@ impl Held {
         let document = report.document().unwrap_or_default();
         if !document.is_empty() && !head.headers.contains_key(header::CONTENT_LENGTH) {
             let message = "You must provide the Content-Length HTTP header.";
-            return Err(Refusal::new(StatusCode::LENGTH_REQUIRED, "MissingContentLength", message, Cause::Head));
+            return Err(GuardRefusal::new(
+                StatusCode::LENGTH_REQUIRED,
+                "MissingContentLength",
+                message,
+                RefusalCause::Head,
+            ));
         }
         Ok(document)
     }
 }
 
 /// Stands for a body that is read elsewhere.
-struct Unread {
+struct PlaceholderBody {
     asked: Arc<AtomicBool>,
     size: SizeHint,
 }
 
-impl Body for Unread {
+impl Body for PlaceholderBody {
     type Data = Bytes;
-    type Error = BodyError;
+    type Error = RequestBodyError;
 
-    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         self.asked.store(true, Ordering::Release);
-        Poll::Ready(Some(Err(BodyError::Held)))
+        Poll::Ready(Some(Err(RequestBodyError::Held)))
     }
 
     fn size_hint(&self) -> SizeHint {

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use holdfast_wire::context;
-use holdfast_wire::seam::turns;
+use holdfast_wire::seam::scheduler;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body::Body as _;
 use hyper::body::Incoming;
 
-use super::body::{Content, Progress, Reply, Report, Upload};
+use super::activity::ConnectionActivity;
+use super::body::{BodyProgress, BodyReport, RequestBody, ResponseBody, ResponseContent};
 use super::completion::{Completion, ErrorCode};
 use super::cross_origin::{cross_origin, preflight};
-use super::crowd::Shortage;
-use super::document::Held;
-use super::failure::{Failure, explained, refuse};
+use super::document::PendingDocument;
+use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
-use super::pulse::Pulse;
-use super::{READY_PATH, Shared};
-use crate::call::{Call, Head};
-use crate::form::Rejected;
-use crate::guard::hoisted::{self, Lifted};
-use crate::guard::refusal::{Cause, Refusal};
+use super::registry::Shortage;
+use super::{GatewayShared, READY_PATH};
+use crate::call::{Call, SignedHead};
+use crate::form::FormRejection;
+use crate::guard::hoisted::{self, HoistedHeaders};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::guard::{self, cors, document, error_xml, head};
 use crate::operation::Operation;
 use crate::s3::{ResponseDocument, ResponseStatus};
@@ -34,16 +34,16 @@ const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region");
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
-const SOON: HeaderValue = HeaderValue::from_static("1");
+const RETRY_AFTER_SOON: HeaderValue = HeaderValue::from_static("1");
 
 /// Answers one request; one without a body came from within the process. Never fails: what goes wrong is answered too.
 pub async fn answer(
-    shared: Arc<Shared>,
-    pulse: Arc<Pulse>,
+    shared: Arc<GatewayShared>,
+    pulse: Arc<ConnectionActivity>,
     request: Request<Option<Incoming>>,
-) -> Result<Response<Reply>, Infallible> {
+) -> Result<Response<ResponseBody>, Infallible> {
     // The request before this one may have moved a large body.
-    turns::light();
+    scheduler::light();
     let (mut parts, incoming) = request.into_parts();
     head::fold(&mut parts.headers);
     let mut completion = Completion::new(shared.clone(), &pulse, &parts);
@@ -75,7 +75,7 @@ pub async fn answer(
                 let upload = incoming.map(|incoming| {
                     let document = !operation.streams();
                     let last = LastChunk::of(&parts.headers);
-                    let (upload, told) = Upload::new(
+                    let (upload, told) = RequestBody::new(
                         incoming,
                         document,
                         claim,
@@ -87,7 +87,7 @@ pub async fn answer(
                     report = Some(told);
                     upload
                 });
-                let mut call = Call::new(completion.id, operation, completion.origin, Head::of(&parts));
+                let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
                 call.lifted = lifted;
                 let call = completion.call.insert(Arc::new(call)).clone();
                 dispatch(&shared, &call, parts, upload, &completion, report.as_ref()).await
@@ -104,7 +104,7 @@ pub async fn answer(
     };
 
     let mut response = finish(answer, &mut completion);
-    let unread = !empty && report.is_none_or(|report| report.progress() != Progress::Ended);
+    let unread = !empty && report.is_none_or(|report| report.progress() != BodyProgress::Ended);
     if http1 && unread {
         pulse.leave_unread();
     }
@@ -114,30 +114,39 @@ pub async fn answer(
     if http1 && (unread || chunked || uncalled || shared.leaving.is_cancelled()) {
         response.headers_mut().insert(header::CONNECTION, CLOSE);
     }
-    Ok(response.map(|content| Reply::new(content, completion)))
+    Ok(response.map(|content| ResponseBody::new(content, completion)))
 }
 
-fn ready(shared: &Shared) -> Response<Content> {
+fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
     let state = if shared.leaving.is_cancelled() { Err("stopping".to_owned()) } else { (shared.readiness)() };
     let (status, text) = match state {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
         Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
     };
-    let mut response = Response::new(Content::Whole(text.into()));
+    let mut response = Response::new(ResponseContent::Whole(text.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
     response
 }
 
 /// Everything that is decided before s3s sees the request.
-fn admit(shared: &Shared, parts: &mut Parts, completion: &mut Completion) -> Result<(Operation, Lifted), Refusal> {
+fn admit(
+    shared: &GatewayShared,
+    parts: &mut Parts,
+    completion: &mut Completion,
+) -> Result<(Operation, HoistedHeaders), GuardRefusal> {
     // Even a refusal has to be in the format of STS.
     if guard::is_token_request(parts, &shared.domains) {
         completion.operation = Operation::SecurityToken;
     }
     if shared.closed.load(Ordering::SeqCst) {
-        let message = "The node is crashed by order of the fault API.";
-        return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message, Cause::Fault));
+        let message = "The node is simulating a crash that was injected through the fault API.";
+        return Err(GuardRefusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "ServiceUnavailable",
+            message,
+            RefusalCause::Fault,
+        ));
     }
     let lifted = hoisted::lift(parts)?;
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
@@ -145,7 +154,7 @@ fn admit(shared: &Shared, parts: &mut Parts, completion: &mut Completion) -> Res
     head::hide_form(parts, inspected.operation);
     let admitted = shared.gate.admit(head::length(&parts.headers)).inspect_err(|refusal| {
         // The client's retry then finds room.
-        shared.crowd.shed_one(if refusal.cause == Cause::InFlight {
+        shared.crowd.shed_one(if refusal.cause == RefusalCause::InFlight {
             Shortage::Requests
         } else {
             Shortage::UploadMemory
@@ -156,17 +165,17 @@ fn admit(shared: &Shared, parts: &mut Parts, completion: &mut Completion) -> Res
 }
 
 async fn dispatch(
-    shared: &Shared,
+    shared: &GatewayShared,
     call: &Arc<Call>,
     mut parts: Parts,
-    upload: Option<Upload>,
+    upload: Option<RequestBody>,
     completion: &Completion,
-    report: Option<&Report>,
-) -> Response<Content> {
+    report: Option<&BodyReport>,
+) -> Response<ResponseContent> {
     let (held, body) = match upload {
         None => (None, s3s::Body::empty()),
         Some(upload) if call.operation.has_document() => {
-            let (held, body) = Held::new(upload);
+            let (held, body) = PendingDocument::new(upload);
             (Some(held), body)
         }
         Some(upload) => (None, s3s::Body::http_body(upload)),
@@ -176,7 +185,8 @@ async fn dispatch(
         Ok(body) => body,
         Err(answer) => return explained(answer, call, completion, report),
     };
-    let meant = if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::Meant::new() };
+    let meant =
+        if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
     let whose = completion.context();
     let mut called = {
         // Kilobytes, which each wrapper would copy.
@@ -194,20 +204,20 @@ async fn dispatch(
             called = context::within(whose, Box::pin(shared.protocol.call(again))).await;
         }
         Ok(None) => {}
-        Err(refusal) => return explained(Failure::Refusal(refusal), call, completion, report),
+        Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
     }
     if let Some(mut answer) = call.take_answer() {
         shared.access.redact(call, answer.headers_mut()).await;
-        return answer.map(Content::Streamed);
+        return answer.map(ResponseContent::Streamed);
     }
     let mut response = match called {
         Ok(response) => response,
         Err(error) => {
-            tracing::error!(id = %completion.id, %error, "s3s could not answer");
+            tracing::error!(id = %completion.id, %error, "s3s failed to produce a response; returning InternalError");
             let message = "We encountered an internal error. Please try again.";
-            let cause = Cause::Head;
+            let cause = RefusalCause::Head;
             return refuse(
-                &Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", message, cause),
+                &GuardRefusal::new(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", message, cause),
                 completion,
             );
         }
@@ -224,10 +234,10 @@ async fn dispatch(
         };
         let document = document.map(|ResponseDocument(document)| document);
         let document = document.or_else(|| written().map(|text| xml::writing::finished(&text)));
-        let mut response = response.map(Content::Streamed);
+        let mut response = response.map(ResponseContent::Streamed);
         if let Some(document) = document {
             response.headers_mut().remove(header::CONTENT_LENGTH);
-            *response.body_mut() = Content::Whole(document);
+            *response.body_mut() = ResponseContent::Whole(document);
         }
         if let Some(ResponseStatus(status)) = chosen {
             *response.status_mut() = status;
@@ -236,17 +246,17 @@ async fn dispatch(
     }
     let failure = match Box::pin(concealed(shared, call, &response)).await {
         Some(refusal) => return refuse(&refusal, completion),
-        None => Failure::Error(Box::new(response)),
+        None => RequestFailure::Error(Box::new(response)),
     };
     explained(failure, call, completion, report)
 }
 
 /// What replaces an error that would reveal which keys a bucket has to a caller who may not list it.
 fn concealed<'a>(
-    shared: &'a Shared,
+    shared: &'a GatewayShared,
     call: &'a Call,
     response: &Response<s3s::Body>,
-) -> impl Future<Output = Option<Refusal>> + use<'a> {
+) -> impl Future<Output = Option<GuardRefusal>> + use<'a> {
     let body = response.body().bytes();
     // The response to a HEAD has no code.
     let about_key = matches!(body.as_deref().and_then(error_xml::code), None | Some("NoSuchKey" | "NoSuchVersion"));
@@ -254,10 +264,13 @@ fn concealed<'a>(
     async move {
         match if reveals { shared.access.may_learn_absence(call).await } else { Ok(true) } {
             Ok(true) => None,
-            Ok(false) => Some(Refusal::access_denied("Access Denied", Cause::Credentials)),
-            Err(_) => {
-                Some(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "Please try again.", Cause::Credentials))
-            }
+            Ok(false) => Some(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)),
+            Err(_) => Some(GuardRefusal::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "SlowDown",
+                "Please try again.",
+                RefusalCause::Credentials,
+            )),
         }
     }
 }
@@ -265,9 +278,9 @@ fn concealed<'a>(
 /// A request that was let through, as s3s can read it; `None`: that it could already.
 async fn legible(
     call: &Call,
-    meant: reads::Meant,
-    document: Option<(Held, &Report)>,
-) -> Result<Option<Request<s3s::Body>>, Refusal> {
+    meant: reads::HeaderOverrides,
+    document: Option<(PendingDocument, &BodyReport)>,
+) -> Result<Option<Request<s3s::Body>>, GuardRefusal> {
     let asked = document.filter(|(held, _)| held.is_asked_for());
     if asked.is_none() && meant.is_empty() {
         return Ok(None);
@@ -287,7 +300,12 @@ async fn legible(
 }
 
 /// A form's body is judged here, and s3s gets what remains of it.
-async fn judged(shared: &Shared, call: &Call, parts: &mut Parts, body: s3s::Body) -> Result<s3s::Body, Failure> {
+async fn judged(
+    shared: &GatewayShared,
+    call: &Call,
+    parts: &mut Parts,
+    body: s3s::Body,
+) -> Result<s3s::Body, RequestFailure> {
     if call.operation != Operation::PostObject {
         return Ok(body);
     }
@@ -295,19 +313,19 @@ async fn judged(shared: &Shared, call: &Call, parts: &mut Parts, body: s3s::Body
     // Boxed: only forms need the room.
     match Box::pin(shared.forms.admit(call, &bucket, parts, body)).await {
         Ok(body) => Ok(body),
-        Err(Rejected::Refused(refusal)) => Err(Failure::Refusal(refusal)),
-        Err(Rejected::Key(error)) => match error.to_http_response() {
-            Ok(response) => Err(Failure::Error(Box::new(response))),
+        Err(FormRejection::Refused(refusal)) => Err(RequestFailure::Refusal(refusal)),
+        Err(FormRejection::Key(error)) => match error.to_http_response() {
+            Ok(response) => Err(RequestFailure::Error(Box::new(response))),
             Err(error) => {
-                tracing::error!(id = %call.id, %error, "an error could not be written");
-                Err(Failure::Refusal(Refusal::access_denied("Access Denied", Cause::Credentials)))
+                tracing::error!(id = %call.id, %error, "failed to serialize an error response");
+                Err(RequestFailure::Refusal(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)))
             }
         },
     }
 }
 
 /// What every response carries.
-fn finish(mut response: Response<Content>, completion: &mut Completion) -> Response<Content> {
+fn finish(mut response: Response<ResponseContent>, completion: &mut Completion) -> Response<ResponseContent> {
     let code = response.extensions_mut().remove::<ErrorCode>();
     completion.answered(response.status(), code);
     let status = response.status();
@@ -320,7 +338,7 @@ fn finish(mut response: Response<Content>, completion: &mut Completion) -> Respo
         headers.insert(BUCKET_REGION, completion.shared.region.clone());
     }
     if busy && !headers.contains_key(header::RETRY_AFTER) {
-        headers.insert(header::RETRY_AFTER, SOON);
+        headers.insert(header::RETRY_AFTER, RETRY_AFTER_SOON);
     }
     response
 }

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
-use super::body::{Content, Progress, Report};
+use super::body::{BodyProgress, BodyReport, ResponseContent};
 use super::completion::{Completion, ErrorCode};
-use super::details::{Details, Failed};
-use crate::call::{Call, Head};
-use crate::guard::refusal::{Cause, Refusal};
+use super::details::{ErrorDetails, S3sError};
+use crate::call::{Call, SignedHead};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::guard::{error_xml, head};
 use crate::operation::Operation;
 use crate::sts;
@@ -18,53 +18,58 @@ use crate::xml::writing::finished;
 const XML: HeaderValue = HeaderValue::from_static("application/xml");
 
 /// Why a request failed.
-pub enum Failure {
+pub enum RequestFailure {
     /// It was refused here.
-    Refusal(Refusal),
+    Refusal(GuardRefusal),
     /// It was answered with an error.
     Error(Box<Response<s3s::Body>>),
 }
 
 /// The answer to a request that failed.
-pub fn explained(failure: Failure, call: &Call, completion: &Completion, report: Option<&Report>) -> Response<Content> {
+pub fn explained(
+    failure: RequestFailure,
+    call: &Call,
+    completion: &Completion,
+    report: Option<&BodyReport>,
+) -> Response<ResponseContent> {
     let status = match &failure {
-        Failure::Refusal(refusal) => refusal.status,
-        Failure::Error(response) => response.status(),
+        RequestFailure::Refusal(refusal) => refusal.status,
+        RequestFailure::Error(response) => response.status(),
     };
     let refusal = match (report.and_then(|report| blame(status, report, &call.head)), failure) {
         (Some(blamed), _) => blamed,
-        (None, Failure::Refusal(refusal)) => refusal,
-        (None, Failure::Error(response)) => return complete(*response, call, completion, report),
+        (None, RequestFailure::Refusal(refusal)) => refusal,
+        (None, RequestFailure::Error(response)) => return complete(*response, call, completion, report),
     };
     completion.shared.metrics.refused(refusal.cause);
     refuse(&refusal, completion)
 }
 
 /// What the client did to its body explains an error better than what the handler made of it.
-pub fn blame(status: StatusCode, report: &Report, head: &Head) -> Option<Refusal> {
+pub fn blame(status: StatusCode, report: &BodyReport, head: &SignedHead) -> Option<GuardRefusal> {
     let bad = |code, message: Cow<'static, str>| {
-        Some(Refusal::new(StatusCode::BAD_REQUEST, code, message, Cause::BrokenBody))
+        Some(GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::BrokenBody))
     };
     match report.progress() {
-        Progress::Ended
+        BodyProgress::Ended
             if status.is_server_error()
                 && let Some(mismatch) = report.mismatch() =>
         {
             bad("BadDigest", mismatch.to_string().into())
         }
-        Progress::TooSlow => Some(Refusal::request_timeout(Cause::SlowBody)),
-        Progress::TooLarge => Some(head::document_too_large()),
-        Progress::Broken if status.is_server_error() => bad(
+        BodyProgress::TooSlow => Some(GuardRefusal::request_timeout(RefusalCause::SlowBody)),
+        BodyProgress::TooLarge => Some(head::document_too_large()),
+        BodyProgress::Broken if status.is_server_error() => bad(
             "IncompleteBody",
             "You did not provide the number of bytes specified by the Content-Length HTTP header.".into(),
         ),
-        Progress::Ended if status == StatusCode::INTERNAL_SERVER_ERROR => {
+        BodyProgress::Ended if status == StatusCode::INTERNAL_SERVER_ERROR => {
             let declared = head.payload_hash().filter(|hash| hash.len() == 64)?;
             let differs = report.document_hash().is_some_and(|hash| !hash.eq_ignore_ascii_case(declared));
             let message = "The provided 'x-amz-content-sha256' header does not match what was computed.";
             if differs { bad("XAmzContentSHA256Mismatch", message.into()) } else { None }
         }
-        Progress::Broken | Progress::Unread | Progress::Ended => None,
+        BodyProgress::Broken | BodyProgress::Unread | BodyProgress::Ended => None,
     }
 }
 
@@ -73,24 +78,24 @@ fn complete(
     response: Response<s3s::Body>,
     call: &Call,
     completion: &Completion,
-    report: Option<&Report>,
-) -> Response<Content> {
+    report: Option<&BodyReport>,
+) -> Response<ResponseContent> {
     let (mut parts, body) = response.into_parts();
     let Some(text) = body.bytes().filter(|text| error_xml::is_error(text)) else {
-        return Response::from_parts(parts, Content::Streamed(body));
+        return Response::from_parts(parts, ResponseContent::Streamed(body));
     };
     if call.operation == Operation::SecurityToken {
         let code = error_xml::code(&text).unwrap_or_default();
         let xml = sts::error_document(code, &error_xml::message(&text), completion.id.as_str());
         parts.extensions.insert(ErrorCode(code.to_owned().into()));
         parts.headers.remove(header::CONTENT_LENGTH);
-        return Response::from_parts(parts, Content::Whole(xml.into()));
+        return Response::from_parts(parts, ResponseContent::Whole(xml.into()));
     }
     let host = completion.shared.ids.host();
     let mut elements =
         vec![("Resource", completion.uri.path()), ("RequestId", completion.id.as_str()), ("HostId", host)];
     let shared = &completion.shared;
-    let failed = Failed {
+    let failed = S3sError {
         code: error_xml::code(&text).unwrap_or_default(),
         argument: call.notes().argument,
         answer: &parts.headers,
@@ -98,20 +103,20 @@ fn complete(
         domains: &shared.domains,
         region: shared.region.to_str().unwrap_or_default(),
     };
-    let Details { message, elements: details } =
-        failed.details(|| report.and_then(Report::document), shared.clock.unix_millis());
+    let ErrorDetails { message, elements: details } =
+        failed.details(|| report.and_then(BodyReport::document), shared.clock.unix_millis());
     elements.extend(details.iter().map(|(name, value)| (*name, value.as_str())));
     parts.extensions.insert(ErrorCode(failed.code.to_owned().into()));
     let Some(xml) = error_xml::complete(&text, message.as_deref(), &elements) else {
-        return Response::from_parts(parts, Content::Streamed(body));
+        return Response::from_parts(parts, ResponseContent::Streamed(body));
     };
     parts.headers.remove(header::CONTENT_LENGTH);
     parts.headers.insert(header::CONTENT_TYPE, XML);
-    Response::from_parts(parts, Content::Whole(finished(xml.as_bytes())))
+    Response::from_parts(parts, ResponseContent::Whole(finished(xml.as_bytes())))
 }
 
 /// The answer to a request that was refused here.
-pub fn refuse(refusal: &Refusal, completion: &Completion) -> Response<Content> {
+pub fn refuse(refusal: &GuardRefusal, completion: &Completion) -> Response<ResponseContent> {
     let xml = match completion.method {
         Method::HEAD => Bytes::new(),
         _ if completion.operation == Operation::SecurityToken => {
@@ -119,7 +124,7 @@ pub fn refuse(refusal: &Refusal, completion: &Completion) -> Response<Content> {
         }
         _ => refusal.xml(completion.uri.path(), completion.id.as_str(), completion.shared.ids.host()),
     };
-    let mut response = Response::new(Content::Whole(xml));
+    let mut response = Response::new(ResponseContent::Whole(xml));
     *response.status_mut() = refusal.status;
     response.extensions_mut().insert(ErrorCode(refusal.code.into()));
     response.headers_mut().insert(header::CONTENT_TYPE, XML);

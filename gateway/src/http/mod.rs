@@ -5,24 +5,24 @@
 //!  (limits)  (time-outs)                                                (signature, access, handler)
 //! ```
 //!
-//! [`Gateway::open`] adds listeners whose requests a [`Front`] answers, with the same limits and the same end.
+//! [`Gateway::open`] adds listeners whose requests a [`Frontend`] answers, with the same limits and the same end.
 //!
 //! Every task belongs to the [`Gateway`]: [`Gateway::stop`] lets requests under way finish, dropping it cuts them off.
 
+mod activity;
 mod bare;
 mod body;
 mod completion;
 mod connection;
 mod cross_origin;
-mod crowd;
 mod details;
 mod document;
 mod exchange;
 mod failure;
-mod front;
+mod frontend;
 mod last_chunk;
-mod pulse;
-mod turn_away;
+mod overload;
+mod registry;
 
 use std::io;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Clock, Listener, Seams, Turns};
+use holdfast_wire::seam::{Clock, Listener, Scheduler, Seams};
 use http::HeaderValue;
 use hyper::rt::Executor;
 use hyper_util::server::conn::auto;
@@ -39,22 +39,22 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::crowd::{Crowd, Shortage};
-pub use self::front::{Answer, Front, Way};
+pub use self::frontend::{Frontend, FrontendBody, S3Channel};
+use self::registry::{ConnectionRegistry, Shortage};
 use crate::access_log::AccessLog;
 use crate::audit::Auditor;
-use crate::auth::{Access, Buckets, Keyring, RootKey};
+use crate::auth::{AccessChecker, BucketSource, Keyring, RootKey};
 use crate::form;
 use crate::guard::host::{DomainError, Domains};
-use crate::guard::refusal::Cause;
+use crate::guard::refusal::RefusalCause;
 use crate::guard::request_id::RequestIds;
-use crate::limits::{Gate, Limits};
+use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
-use crate::policy::value::Network;
+use crate::policy::value::IpNetwork;
 use crate::s3s::protocol;
 use crate::sampling::Sampling;
 use crate::sts::Sts;
-use crate::sts::oidc::{self, Nets, OidcConfig};
+use crate::sts::oidc::{self, OidcConfig, OidcNets};
 
 /// The path on the S3 port that says whether this gateway can serve.
 pub const READY_PATH: &str = "/_health/ready";
@@ -64,7 +64,7 @@ pub const READY_PATH: &str = "/_health/ready";
 const BODY_PIECE: usize = 256 << 10;
 /// Connections that read such pieces at once. Their buffers stay while they idle, and take in heads as well as bodies: further
 /// connections have smaller ones.
-const ROOMY_CONNECTIONS: u64 = 256;
+const LARGE_BUFFER_CONNECTIONS: u64 = 256;
 
 /// Says whether this process can serve, or why not.
 pub type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
@@ -85,11 +85,11 @@ pub struct GatewayConfig {
     /// Whether the listener speaks TLS.
     pub secure: bool,
     /// Proxies whose word about a client's address and TLS is taken.
-    pub trusted_proxies: Vec<Network>,
+    pub trusted_proxies: Vec<IpNetwork>,
     /// Who vouches for web identities.
     pub oidc: Vec<OidcConfig>,
     /// How they are reached; `None`: as everything else, and only over http.
-    pub oidc_nets: Option<Nets>,
+    pub oidc_nets: Option<OidcNets>,
     /// Who is told of changes and refusals.
     pub audit: Auditor,
     /// What is taken on at once.
@@ -139,31 +139,31 @@ pub enum GatewayError {
     #[error("cannot use the configured domains: {0}")]
     Domain(#[from] DomainError),
     /// The region is no region's name.
-    #[error("{0:?} is not a region's name")]
+    #[error("{0:?} is not a valid region name")]
     Region(String),
 }
 
 /// What all connections share.
-struct Shared {
+struct GatewayShared {
     protocol: Protocol,
-    access: Access,
-    roomy: auto::Builder<Owned>,
-    crowded: auto::Builder<Owned>,
+    access: AccessChecker,
+    roomy: auto::Builder<TrackedExecutor>,
+    crowded: auto::Builder<TrackedExecutor>,
     domains: Domains,
-    buckets: Option<Arc<dyn Buckets>>,
+    buckets: Option<Arc<dyn BucketSource>>,
     limits: Limits,
     access_log: AccessLog,
     sampling: Sampling,
-    gate: Arc<Gate>,
-    crowd: Crowd,
+    gate: Arc<AdmissionGate>,
+    crowd: ConnectionRegistry,
     /// One permit for each connection that may be open, over all listeners.
     places: Arc<Semaphore>,
     ids: RequestIds,
-    forms: form::Judge,
+    forms: form::FormValidator,
     region: HeaderValue,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
-    trusted_proxies: Vec<Network>,
+    trusted_proxies: Vec<IpNetwork>,
     audit: Auditor,
     clock: Arc<dyn Clock>,
     metrics: Arc<GatewayMetrics>,
@@ -173,30 +173,30 @@ struct Shared {
     kill: CancellationToken,
 }
 
-impl Shared {
+impl GatewayShared {
     /// Serves the connection that was opened last.
-    fn http(&self) -> &auto::Builder<Owned> {
-        if self.metrics.connections() <= ROOMY_CONNECTIONS { &self.roomy } else { &self.crowded }
+    fn http(&self) -> &auto::Builder<TrackedExecutor> {
+        if self.metrics.connections() <= LARGE_BUFFER_CONNECTIONS { &self.roomy } else { &self.crowded }
     }
 }
 
 /// What a listener's connections are.
 #[derive(Clone)]
-struct Entry {
+struct ListenerKind {
     /// Whether they speak TLS.
     secure: bool,
     /// Who answers them; `None`: S3.
-    front: Option<Arc<dyn Front>>,
+    front: Option<Arc<dyn Frontend>>,
 }
 
 /// Runs hyper's own tasks (HTTP/2 streams) under the gateway's tracker.
 #[derive(Clone)]
-struct Owned {
+struct TrackedExecutor {
     tasks: TaskTracker,
-    turns: Turns,
+    turns: Scheduler,
 }
 
-impl<F> Executor<F> for Owned
+impl<F> Executor<F> for TrackedExecutor
 where
     F: Future<Output: Send> + Send + 'static,
 {
@@ -208,9 +208,9 @@ where
 /// A running S3 listener.
 pub struct Gateway {
     address: SocketAddr,
-    shared: Arc<Shared>,
+    shared: Arc<GatewayShared>,
     tasks: TaskTracker,
-    turns: Turns,
+    turns: Scheduler,
     leaving: CancellationToken,
     stop: CancellationToken,
     kill: CancellationToken,
@@ -223,7 +223,7 @@ impl Gateway {
         config: GatewayConfig,
         seams: Seams,
         s3: impl s3s::S3,
-        buckets: Option<Arc<dyn Buckets>>,
+        buckets: Option<Arc<dyn BucketSource>>,
         readiness: Readiness,
         metrics: Arc<GatewayMetrics>,
     ) -> Result<Self, GatewayError> {
@@ -231,11 +231,14 @@ impl Gateway {
         let keyring = config.keyring.clone().unwrap_or_else(|| {
             Arc::new(Keyring::new(config.root.clone(), &ClusterSecret::new(""), seams.clock.clone(), None))
         });
-        let nets =
-            config.oidc_nets.clone().unwrap_or_else(|| Nets { plain: seams.net.clone(), https: None, key_files: None });
-        let providers = config.oidc.iter().map(|oidc| oidc::Provider::new(oidc.clone(), nets.clone())).collect();
-        let access = Access::new(keyring.clone(), buckets.clone(), config.region.clone());
-        let parts = protocol::Parts {
+        let nets = config.oidc_nets.clone().unwrap_or_else(|| OidcNets {
+            plain: seams.net.clone(),
+            https: None,
+            key_files: None,
+        });
+        let providers = config.oidc.iter().map(|oidc| oidc::OidcProvider::new(oidc.clone(), nets.clone())).collect();
+        let access = AccessChecker::new(keyring.clone(), buckets.clone(), config.region.clone());
+        let parts = protocol::ProtocolConfig {
             region: config.region.clone(),
             max_document_bytes: config.limits.max_document_bytes,
             domains: domains.clone(),
@@ -250,19 +253,19 @@ impl Gateway {
 
         let (stop, kill, tasks) = (CancellationToken::new(), CancellationToken::new(), TaskTracker::new());
         let leaving = CancellationToken::new();
-        let executor = Owned { tasks: tasks.clone(), turns: seams.turns.clone() };
-        let shared = Arc::new(Shared {
+        let executor = TrackedExecutor { tasks: tasks.clone(), turns: seams.turns.clone() };
+        let shared = Arc::new(GatewayShared {
             protocol,
             access,
             roomy: http(&config.limits, &executor, BODY_PIECE),
             crowded: http(&config.limits, &executor, 0),
             domains,
             buckets,
-            gate: Arc::new(Gate::new(&config.limits)),
-            crowd: Crowd::new(config.limits.shed_after),
+            gate: Arc::new(AdmissionGate::new(&config.limits)),
+            crowd: ConnectionRegistry::new(config.limits.shed_after),
             places: Arc::new(Semaphore::new(config.limits.max_connections)),
             ids: RequestIds::new(seams.random.as_ref()),
-            forms: form::Judge {
+            forms: form::FormValidator {
                 keyring: keyring.clone(),
                 clock: seams.clock.clone(),
                 random: seams.random.clone(),
@@ -284,7 +287,7 @@ impl Gateway {
         });
         tasks.spawn(stop.clone().run_until_cancelled_owned(keyring.watch()));
         let gateway = Self { address, shared, tasks, turns: seams.turns, leaving, stop, kill };
-        gateway.accept(listener, Entry { secure: config.secure, front: None });
+        gateway.accept(listener, ListenerKind { secure: config.secure, front: None });
         tracing::info!(%address, "listening for S3");
         Ok(gateway)
     }
@@ -295,12 +298,12 @@ impl Gateway {
     }
 
     /// Lets `front` answer what comes to another listener, over TLS or not, until the gateway is stopped.
-    pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Front>) {
-        self.accept(listener, Entry { secure, front: Some(front) });
+    pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Frontend>) {
+        self.accept(listener, ListenerKind { secure, front: Some(front) });
     }
 
-    fn accept(&self, listener: Box<dyn Listener>, entry: Entry) {
-        let executor = Owned { tasks: self.tasks.clone(), turns: self.turns.clone() };
+    fn accept(&self, listener: Box<dyn Listener>, entry: ListenerKind) {
+        let executor = TrackedExecutor { tasks: self.tasks.clone(), turns: self.turns.clone() };
         self.tasks.spawn(accept(self.shared.clone(), entry, listener, executor));
     }
 
@@ -316,7 +319,10 @@ impl Gateway {
         self.stop.cancel();
         self.tasks.close();
         if tokio::time::timeout(self.shared.limits.drain_timeout, self.tasks.wait()).await.is_err() {
-            tracing::warn!(connections = self.tasks.len(), "requests did not finish in time and are cut off");
+            tracing::warn!(
+                connections = self.tasks.len(),
+                "requests did not finish before the shutdown timeout; closing their connections"
+            );
             self.kill.cancel();
             self.tasks.wait().await;
         }
@@ -332,7 +338,7 @@ impl Drop for Gateway {
 
 /// Serves connections that read up to `piece` bytes at once. Heads are refused by our own, smaller limit first, with an S3
 /// error; what goes beyond the buffer is refused unread.
-fn http(limits: &Limits, executor: &Owned, piece: usize) -> auto::Builder<Owned> {
+fn http(limits: &Limits, executor: &TrackedExecutor, piece: usize) -> auto::Builder<TrackedExecutor> {
     let mut builder = auto::Builder::new(executor.clone());
     builder.http1().max_buf_size(piece.max(4 * limits.max_header_bytes).max(64 << 10)).half_close(false);
     builder
@@ -342,8 +348,13 @@ fn http(limits: &Limits, executor: &Owned, piece: usize) -> auto::Builder<Owned>
     builder
 }
 
-async fn accept(shared: Arc<Shared>, entry: Entry, listener: Box<dyn Listener>, executor: Owned) {
-    let surplus = Arc::new(Semaphore::new(turn_away::AT_ONCE));
+async fn accept(
+    shared: Arc<GatewayShared>,
+    entry: ListenerKind,
+    listener: Box<dyn Listener>,
+    executor: TrackedExecutor,
+) {
+    let surplus = Arc::new(Semaphore::new(overload::CONCURRENCY));
     let take = |stream, from| {
         let (shared, entry) = (shared.clone(), entry.clone());
         if let Ok(place) = shared.places.clone().try_acquire_owned() {
@@ -357,10 +368,10 @@ async fn accept(shared: Arc<Shared>, entry: Entry, listener: Box<dyn Listener>, 
                 }
             }),
             Ok(waiting) => {
-                shared.metrics.refused(Cause::Connections);
-                executor.tasks.spawn(turn_away::turn_away(shared, stream, waiting));
+                shared.metrics.refused(RefusalCause::Connections);
+                executor.tasks.spawn(overload::turn_away(shared, stream, waiting));
             }
-            Err(_) => shared.metrics.refused(Cause::Connections),
+            Err(_) => shared.metrics.refused(RefusalCause::Connections),
         }
     };
     loop {
@@ -373,7 +384,7 @@ async fn accept(shared: Arc<Shared>, entry: Entry, listener: Box<dyn Listener>, 
             Ok((stream, from)) => take(stream, from),
             Err(error) => {
                 // Out of descriptors, most likely: connections that close will free some.
-                tracing::warn!(%error, "cannot accept a connection");
+                tracing::warn!(%error, "failed to accept a connection; will retry");
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
         }

@@ -2,18 +2,18 @@
 //!
 //! The guard finds the operation of a request here once; all who come after it are handed the [`Operation`].
 
-mod need;
+mod requirement;
 #[macro_use]
 mod row;
 mod table;
 
-pub use self::need::{Need, On, When};
-pub use self::row::{Fate, Group, Row};
+pub use self::requirement::{Requirement, RequirementCondition, RequirementTarget};
+pub use self::row::{OperationGroup, OperationRow, OperationSupport};
 pub use self::table::Operation;
 
 /// What a request's path names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum PathKind {
     /// Nothing: all buckets.
     Service,
     /// A bucket.
@@ -22,7 +22,7 @@ pub enum Kind {
     Object,
 }
 
-impl Kind {
+impl PathKind {
     /// As CORS errors name it.
     pub fn name(self) -> &'static str {
         match self {
@@ -61,9 +61,9 @@ mod tests {
             let name = need.action.strip_prefix("s3:").unwrap();
             let level = action::all().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("{name}")).1;
             let expected = match need.on {
-                On::Account => action::Level::Account,
-                On::Bucket => action::Level::Bucket,
-                On::Object | On::Source => action::Level::Object,
+                RequirementTarget::Account => action::ActionLevel::Account,
+                RequirementTarget::Bucket => action::ActionLevel::Bucket,
+                RequirementTarget::Object | RequirementTarget::Source => action::ActionLevel::Object,
             };
             assert_eq!(level, expected, "{name}");
         }
@@ -71,7 +71,10 @@ mod tests {
 
     #[test]
     fn what_is_carried_out_has_rights_that_allow_it() {
-        for operation in Operation::ALL.iter().filter(|of| matches!(of.row().fate, Fate::Served | Fate::Stub)) {
+        for operation in Operation::ALL
+            .iter()
+            .filter(|of| matches!(of.row().fate, OperationSupport::Served | OperationSupport::Stub))
+        {
             assert!(!operation.row().needs.is_empty(), "{} is the root key's alone", operation.name());
         }
     }

@@ -1,11 +1,11 @@
 //! What a row of the table says, and how it is written down.
 
 use super::table::MODIFIERS;
-use super::{Need, Operation};
+use super::{Operation, Requirement};
 
 /// What becomes of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum OperationSupport {
     /// It does what it says.
     Served,
     /// Only one state can be read or set.
@@ -18,29 +18,29 @@ pub enum Fate {
 
 /// What is known of one operation.
 #[derive(Debug)]
-pub struct Row {
+pub struct OperationRow {
     /// The sub-resource that selects it; `None`: it is asked for by method and path alone.
     pub selector: Option<&'static str>,
     /// The parameter or header that tells it from the operation in the row above it, whose selector is the same.
     pub with: Option<&'static str>,
     /// What becomes of it.
-    pub fate: Fate,
+    pub fate: OperationSupport,
     /// All that it requires. Nothing: it is the root key's alone.
-    pub needs: &'static [Need],
+    pub needs: &'static [Requirement],
     /// What it is counted as.
     pub counted: Operation,
 }
 
 /// The operations of one method on one kind of path.
 #[derive(Clone, Copy, Debug)]
-pub struct Group {
+pub struct OperationGroup {
     /// All of them; the one without a selector first, where there is one.
     pub operations: &'static [Operation],
     /// Parameters that qualify them.
     pub modifiers: &'static [&'static str],
 }
 
-impl Group {
+impl OperationGroup {
     /// Whether there is an operation without a selector.
     pub fn has_plain(&self) -> bool {
         self.operations.first().is_some_and(|operation| operation.row().selector.is_none())
@@ -70,11 +70,11 @@ macro_rules! row {
     ($counted:ident {
         $($selector:literal)? $(+ $with:literal)? $fate:ident $(: $($action:ident $on:ident $(if $when:ident)?),+)?
     }) => {
-        Row {
+        OperationRow {
             selector: row!(@optional $($selector)?),
             with: row!(@optional $($with)?),
-            fate: Fate::$fate,
-            needs: &[$($(Need {
+            fate: OperationSupport::$fate,
+            needs: &[$($(Requirement {
                 action: concat!("s3:", stringify!($action)),
                 on: On::$on,
                 when: row!(@when $($when)?),
@@ -101,7 +101,7 @@ macro_rules! operations {
         #[allow(missing_docs)]
         pub enum Operation { $($($name,)* $($($member,)*)?)* $($other,)* }
 
-        static ROWS: [Row; Operation::ALL.len()] = [
+        static ROWS: [OperationRow; Operation::ALL.len()] = [
             $($(row!($name $row),)* $($(row!($family $member_row),)*)?)*
             $(row!($other $other_row),)*
         ];
@@ -120,7 +120,7 @@ macro_rules! operations {
             }
 
             /// What the table says of it.
-            pub fn row(self) -> &'static Row {
+            pub fn row(self) -> &'static OperationRow {
                 &ROWS[self as usize]
             }
         }
@@ -128,7 +128,7 @@ macro_rules! operations {
         /// The parameters of all groups.
         pub(super) const MODIFIERS: &[&[&str]] = &[$($modifiers),*];
 
-        impl Group {
+        impl OperationGroup {
             /// The operations of a method on a kind of path; `None`: the method is not allowed there.
             pub fn of(method: &str, kind: Kind) -> Option<Self> {
                 match (method, kind) {

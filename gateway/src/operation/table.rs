@@ -1,8 +1,8 @@
 //! The one table of operations. Rights are those of the "Service Authorization Reference", and of the permissions that the S3 API reference
 //! names per operation.
 
-use super::row::{Fate, Group, Row};
-use super::{Kind, Need, On, When};
+use super::row::{OperationGroup, OperationRow, OperationSupport};
+use super::{PathKind, Requirement, RequirementCondition, RequirementTarget};
 
 const OF_SERVICE: &[&str] = &["bucket-region", "continuation-token", "max-buckets", "prefix"];
 const OF_LISTINGS: &[&str] = &[

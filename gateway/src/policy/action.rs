@@ -2,7 +2,7 @@
 
 /// What an action is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub enum ActionLevel {
     /// The account: `*`.
     Account,
     /// A bucket: `arn:aws:s3:::BUCKET`.
@@ -148,7 +148,7 @@ const OPERATIONS: &[(&str, &str)] = &[
 ];
 
 /// Letters that may be wrong in a name for it to be taken for another.
-const SLIPS: usize = 2;
+const TYPOS_MAX: usize = 2;
 
 /// The action that is meant by `name`, which is none: that of the operation with this name, or the one that is nearly
 /// written so.
@@ -159,11 +159,11 @@ pub fn meant(name: &str) -> Option<&'static str> {
     let written = name.to_ascii_lowercase();
     let slips = |action: &str| strsim::osa_distance(&written, &action.to_ascii_lowercase());
     let nearest = all().map(|(action, _)| (slips(action), action)).min_by_key(|(slips, _)| *slips)?;
-    (nearest.0 <= SLIPS).then_some(nearest.1)
+    (nearest.0 <= TYPOS_MAX).then_some(nearest.1)
 }
 
 /// Every action with its level, without the `s3:` before it.
-pub fn all() -> impl Iterator<Item = (&'static str, Level)> {
+pub fn all() -> impl Iterator<Item = (&'static str, ActionLevel)> {
     let of = |names: &'static [&'static str], level| names.iter().map(move |name| (*name, level));
-    of(ACCOUNT, Level::Account).chain(of(BUCKET, Level::Bucket)).chain(of(OBJECT, Level::Object))
+    of(ACCOUNT, ActionLevel::Account).chain(of(BUCKET, ActionLevel::Bucket)).chain(of(OBJECT, ActionLevel::Object))
 }

@@ -1,4 +1,4 @@
-//! Conditions: an operator, a key, the values that it takes. What they are held against comes through [`Facts`].
+//! Conditions: an operator, a key, the values that it takes. What they are held against comes through [`ConditionFacts`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::keys::Key;
+use super::keys::ConditionKey;
 use super::pattern::Pattern;
-use super::value::{self, Network, Number};
+use super::value::{self, IpNetwork, Number};
 
 /// A condition key as it is looked up. Case does not matter in any part of it, including a tag key and an issuer.
 pub fn fold(key: &str) -> String {
@@ -17,7 +17,7 @@ pub fn fold(key: &str) -> String {
 }
 
 /// What is known of a request.
-pub trait Facts {
+pub trait ConditionFacts {
     /// The values of a condition key (in lower case): `None` when the request has no such key, several for keys that hold
     /// several.
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>>;
@@ -36,7 +36,7 @@ pub trait Facts {
 /// A request in which no key has a value.
 pub struct NoFacts;
 
-impl Facts for NoFacts {
+impl ConditionFacts for NoFacts {
     fn values(&self, _: &str) -> Option<Vec<Cow<'_, str>>> {
         None
     }
@@ -78,7 +78,7 @@ impl Compare {
 
 /// What a value of the request is held against.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Test {
+pub enum ValueTest {
     /// Text; with or without wildcards, whatever its case.
     Text {
         /// What it has to match.
@@ -95,13 +95,13 @@ pub enum Test {
     /// Bytes.
     Binary(Vec<u8>),
     /// A range of addresses.
-    Address(Network),
+    Address(IpNetwork),
     /// An ARN, part by part.
     Arn(Box<[Pattern; 6]>),
 }
 
-impl Test {
-    fn holds(&self, text: &str, facts: &dyn Facts) -> bool {
+impl ValueTest {
+    fn holds(&self, text: &str, facts: &dyn ConditionFacts) -> bool {
         match self {
             Self::Text { pattern, any_case: false } => pattern.matches(text, facts).unwrap_or(false),
             Self::Text { pattern, any_case: true } => pattern.matches_any_case(text, facts).unwrap_or(false),
@@ -121,7 +121,7 @@ impl Test {
 
 /// What a condition demands.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Demand {
+pub enum ConditionCheck {
     /// `Null`: that the key is absent, or present.
     Absent(bool),
     /// That values match.
@@ -133,7 +133,7 @@ pub enum Demand {
         /// Whether a request without the key satisfies it.
         if_exists: bool,
         /// What to hold values against.
-        tests: Vec<Test>,
+        tests: Vec<ValueTest>,
     },
 }
 
@@ -147,16 +147,18 @@ pub struct Condition {
     /// The key as written, for messages.
     pub written: String,
     /// What it demands.
-    pub demand: Demand,
+    pub demand: ConditionCheck,
 }
 
 impl Condition {
     /// Whether it holds. "IAM JSON policy elements: Condition operators" and "Multivalued context keys", AWS IAM User Guide.
-    pub fn holds(&self, facts: &dyn Facts) -> bool {
+    pub fn holds(&self, facts: &dyn ConditionFacts) -> bool {
         let values = facts.values(&self.key).filter(|values| !values.is_empty());
         let (quantifier, negated, if_exists, tests) = match &self.demand {
-            Demand::Absent(absent) => return *absent == values.is_none(),
-            Demand::Match { quantifier, negated, if_exists, tests } => (*quantifier, *negated, *if_exists, tests),
+            ConditionCheck::Absent(absent) => return *absent == values.is_none(),
+            ConditionCheck::Match { quantifier, negated, if_exists, tests } => {
+                (*quantifier, *negated, *if_exists, tests)
+            }
         };
         let Some(values) = values else {
             return match quantifier {
@@ -177,12 +179,12 @@ impl Condition {
     /// The patterns that it compares values with.
     pub fn patterns(&self) -> impl Iterator<Item = &Pattern> {
         let tests = match &self.demand {
-            Demand::Absent(_) => &[][..],
-            Demand::Match { tests, .. } => tests,
+            ConditionCheck::Absent(_) => &[][..],
+            ConditionCheck::Match { tests, .. } => tests,
         };
         tests.iter().flat_map(|test| match test {
-            Test::Text { pattern, .. } => std::slice::from_ref(pattern),
-            Test::Arn(patterns) => &patterns[..],
+            ValueTest::Text { pattern, .. } => std::slice::from_ref(pattern),
+            ValueTest::Arn(patterns) => &patterns[..],
             _ => &[],
         })
     }
@@ -204,11 +206,11 @@ pub struct Operator {
     quantifier: Quantifier,
     if_exists: bool,
     negated: bool,
-    family: Family,
+    family: OperatorFamily,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Family {
+enum OperatorFamily {
     Null,
     Text { wild: bool, any_case: bool },
     Number(Compare),
@@ -221,7 +223,7 @@ enum Family {
 
 /// Why a condition cannot be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BadCondition {
+pub enum ConditionError {
     /// The value does not fit the operator.
     Value,
     /// A malformed policy variable.
@@ -241,7 +243,7 @@ impl Operator {
             Some(rest) => (rest, true),
             None => (rest, false),
         };
-        let text = |wild, any_case| Family::Text { wild, any_case };
+        let text = |wild, any_case| OperatorFamily::Text { wild, any_case };
         use Compare::{Equals, GreaterThan, GreaterThanEquals, LessThan, LessThanEquals};
         let (family, negated) = match rest {
             "StringEquals" => (text(false, false), false),
@@ -250,57 +252,64 @@ impl Operator {
             "StringNotEqualsIgnoreCase" => (text(false, true), true),
             "StringLike" => (text(true, false), false),
             "StringNotLike" => (text(true, false), true),
-            "NumericEquals" => (Family::Number(Equals), false),
-            "NumericNotEquals" => (Family::Number(Equals), true),
-            "NumericLessThan" => (Family::Number(LessThan), false),
-            "NumericLessThanEquals" => (Family::Number(LessThanEquals), false),
-            "NumericGreaterThan" => (Family::Number(GreaterThan), false),
-            "NumericGreaterThanEquals" => (Family::Number(GreaterThanEquals), false),
-            "DateEquals" => (Family::Date(Equals), false),
-            "DateNotEquals" => (Family::Date(Equals), true),
-            "DateLessThan" => (Family::Date(LessThan), false),
-            "DateLessThanEquals" => (Family::Date(LessThanEquals), false),
-            "DateGreaterThan" => (Family::Date(GreaterThan), false),
-            "DateGreaterThanEquals" => (Family::Date(GreaterThanEquals), false),
-            "Bool" => (Family::Truth, false),
-            "BinaryEquals" => (Family::Binary, false),
-            "IpAddress" => (Family::Address, false),
-            "NotIpAddress" => (Family::Address, true),
-            "ArnEquals" | "ArnLike" => (Family::Arn, false),
-            "ArnNotEquals" | "ArnNotLike" => (Family::Arn, true),
-            "Null" if !if_exists && quantifier == Quantifier::One => (Family::Null, false),
+            "NumericEquals" => (OperatorFamily::Number(Equals), false),
+            "NumericNotEquals" => (OperatorFamily::Number(Equals), true),
+            "NumericLessThan" => (OperatorFamily::Number(LessThan), false),
+            "NumericLessThanEquals" => (OperatorFamily::Number(LessThanEquals), false),
+            "NumericGreaterThan" => (OperatorFamily::Number(GreaterThan), false),
+            "NumericGreaterThanEquals" => (OperatorFamily::Number(GreaterThanEquals), false),
+            "DateEquals" => (OperatorFamily::Date(Equals), false),
+            "DateNotEquals" => (OperatorFamily::Date(Equals), true),
+            "DateLessThan" => (OperatorFamily::Date(LessThan), false),
+            "DateLessThanEquals" => (OperatorFamily::Date(LessThanEquals), false),
+            "DateGreaterThan" => (OperatorFamily::Date(GreaterThan), false),
+            "DateGreaterThanEquals" => (OperatorFamily::Date(GreaterThanEquals), false),
+            "Bool" => (OperatorFamily::Truth, false),
+            "BinaryEquals" => (OperatorFamily::Binary, false),
+            "IpAddress" => (OperatorFamily::Address, false),
+            "NotIpAddress" => (OperatorFamily::Address, true),
+            "ArnEquals" | "ArnLike" => (OperatorFamily::Arn, false),
+            "ArnNotEquals" | "ArnNotLike" => (OperatorFamily::Arn, true),
+            "Null" if !if_exists && quantifier == Quantifier::One => (OperatorFamily::Null, false),
             _ => return None,
         };
         Some(Self { quantifier, if_exists, negated, family })
     }
 
     /// What it demands of these values (at least one).
-    pub fn demand(self, values: &[String], variables: bool) -> Result<Demand, (String, BadCondition)> {
-        if self.family == Family::Null {
-            let [value] = values else { return Err((values.join(","), BadCondition::Value)) };
-            let absent = value::truth(value).ok_or_else(|| (value.clone(), BadCondition::Value))?;
-            return Ok(Demand::Absent(absent));
+    pub fn demand(self, values: &[String], variables: bool) -> Result<ConditionCheck, (String, ConditionError)> {
+        if self.family == OperatorFamily::Null {
+            let [value] = values else { return Err((values.join(","), ConditionError::Value)) };
+            let absent = value::truth(value).ok_or_else(|| (value.clone(), ConditionError::Value))?;
+            return Ok(ConditionCheck::Absent(absent));
         }
         let test = |value: &String| self.test(value, variables).map_err(|bad| (value.clone(), bad));
         let tests = values.iter().map(test).collect::<Result<_, _>>()?;
-        Ok(Demand::Match { quantifier: self.quantifier, negated: self.negated, if_exists: self.if_exists, tests })
+        Ok(ConditionCheck::Match {
+            quantifier: self.quantifier,
+            negated: self.negated,
+            if_exists: self.if_exists,
+            tests,
+        })
     }
 
-    fn test(self, value: &str, variables: bool) -> Result<Test, BadCondition> {
-        let pattern = |text: &str, wild| Pattern::new(text, variables, wild).map_err(|_| BadCondition::Variable);
+    fn test(self, value: &str, variables: bool) -> Result<ValueTest, ConditionError> {
+        let pattern = |text: &str, wild| Pattern::new(text, variables, wild).map_err(|_| ConditionError::Variable);
         Ok(match self.family {
-            Family::Text { wild, any_case } => Test::Text { pattern: pattern(value, wild)?, any_case },
-            Family::Number(compare) => Test::Number(compare, Number::parse(value).ok_or(BadCondition::Value)?),
-            Family::Date(compare) => Test::Date(compare, value::date(value).ok_or(BadCondition::Value)?),
-            Family::Truth => Test::Truth(value::truth(value).ok_or(BadCondition::Value)?),
-            Family::Binary => Test::Binary(STANDARD.decode(value).map_err(|_| BadCondition::Value)?),
-            Family::Address => Test::Address(Network::parse(value).ok_or(BadCondition::Value)?),
-            Family::Arn => {
-                let [a, b, c, d, e, f] = value::arn(value).ok_or(BadCondition::Value)?;
-                let pattern = |part| pattern(part, true);
-                Test::Arn(Box::new([pattern(a)?, pattern(b)?, pattern(c)?, pattern(d)?, pattern(e)?, pattern(f)?]))
+            OperatorFamily::Text { wild, any_case } => ValueTest::Text { pattern: pattern(value, wild)?, any_case },
+            OperatorFamily::Number(compare) => {
+                ValueTest::Number(compare, Number::parse(value).ok_or(ConditionError::Value)?)
             }
-            Family::Null => return Err(BadCondition::Value),
+            OperatorFamily::Date(compare) => ValueTest::Date(compare, value::date(value).ok_or(ConditionError::Value)?),
+            OperatorFamily::Truth => ValueTest::Truth(value::truth(value).ok_or(ConditionError::Value)?),
+            OperatorFamily::Binary => ValueTest::Binary(STANDARD.decode(value).map_err(|_| ConditionError::Value)?),
+            OperatorFamily::Address => ValueTest::Address(IpNetwork::parse(value).ok_or(ConditionError::Value)?),
+            OperatorFamily::Arn => {
+                let [a, b, c, d, e, f] = value::arn(value).ok_or(ConditionError::Value)?;
+                let pattern = |part| pattern(part, true);
+                ValueTest::Arn(Box::new([pattern(a)?, pattern(b)?, pattern(c)?, pattern(d)?, pattern(e)?, pattern(f)?]))
+            }
+            OperatorFamily::Null => return Err(ConditionError::Value),
         })
     }
 }
@@ -344,13 +353,13 @@ const KEYS: &[&str] = &[
 ];
 
 /// Keys of S3's that have no value here: a policy that asks for one would not do what it says, so no policy may.
-pub const UNANSWERED: &[&str] = &["s3:tlsversion"];
+pub const UNSUPPORTED_KEYS: &[&str] = &["s3:tlsversion"];
 
 /// Whether a stored bucket policy may contain `key` (in lower case). New policies are [reviewed](super::review) as well.
 pub fn is_known_key(key: &str) -> bool {
     let tagged = |prefix: &str| key.strip_prefix(prefix).is_some_and(|tag| !tag.is_empty());
     match key.split_once(':') {
-        _ if Key::parse(key).is_some() => true,
+        _ if ConditionKey::parse(key).is_some() => true,
         Some(("s3", _)) => {
             KEYS.contains(&key)
                 || tagged("s3:existingobjecttag/")

@@ -6,7 +6,7 @@ use super::principal::Principals;
 
 /// What a policy is attached to: it decides which elements it may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum PolicyKind {
     /// To users, groups and roles, or to a session: no principals.
     Identity,
     /// To a bucket: principals, and resources of that bucket alone.

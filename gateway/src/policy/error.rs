@@ -1,12 +1,12 @@
 //! Why a document is no policy: what is wrong, and where.
 
-use super::place::Place;
+use super::position::TextPosition;
 use super::review::Issue;
 
 /// What is wrong with one element of a policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages say it")]
-pub enum Problem {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum PolicyProblem {
     #[error("Policies must be valid JSON and the first byte must be '{{': {0}")]
     NotJson(String),
     #[error("Policy exceeds the maximum allowed document size of {0} bytes")]
@@ -25,7 +25,7 @@ pub enum Problem {
     Version(String),
     #[error("Invalid effect: {0:?} is neither Allow nor Deny")]
     Effect(String),
-    #[error("Only one of {0} and Not{0} may stand in a statement")]
+    #[error("A statement may contain only one of {0} and Not{0}")]
     Both(&'static str),
     #[error("Statement IDs (SID) in a single policy must be unique: {0:?}")]
     SameSid(String),
@@ -70,33 +70,33 @@ fn expected(operator: &str) -> &'static str {
 /// A document that is no policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}{}", shown(at, *place))]
-pub struct Malformed {
+pub struct MalformedPolicy {
     /// The element, as a path: `Statement[0].Action[1]`. Empty: the document.
     pub at: String,
     /// Where that is in the text.
-    pub place: Option<Place>,
+    pub place: Option<TextPosition>,
     /// What is wrong with it.
-    pub problem: Problem,
+    pub problem: PolicyProblem,
 }
 
-impl Malformed {
+impl MalformedPolicy {
     /// With its place in `document`.
     pub(super) fn placed(self, document: &str) -> Self {
         let value = match &self.problem {
-            Problem::NotJson(_) | Problem::TooLarge(_) => return self,
-            Problem::Action { name: value, .. }
-            | Problem::Resource(value)
-            | Problem::ActionWithoutResource(value)
-            | Problem::Principal(value)
-            | Problem::Variable(value)
-            | Problem::ConditionValue { value, .. } => Some(value.as_str()),
+            PolicyProblem::NotJson(_) | PolicyProblem::TooLarge(_) => return self,
+            PolicyProblem::Action { name: value, .. }
+            | PolicyProblem::Resource(value)
+            | PolicyProblem::ActionWithoutResource(value)
+            | PolicyProblem::Principal(value)
+            | PolicyProblem::Variable(value)
+            | PolicyProblem::ConditionValue { value, .. } => Some(value.as_str()),
             _ => None,
         };
-        Self { place: Some(Place::of_element(document, &self.at, value)), ..self }
+        Self { place: Some(TextPosition::of_element(document, &self.at, value)), ..self }
     }
 }
 
-fn shown(at: &str, place: Option<Place>) -> String {
+fn shown(at: &str, place: Option<TextPosition>) -> String {
     let place = place.map(|place| format!(", {place}")).unwrap_or_default();
     if at.is_empty() { place } else { format!("{place} (at {at})") }
 }

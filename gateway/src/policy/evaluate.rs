@@ -1,6 +1,6 @@
 //! The decision: an explicit deny anywhere wins; then somebody has to allow, and a session's own policy has to as well.
 
-use super::condition::{Condition, Facts, NoFacts};
+use super::condition::{Condition, ConditionFacts, NoFacts};
 use super::document::{Effect, Policy, Scope, Statement};
 use super::pattern::Pattern;
 use super::principal::{Caller, Principals};
@@ -14,7 +14,7 @@ pub const SHOW_BY_PREFIX: &str = "holdfast:ShowBucketByPrefix";
 
 /// What is asked.
 #[derive(Clone, Copy)]
-pub struct Question<'a> {
+pub struct AccessQuery<'a> {
     /// `s3:GetObject`.
     pub action: &'a str,
     /// `arn:aws:s3:::bucket/key`.
@@ -22,7 +22,7 @@ pub struct Question<'a> {
     /// Who asks.
     pub caller: Caller<'a>,
     /// What is known of the request.
-    pub facts: &'a dyn Facts,
+    pub facts: &'a dyn ConditionFacts,
 }
 
 /// All that applies to a request: policies, and what owning things and access control lists allow besides.
@@ -44,7 +44,7 @@ pub struct PolicySet<'a> {
 
 /// Where a statement stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum StatementSource {
     /// In a policy of the caller, its groups or its role.
     Identity {
         /// The policy's name.
@@ -78,9 +78,9 @@ pub enum Source {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Allowed by this.
-    Allowed(Source),
+    Allowed(StatementSource),
     /// Denied by this statement.
-    Denied(Source),
+    Denied(StatementSource),
     /// Nobody allows it.
     NotAllowed,
     /// Somebody allows it, but not the session's policy.
@@ -95,10 +95,10 @@ impl Decision {
 }
 
 /// Decides.
-pub fn evaluate(question: &Question<'_>, policies: &PolicySet<'_>) -> Decision {
+pub fn evaluate(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decision {
     let identity = |effect| {
         let of = |(name, policy): &(&str, &Policy)| {
-            first(question, policy, effect).map(|(statement, sid)| Source::Identity {
+            first(question, policy, effect).map(|(statement, sid)| StatementSource::Identity {
                 policy: (*name).to_owned(),
                 statement,
                 sid,
@@ -108,25 +108,25 @@ pub fn evaluate(question: &Question<'_>, policies: &PolicySet<'_>) -> Decision {
     };
     let session = |effect| {
         let of = |(_, policy): &(&str, &Policy)| {
-            first(question, policy, effect).map(|(statement, sid)| Source::Session { statement, sid })
+            first(question, policy, effect).map(|(statement, sid)| StatementSource::Session { statement, sid })
         };
         policies.session.iter().find_map(of)
     };
     let bucket = |effect| {
         let shut = effect == Effect::Allow && policies.restricted && question.caller == Caller::Anonymous;
         let policy = policies.bucket.filter(|_| !shut)?;
-        first(question, policy, effect).map(|(statement, sid)| Source::Bucket { statement, sid })
+        first(question, policy, effect).map(|(statement, sid)| StatementSource::Bucket { statement, sid })
     };
     if let Some(source) = identity(Effect::Deny).or_else(|| session(Effect::Deny)).or_else(|| bucket(Effect::Deny)) {
         return Decision::Denied(source);
     }
     let disowned = || {
-        let question = Question { action: OWNER_ACCESS, ..*question };
+        let question = AccessQuery { action: OWNER_ACCESS, ..*question };
         policies.identity.iter().any(|(_, policy)| first(&question, policy, Effect::Deny).is_some())
     };
-    let owner = || (policies.owner && !disowned()).then_some(Source::Ownership);
+    let owner = || (policies.owner && !disowned()).then_some(StatementSource::Ownership);
     // An ACL normally grants its owner full control.
-    let listed = || (policies.granted && !policies.owner).then_some(Source::List);
+    let listed = || (policies.granted && !policies.owner).then_some(StatementSource::List);
     let allowed = identity(Effect::Allow).or_else(owner).or_else(|| bucket(Effect::Allow));
     let Some(source) = allowed.or_else(listed) else {
         return Decision::NotAllowed;
@@ -145,7 +145,7 @@ fn must_be_named(action: &str, effect: Effect) -> bool {
     service.eq_ignore_ascii_case("holdfast") || (effect == Effect::Allow && service.eq_ignore_ascii_case("admin"))
 }
 
-fn first(question: &Question<'_>, policy: &Policy, effect: Effect) -> Option<(usize, Option<String>)> {
+fn first(question: &AccessQuery<'_>, policy: &Policy, effect: Effect) -> Option<(usize, Option<String>)> {
     let mut statements = policy.statements.iter().enumerate();
     statements
         .find(|(_, statement)| statement.effect == effect && statement.applies(question))
@@ -154,12 +154,12 @@ fn first(question: &Question<'_>, policy: &Policy, effect: Effect) -> Option<(us
 
 impl Statement {
     /// Whether it says anything about the question.
-    pub fn applies(&self, question: &Question<'_>) -> bool {
+    pub fn applies(&self, question: &AccessQuery<'_>) -> bool {
         self.names(question) && self.covers(question)
     }
 
     /// Whether it grants the request to the caller's account, and so leaves the decision to the caller's own policies.
-    pub fn delegates(&self, question: &Question<'_>) -> bool {
+    pub fn delegates(&self, question: &AccessQuery<'_>) -> bool {
         let account = matches!(&self.principals, Some(Scope::Only(listed)) if listed.contains(&Principals::Account));
         self.effect == Effect::Allow
             && account
@@ -167,7 +167,7 @@ impl Statement {
             && self.covers(question)
     }
 
-    fn covers(&self, question: &Question<'_>) -> bool {
+    fn covers(&self, question: &AccessQuery<'_>) -> bool {
         let holds = |condition: &Condition| {
             let presumed = question.facts.presume(condition, self.effect == Effect::Deny);
             presumed.unwrap_or_else(|| condition.holds(question.facts))
@@ -176,7 +176,7 @@ impl Statement {
     }
 
     /// "AWS account principals" and "NotPrincipal" in the IAM User Guide: the account stands for its users only where it denies.
-    fn names(&self, Question { caller, facts, .. }: &Question<'_>) -> bool {
+    fn names(&self, AccessQuery { caller, facts, .. }: &AccessQuery<'_>) -> bool {
         let itself = |principal: &Principals| *principal != Principals::Account && principal.names(caller, *facts);
         match (&self.principals, self.effect) {
             (None, _) => true,
@@ -196,7 +196,7 @@ impl Statement {
         }
     }
 
-    fn covers_resource(&self, question: &Question<'_>) -> bool {
+    fn covers_resource(&self, question: &AccessQuery<'_>) -> bool {
         match &self.resources {
             None => true,
             Some(Scope::Only(listed)) => {

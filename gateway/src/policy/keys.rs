@@ -5,20 +5,20 @@
 
 /// A condition key that Holdfast knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Key<'a> {
+pub enum ConditionKey<'a> {
     /// Describes the caller or the connection, for every action.
     Global(GlobalKey),
     /// Describes the request, for some actions only. The text is the tag key after the slash, or empty.
     Action(ActionKey, &'a str),
     /// A claim of the identity provider that authenticated the caller, such as `idp.example:sub`.
-    Claim(&'a str, Claim),
+    Claim(&'a str, TokenClaim),
     /// Has a value only when an AWS service makes the request, so having none is correct.
     ServiceOnly,
 }
 
 /// The claims of an identity token that policies can test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub enum TokenClaim {
     /// `sub`
     Subject,
     /// `aud`
@@ -31,7 +31,7 @@ pub enum Claim {
 const SERVICES: [&str; 9] = ["aws", "holdfast", "iam", "jwt", "kms", "ldap", "s3", "saml", "sts"];
 const SERVICE_ONLY: [&str; 3] = ["aws:sourceaccount", "aws:sourcearn", "aws:sourceowner"];
 
-impl<'a> Key<'a> {
+impl<'a> ConditionKey<'a> {
     /// Looks up a key that was [folded](super::condition::fold) to lower case.
     pub fn parse(key: &'a str) -> Option<Self> {
         if let Some(global) = GlobalKey::ALL.iter().find(|known| known.name().eq_ignore_ascii_case(key)) {
@@ -46,9 +46,9 @@ impl<'a> Key<'a> {
         }
         let (provider, claim) = key.rsplit_once(':')?;
         let claim = match claim {
-            "sub" => Claim::Subject,
-            "aud" => Claim::Audience,
-            "groups" => Claim::Groups,
+            "sub" => TokenClaim::Subject,
+            "aud" => TokenClaim::Audience,
+            "groups" => TokenClaim::Groups,
             _ => return None,
         };
         let service = provider.split(':').next().is_some_and(|start| SERVICES.contains(&start));

@@ -9,6 +9,7 @@
 //! The language is that of the "IAM JSON policy reference" (AWS IAM User Guide): explicit deny wins, then somebody has
 //! to allow. What differs is on `docs/access.md`.
 
+pub mod acl;
 pub mod action;
 pub mod condition;
 pub mod document;
@@ -16,20 +17,19 @@ pub mod error;
 pub mod evaluate;
 mod json;
 pub mod keys;
-pub mod lists;
 mod parse;
 pub mod pattern;
-pub mod place;
+pub mod position;
 pub mod principal;
 pub mod public;
 pub mod review;
 pub mod value;
 
-pub use self::condition::{Facts, NoFacts};
-pub use self::document::{Effect, Kind, Policy, Statement};
-pub use self::error::{Malformed, Problem};
-pub use self::evaluate::{Decision, PolicySet, Question, Source, evaluate};
-pub use self::place::Place;
+pub use self::condition::{ConditionFacts, NoFacts};
+pub use self::document::{Effect, Policy, PolicyKind, Statement};
+pub use self::error::{MalformedPolicy, PolicyProblem};
+pub use self::evaluate::{AccessQuery, Decision, PolicySet, StatementSource, evaluate};
+pub use self::position::TextPosition;
 pub use self::principal::Caller;
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! The strict parser: every element is known, stands once, and has the type that it must have.
 
-use super::action::{self, Level};
-use super::condition::{BadCondition, Condition, Operator, UNANSWERED, fold, is_known_key};
-use super::document::{Effect, Kind, Policy, Scope, Statement};
-use super::error::{Malformed, Problem};
+use super::action::{self, ActionLevel};
+use super::condition::{Condition, ConditionError, Operator, UNSUPPORTED_KEYS, fold, is_known_key};
+use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
+use super::error::{MalformedPolicy, PolicyProblem};
 use super::json::Json;
 use super::pattern::Pattern;
-use super::place::Place;
+use super::position::TextPosition;
 use super::principal::{Principals, canonical_arn};
 use super::review::{Finding, review};
 use super::value::arn;
@@ -16,8 +16,8 @@ const MAX: usize = 20 << 10;
 
 /// What a parser is reading for.
 #[derive(Clone, Copy)]
-struct Reader<'a> {
-    kind: Kind,
+struct PolicyParser<'a> {
+    kind: PolicyKind,
     /// The bucket, for bucket policies.
     bucket: &'a str,
     variables: bool,
@@ -57,19 +57,24 @@ impl Arns {
 
 impl Policy {
     /// Reads a policy that is attached to a user, a group, a role or a session.
-    pub fn identity(text: &str) -> Result<Self, Malformed> {
-        Self::parse(text, Kind::Identity, "")
+    pub fn identity(text: &str) -> Result<Self, MalformedPolicy> {
+        Self::parse(text, PolicyKind::Identity, "")
     }
 
     /// Reads a policy that is about to be stored or used for the first time. Unlike [`parse`](Self::parse), this refuses
     /// misspelt actions and condition keys that can never have a value.
-    pub fn parse_new(text: &str, kind: Kind, bucket: &str) -> Result<Self, Malformed> {
+    pub fn parse_new(text: &str, kind: PolicyKind, bucket: &str) -> Result<Self, MalformedPolicy> {
         Self::parse_replacing(text, kind, bucket, None)
     }
 
     /// As [`parse_new`](Self::parse_new), but tolerates what is wrong with the `stored` policy too. Tools write a policy back
     /// with a statement more or less, and that has to keep working.
-    pub fn parse_replacing(text: &str, kind: Kind, bucket: &str, stored: Option<&str>) -> Result<Self, Malformed> {
+    pub fn parse_replacing(
+        text: &str,
+        kind: PolicyKind,
+        bucket: &str,
+        stored: Option<&str>,
+    ) -> Result<Self, MalformedPolicy> {
         let policy = Self::read(text, kind, bucket, stored != Some(text)).map_err(|error| error.placed(text))?;
         let stored = stored.and_then(|text| Self::parse(text, kind, bucket).ok());
         let known: Vec<_> = stored.iter().flat_map(|stored| review(stored, kind)).map(|it| it.issue).collect();
@@ -77,27 +82,28 @@ impl Policy {
         let Some(finding) = review(&policy, kind).into_iter().find(is_new_error) else {
             return Ok(policy);
         };
-        Err(wrong(format!("Statement[{}]", finding.statement), Problem::Ineffective(finding.issue.into())).placed(text))
+        Err(wrong(format!("Statement[{}]", finding.statement), PolicyProblem::Ineffective(finding.issue.into()))
+            .placed(text))
     }
 
     /// Reads the policy of a bucket.
-    pub fn bucket(text: &str, bucket: &str) -> Result<Self, Malformed> {
-        Self::parse(text, Kind::Bucket, bucket)
+    pub fn bucket(text: &str, bucket: &str) -> Result<Self, MalformedPolicy> {
+        Self::parse(text, PolicyKind::Bucket, bucket)
     }
 
     /// Reads what says who may take on a role.
-    pub fn trust(text: &str) -> Result<Self, Malformed> {
-        Self::parse(text, Kind::Trust, "")
+    pub fn trust(text: &str) -> Result<Self, MalformedPolicy> {
+        Self::parse(text, PolicyKind::Trust, "")
     }
 
     /// Reads a policy of any kind; `bucket` counts for bucket policies alone.
-    pub fn parse(text: &str, kind: Kind, bucket: &str) -> Result<Self, Malformed> {
+    pub fn parse(text: &str, kind: PolicyKind, bucket: &str) -> Result<Self, MalformedPolicy> {
         Self::read(text, kind, bucket, false).map_err(|error| error.placed(text))
     }
 
-    fn read(text: &str, kind: Kind, bucket: &str, new: bool) -> Result<Self, Malformed> {
+    fn read(text: &str, kind: PolicyKind, bucket: &str, new: bool) -> Result<Self, MalformedPolicy> {
         if text.len() > MAX {
-            return Err(wrong("", Problem::TooLarge(MAX)));
+            return Err(wrong("", PolicyProblem::TooLarge(MAX)));
         }
         let tree: Json = serde_json::from_str(text).map_err(|error| no_json(text, &error))?;
         let mut members = object(tree, "", "an object")?;
@@ -105,27 +111,27 @@ impl Policy {
         let variables = match version.as_deref() {
             Some("2012-10-17") => true,
             Some("2008-10-17") | None => false,
-            Some(other) => return Err(wrong("Version", Problem::Version(other.to_owned()))),
+            Some(other) => return Err(wrong("Version", PolicyProblem::Version(other.to_owned()))),
         };
         if let Some(id) = take(&mut members, "Id") {
             text_of(id, "Id")?;
         }
-        let statements = take(&mut members, "Statement").ok_or_else(|| wrong("Statement", Problem::Missing))?;
+        let statements = take(&mut members, "Statement").ok_or_else(|| wrong("Statement", PolicyProblem::Missing))?;
         if let Some((name, _)) = members.first() {
-            return Err(wrong(name, Problem::UnknownElement));
+            return Err(wrong(name, PolicyProblem::UnknownElement));
         }
         let statements = match statements {
-            Json::List(list) if list.is_empty() => return Err(wrong("Statement", Problem::Empty)),
+            Json::List(list) if list.is_empty() => return Err(wrong("Statement", PolicyProblem::Empty)),
             Json::List(list) => list,
             one => vec![one],
         };
-        let reader = Reader { kind, bucket, variables, new };
+        let reader = PolicyParser { kind, bucket, variables, new };
         let read = |(index, tree)| reader.statement(tree, &format!("Statement[{index}]"));
         let statements: Vec<Statement> = statements.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
         for (index, statement) in statements.iter().enumerate() {
             let sid = statement.sid.as_ref();
             if sid.is_some_and(|_| statements[..index].iter().any(|before| before.sid.as_ref() == sid)) {
-                let problem = Problem::SameSid(sid.cloned().unwrap_or_default());
+                let problem = PolicyProblem::SameSid(sid.cloned().unwrap_or_default());
                 return Err(wrong(format!("Statement[{index}].Sid"), problem));
             }
         }
@@ -133,20 +139,20 @@ impl Policy {
     }
 }
 
-impl Reader<'_> {
-    fn statement(self, tree: Json, at: &str) -> Result<Statement, Malformed> {
+impl PolicyParser<'_> {
+    fn statement(self, tree: Json, at: &str) -> Result<Statement, MalformedPolicy> {
         let mut members = object(tree, at, "an object")?;
         let path = |name: &str| format!("{at}.{name}");
         let sid = take(&mut members, "Sid").map(|value| text_of(value, &path("Sid"))).transpose()?;
-        if let Some(bad) = sid.as_ref().filter(|sid| self.kind == Kind::Identity && !is_sid(sid)) {
-            return Err(wrong(path("Sid"), Problem::Sid(bad.clone())));
+        if let Some(bad) = sid.as_ref().filter(|sid| self.kind == PolicyKind::Identity && !is_sid(sid)) {
+            return Err(wrong(path("Sid"), PolicyProblem::Sid(bad.clone())));
         }
         let sid = sid.filter(|sid| !sid.is_empty());
-        let effect = take(&mut members, "Effect").ok_or_else(|| wrong(path("Effect"), Problem::Missing))?;
+        let effect = take(&mut members, "Effect").ok_or_else(|| wrong(path("Effect"), PolicyProblem::Missing))?;
         let effect = match text_of(effect, &path("Effect"))?.as_str() {
             "Allow" => Effect::Allow,
             "Deny" => Effect::Deny,
-            other => return Err(wrong(path("Effect"), Problem::Effect(other.to_owned()))),
+            other => return Err(wrong(path("Effect"), PolicyProblem::Effect(other.to_owned()))),
         };
         let principals = self.principals(&mut members, at, effect)?;
         let (actions, names) = self.actions(&mut members, at)?;
@@ -160,7 +166,7 @@ impl Reader<'_> {
             Some(tree) => self.conditions(tree, &path("Condition"), &mut arns)?,
         };
         if let Some((name, _)) = members.first() {
-            return Err(wrong(path(name), Problem::UnknownElement));
+            return Err(wrong(path(name), PolicyProblem::UnknownElement));
         }
         let Arns { respelled, unmatched } = arns;
         Ok(Statement { sid, effect, principals, actions, resources, conditions, respelled, unmatched })
@@ -171,24 +177,24 @@ impl Reader<'_> {
         members: &mut Vec<(String, Json)>,
         at: &str,
         effect: Effect,
-    ) -> Result<Option<Scope<Principals>>, Malformed> {
+    ) -> Result<Option<Scope<Principals>>, MalformedPolicy> {
         let Some((negated, tree)) = either(members, "Principal", "NotPrincipal", at)? else {
             return match self.kind {
-                Kind::Identity => Ok(None),
-                Kind::Bucket | Kind::Trust => Err(wrong(format!("{at}.Principal"), Problem::Missing)),
+                PolicyKind::Identity => Ok(None),
+                PolicyKind::Bucket | PolicyKind::Trust => Err(wrong(format!("{at}.Principal"), PolicyProblem::Missing)),
             };
         };
         let at = format!("{at}.{}", if negated { "NotPrincipal" } else { "Principal" });
-        if self.kind == Kind::Identity {
-            return Err(wrong(at, Problem::PrincipalNotAllowed));
+        if self.kind == PolicyKind::Identity {
+            return Err(wrong(at, PolicyProblem::PrincipalNotAllowed));
         }
         if negated && effect == Effect::Allow {
-            return Err(wrong(at, Problem::AllowNotPrincipal));
+            return Err(wrong(at, PolicyProblem::AllowNotPrincipal));
         }
         let mut listed = Vec::new();
         match tree {
             Json::Text(text) if text == "*" => listed.push(Principals::Everybody),
-            Json::Text(text) => return Err(wrong(at, Problem::Principal(text))),
+            Json::Text(text) => return Err(wrong(at, PolicyProblem::Principal(text))),
             tree => {
                 for (kind, values) in object(tree, &at, "\"*\" or an object")? {
                     let at = format!("{at}.{kind}");
@@ -203,29 +209,33 @@ impl Reader<'_> {
                             }
                             "Service" if !text.is_empty() => Some(Principals::Nobody),
                             "CanonicalUser" | "Federated" | "Service" => None,
-                            _ => return Err(wrong(at, Problem::UnknownElement)),
+                            _ => return Err(wrong(at, PolicyProblem::UnknownElement)),
                         };
-                        listed.push(principal.ok_or_else(|| wrong(&at, Problem::Principal(text)))?);
+                        listed.push(principal.ok_or_else(|| wrong(&at, PolicyProblem::Principal(text)))?);
                     }
                 }
             }
         }
         if listed.is_empty() {
-            return Err(wrong(at, Problem::Empty));
+            return Err(wrong(at, PolicyProblem::Empty));
         }
         Ok(Some(if negated { Scope::AllBut(listed) } else { Scope::Only(listed) }))
     }
 
     /// The actions, and their texts.
-    fn actions(self, members: &mut Vec<(String, Json)>, at: &str) -> Result<(Scope<Pattern>, Vec<String>), Malformed> {
+    fn actions(
+        self,
+        members: &mut Vec<(String, Json)>,
+        at: &str,
+    ) -> Result<(Scope<Pattern>, Vec<String>), MalformedPolicy> {
         let Some((negated, tree)) = either(members, "Action", "NotAction", at)? else {
-            return Err(wrong(format!("{at}.Action"), Problem::Missing));
+            return Err(wrong(format!("{at}.Action"), PolicyProblem::Missing));
         };
         let at = format!("{at}.{}", if negated { "NotAction" } else { "Action" });
         let names = texts(tree, &at)?;
         let mut patterns = Vec::with_capacity(names.len());
         for name in &names {
-            let bad = || wrong(&at, Problem::Action { name: name.clone(), meant: meant(name) });
+            let bad = || wrong(&at, PolicyProblem::Action { name: name.clone(), meant: meant(name) });
             if !self.is_action(name) || self.new && meant(name).is_some() {
                 return Err(bad());
             }
@@ -247,9 +257,9 @@ impl Reader<'_> {
             return false;
         }
         match self.kind {
-            Kind::Identity => !service.is_empty(),
-            Kind::Trust => service.eq_ignore_ascii_case("sts"),
-            Kind::Bucket => service.eq_ignore_ascii_case("s3") && !known(rest).is_empty(),
+            PolicyKind::Identity => !service.is_empty(),
+            PolicyKind::Trust => service.eq_ignore_ascii_case("sts"),
+            PolicyKind::Bucket => service.eq_ignore_ascii_case("s3") && !known(rest).is_empty(),
         }
     }
 
@@ -258,25 +268,27 @@ impl Reader<'_> {
         members: &mut Vec<(String, Json)>,
         at: &str,
         arns: &mut Arns,
-    ) -> Result<Option<Scope<Pattern>>, Malformed> {
+    ) -> Result<Option<Scope<Pattern>>, MalformedPolicy> {
         let found = either(members, "Resource", "NotResource", at)?;
         let Some((negated, tree)) = found else {
             return match self.kind {
-                Kind::Trust => Ok(None),
-                Kind::Identity | Kind::Bucket => Err(wrong(format!("{at}.Resource"), Problem::Missing)),
+                PolicyKind::Trust => Ok(None),
+                PolicyKind::Identity | PolicyKind::Bucket => {
+                    Err(wrong(format!("{at}.Resource"), PolicyProblem::Missing))
+                }
             };
         };
         let at = format!("{at}.{}", if negated { "NotResource" } else { "Resource" });
-        if self.kind == Kind::Trust {
-            return Err(wrong(at, Problem::UnknownElement));
+        if self.kind == PolicyKind::Trust {
+            return Err(wrong(at, PolicyProblem::UnknownElement));
         }
         let mut patterns = Vec::new();
         for text in texts(tree, &at)? {
             let text = arns.resource(text);
-            let pattern =
-                Pattern::new(&text, self.variables, true).map_err(|_| wrong(&at, Problem::Variable(text.clone())))?;
+            let pattern = Pattern::new(&text, self.variables, true)
+                .map_err(|_| wrong(&at, PolicyProblem::Variable(text.clone())))?;
             if !self.is_resource(&text, &pattern) {
-                return Err(wrong(at, Problem::Resource(text)));
+                return Err(wrong(at, PolicyProblem::Resource(text)));
             }
             patterns.push(pattern);
         }
@@ -288,7 +300,7 @@ impl Reader<'_> {
             return true;
         }
         let Some([_, _, _, _, _, rest]) = arn(text) else { return false };
-        if self.kind != Kind::Bucket {
+        if self.kind != PolicyKind::Bucket {
             return !rest.is_empty();
         }
         let names_bucket = rest.split('/').next().is_some_and(|name| {
@@ -301,8 +313,8 @@ impl Reader<'_> {
     }
 
     /// Every action that is said outright must be about one of the resources.
-    fn check_levels(self, actions: &[String], resources: &[Pattern], at: &str) -> Result<(), Malformed> {
-        if self.kind != Kind::Bucket {
+    fn check_levels(self, actions: &[String], resources: &[Pattern], at: &str) -> Result<(), MalformedPolicy> {
+        if self.kind != PolicyKind::Bucket {
             return Ok(());
         }
         let bucket = format!("arn:aws:s3:::{}", self.bucket);
@@ -312,42 +324,44 @@ impl Reader<'_> {
         for name in actions {
             let Some((_, rest)) = name.split_once(':') else { continue };
             let fits = known(rest).iter().any(|level| match level {
-                Level::Account => false,
-                Level::Bucket => about_bucket,
-                Level::Object => about_objects,
+                ActionLevel::Account => false,
+                ActionLevel::Bucket => about_bucket,
+                ActionLevel::Object => about_objects,
             });
             if !fits {
-                return Err(wrong(at, Problem::ActionWithoutResource(name.clone())));
+                return Err(wrong(at, PolicyProblem::ActionWithoutResource(name.clone())));
             }
         }
         Ok(())
     }
 
-    fn conditions(self, tree: Json, at: &str, arns: &mut Arns) -> Result<Vec<Condition>, Malformed> {
+    fn conditions(self, tree: Json, at: &str, arns: &mut Arns) -> Result<Vec<Condition>, MalformedPolicy> {
         let mut conditions = Vec::new();
         for (name, keys) in object(tree, at, "an object")? {
             let at = format!("{at}.{name}");
-            let operator = Operator::parse(&name).ok_or_else(|| wrong(&at, Problem::Operator(name.clone())))?;
+            let operator = Operator::parse(&name).ok_or_else(|| wrong(&at, PolicyProblem::Operator(name.clone())))?;
             for (key, values) in object(keys, &at, "an object")? {
                 let at = format!("{at}.{key}");
                 let lower = fold(&key);
                 let known = match self.kind {
-                    _ if UNANSWERED.contains(&lower.as_str()) => false,
-                    Kind::Bucket => is_known_key(&lower),
-                    Kind::Identity | Kind::Trust => {
+                    _ if UNSUPPORTED_KEYS.contains(&lower.as_str()) => false,
+                    PolicyKind::Bucket => is_known_key(&lower),
+                    PolicyKind::Identity | PolicyKind::Trust => {
                         lower.split_once(':').is_some_and(|(a, b)| !a.is_empty() && !b.is_empty())
                     }
                 };
                 if !known {
-                    return Err(wrong(at, Problem::ConditionKey(key)));
+                    return Err(wrong(at, PolicyProblem::ConditionKey(key)));
                 }
                 let mut values = scalars(values, &at)?;
                 if matches!(lower.as_str(), "aws:principalarn" | "aws:federatedprovider") {
                     values = values.into_iter().map(|value| arns.canonical(value)).collect();
                 }
                 let demand = operator.demand(&values, self.variables).map_err(|(value, bad)| match bad {
-                    BadCondition::Value => wrong(&at, Problem::ConditionValue { operator: name.clone(), value }),
-                    BadCondition::Variable => wrong(&at, Problem::Variable(value)),
+                    ConditionError::Value => {
+                        wrong(&at, PolicyProblem::ConditionValue { operator: name.clone(), value })
+                    }
+                    ConditionError::Variable => wrong(&at, PolicyProblem::Variable(value)),
                 })?;
                 conditions.push(Condition { operator: name.clone(), key: lower, written: key, demand });
             }
@@ -357,7 +371,7 @@ impl Reader<'_> {
 }
 
 /// The levels of the S3 actions that a pattern matches.
-fn known(pattern: &str) -> Vec<Level> {
+fn known(pattern: &str) -> Vec<ActionLevel> {
     let Ok(pattern) = Pattern::new(&pattern.to_ascii_lowercase(), false, true) else { return Vec::new() };
     let mut levels = Vec::new();
     for (name, level) in action::all() {
@@ -379,20 +393,20 @@ fn is_sid(sid: &str) -> bool {
     sid.chars().all(|c| c.is_ascii_alphanumeric())
 }
 
-fn wrong(at: impl Into<String>, problem: Problem) -> Malformed {
-    Malformed { at: at.into(), place: None, problem }
+fn wrong(at: impl Into<String>, problem: PolicyProblem) -> MalformedPolicy {
+    MalformedPolicy { at: at.into(), place: None, problem }
 }
 
 /// What the JSON reader says, with the character that it stumbled over.
-fn no_json(text: &str, error: &serde_json::Error) -> Malformed {
+fn no_json(text: &str, error: &serde_json::Error) -> MalformedPolicy {
     let said = error.to_string();
     let reason = said.rsplit_once(" at line ").map_or(said.as_str(), |(reason, _)| reason);
     let before: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let offset = text.floor_char_boundary(before + error.column().saturating_sub(1));
     let found = text[offset..].chars().next().filter(|_| !error.is_eof());
     let found = found.map(|found| format!(", found {found:?}")).unwrap_or_default();
-    let place = Some(Place::of(text, offset));
-    Malformed { place, ..wrong("", Problem::NotJson(format!("{reason}{found}"))) }
+    let place = Some(TextPosition::of(text, offset));
+    MalformedPolicy { place, ..wrong("", PolicyProblem::NotJson(format!("{reason}{found}"))) }
 }
 
 fn take(members: &mut Vec<(String, Json)>, name: &str) -> Option<Json> {
@@ -406,58 +420,58 @@ fn either(
     name: &'static str,
     not: &str,
     at: &str,
-) -> Result<Option<(bool, Json)>, Malformed> {
+) -> Result<Option<(bool, Json)>, MalformedPolicy> {
     match (take(members, name), take(members, not)) {
-        (Some(_), Some(_)) => Err(wrong(at, Problem::Both(name))),
+        (Some(_), Some(_)) => Err(wrong(at, PolicyProblem::Both(name))),
         (Some(tree), None) => Ok(Some((false, tree))),
         (None, Some(tree)) => Ok(Some((true, tree))),
         (None, None) => Ok(None),
     }
 }
 
-fn object(tree: Json, at: &str, expected: &'static str) -> Result<Vec<(String, Json)>, Malformed> {
+fn object(tree: Json, at: &str, expected: &'static str) -> Result<Vec<(String, Json)>, MalformedPolicy> {
     match tree {
         Json::Object(members) => Ok(members),
-        _ => Err(wrong(at, Problem::Type(expected))),
+        _ => Err(wrong(at, PolicyProblem::Type(expected))),
     }
 }
 
-fn text_of(tree: Json, at: &str) -> Result<String, Malformed> {
+fn text_of(tree: Json, at: &str) -> Result<String, MalformedPolicy> {
     match tree {
         Json::Text(text) => Ok(text),
-        _ => Err(wrong(at, Problem::Type("a string"))),
+        _ => Err(wrong(at, PolicyProblem::Type("a string"))),
     }
 }
 
 /// A string or a list of strings, not empty.
-fn texts(tree: Json, at: &str) -> Result<Vec<String>, Malformed> {
+fn texts(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
     let list = match tree {
         Json::List(list) => list,
         one => vec![one],
     };
     if list.is_empty() {
-        return Err(wrong(at, Problem::Empty));
+        return Err(wrong(at, PolicyProblem::Empty));
     }
     let read = |(index, tree)| match tree {
         Json::Text(text) => Ok(text),
-        _ => Err(wrong(format!("{at}[{index}]"), Problem::Type("a string or a list of strings"))),
+        _ => Err(wrong(format!("{at}[{index}]"), PolicyProblem::Type("a string or a list of strings"))),
     };
     list.into_iter().enumerate().map(read).collect()
 }
 
 /// As [`texts`], with truths and numbers as their texts.
-fn scalars(tree: Json, at: &str) -> Result<Vec<String>, Malformed> {
+fn scalars(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
     let list = match tree {
         Json::List(list) => list,
         one => vec![one],
     };
     if list.is_empty() {
-        return Err(wrong(at, Problem::Empty));
+        return Err(wrong(at, PolicyProblem::Empty));
     }
     let read = |(index, tree)| match tree {
         Json::Text(text) | Json::Number(text) => Ok(text),
         Json::Bool(truth) => Ok(truth.to_string()),
-        _ => Err(wrong(format!("{at}[{index}]"), Problem::Type("a string, a number or a truth"))),
+        _ => Err(wrong(format!("{at}[{index}]"), PolicyProblem::Type("a string, a number or a boolean"))),
     };
     list.into_iter().enumerate().map(read).collect()
 }

@@ -1,6 +1,6 @@
 //! Who asks, and whom a policy names.
 
-use super::condition::Facts;
+use super::condition::ConditionFacts;
 use super::value;
 
 /// The one account of a cluster. ARNs may leave it out.
@@ -87,7 +87,7 @@ impl Principals {
     }
 
     /// Whether it names `caller`, whose `aws:userid` is in `facts`.
-    pub fn names(&self, caller: &Caller<'_>, facts: &dyn Facts) -> bool {
+    pub fn names(&self, caller: &Caller<'_>, facts: &dyn ConditionFacts) -> bool {
         let has_user_id = |id: &str| facts.values("aws:userid").is_some_and(|found| found == [id]);
         match (self, caller) {
             (Self::Canonical(id), Caller::User(_)) => has_user_id(id),

@@ -1,11 +1,11 @@
 //! Whether a bucket policy is public: "The meaning of 'public'", Amazon S3 User Guide, "Blocking public access".
 
-use super::condition::{Condition, Demand, NoFacts, Quantifier, Test};
+use super::condition::{Condition, ConditionCheck, NoFacts, Quantifier, ValueTest};
 use super::document::{Effect, Policy, Scope, Statement};
 use super::principal::Principals;
 
 /// Keys whose fixed values tie a statement to somebody.
-const TIES: &[&str] = &[
+const RESTRICTING_KEYS: &[&str] = &[
     "aws:principalarn",
     "aws:principalaccount",
     "aws:principalorgid",
@@ -36,20 +36,22 @@ fn lets_everybody_in(statement: &Statement) -> bool {
 }
 
 fn ties(condition: &Condition) -> bool {
-    let Demand::Match { quantifier, negated: false, if_exists: false, tests } = &condition.demand else { return false };
+    let ConditionCheck::Match { quantifier, negated: false, if_exists: false, tests } = &condition.demand else {
+        return false;
+    };
     // Without the key, `ForAllValues` holds.
-    *quantifier != Quantifier::All && TIES.contains(&condition.key.as_str()) && tests.iter().all(is_fixed)
+    *quantifier != Quantifier::All && RESTRICTING_KEYS.contains(&condition.key.as_str()) && tests.iter().all(is_fixed)
 }
 
-fn is_fixed(test: &Test) -> bool {
+fn is_fixed(test: &ValueTest) -> bool {
     match test {
         // That is the account and the user id of every unsigned request.
-        Test::Text { pattern, .. } => {
+        ValueTest::Text { pattern, .. } => {
             pattern.is_fixed() && pattern.matches_any_case("anonymous", &NoFacts) == Some(false)
         }
-        Test::Address(network) => !network.is_wide(),
+        ValueTest::Address(network) => !network.is_wide(),
         // The account, at least, has to be said.
-        Test::Arn(parts) => parts[2..].iter().all(super::pattern::Pattern::is_fixed),
-        Test::Number(..) | Test::Date(..) | Test::Truth(_) | Test::Binary(_) => true,
+        ValueTest::Arn(parts) => parts[2..].iter().all(super::pattern::Pattern::is_fixed),
+        ValueTest::Number(..) | ValueTest::Date(..) | ValueTest::Truth(_) | ValueTest::Binary(_) => true,
     }
 }

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use super::condition::{Condition, Demand, NoFacts, Test};
-use super::document::{Effect, Kind, Policy, Scope, Statement};
-use super::keys::{ActionKey, Claim, GlobalKey, Key};
+use super::condition::{Condition, ConditionCheck, NoFacts, ValueTest};
+use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
+use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use super::pattern::Pattern;
 use super::principal::Principals;
-use crate::operation::{Fate, Operation};
+use crate::operation::{Operation, OperationSupport};
 
 /// An issue in one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,20 +86,20 @@ impl Issue {
 
 /// Every action that some request needs, sorted.
 pub fn enforced_actions() -> BTreeSet<&'static str> {
-    let served = Operation::ALL.iter().filter(|operation| operation.row().fate != Fate::Refused);
+    let served = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
     s3.chain(["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"]).collect()
 }
 
 /// Reviews every statement of a policy.
-pub fn review(policy: &Policy, kind: Kind) -> Vec<Finding> {
+pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
     let enforced = enforced_actions();
     let mut findings = Vec::new();
     for (index, statement) in policy.statements.iter().enumerate() {
         let relevant = |action: &&str| match kind {
-            Kind::Bucket => action.starts_with("s3:"),
-            Kind::Trust => action.starts_with("sts:"),
-            Kind::Identity => *action != "sts:AssumeRoleWithWebIdentity",
+            PolicyKind::Bucket => action.starts_with("s3:"),
+            PolicyKind::Trust => action.starts_with("sts:"),
+            PolicyKind::Identity => *action != "sts:AssumeRoleWithWebIdentity",
         };
         let actions: Vec<&str> =
             enforced.iter().copied().filter(|action| relevant(action) && statement.covers_action(action)).collect();
@@ -119,7 +119,7 @@ pub fn review(policy: &Policy, kind: Kind) -> Vec<Finding> {
 
 struct Review<'a> {
     statement: &'a Statement,
-    kind: Kind,
+    kind: PolicyKind,
     /// The enforced actions that the statement covers.
     actions: Vec<&'static str>,
 }
@@ -155,15 +155,15 @@ impl Review<'_> {
 
     fn key(&self, folded: &str, written: &str) -> Option<Issue> {
         let key = written.to_owned();
-        let change = match Key::parse(folded) {
+        let change = match ConditionKey::parse(folded) {
             None => return Some(Issue::UnsupportedKey(key)),
-            Some(Key::ServiceOnly) => return Some(Issue::ServiceKey(key)),
-            Some(Key::Claim(provider, claim)) if !self.has_claim(provider, claim) => {
+            Some(ConditionKey::ServiceOnly) => return Some(Issue::ServiceKey(key)),
+            Some(ConditionKey::Claim(provider, claim)) if !self.has_claim(provider, claim) => {
                 return Some(Issue::UnsupportedKey(key));
             }
-            Some(Key::Claim(_, claim)) => self.changed_claim(written, claim),
-            Some(Key::Global(global)) => self.changed_global(global),
-            Some(Key::Action(supported, _)) => {
+            Some(ConditionKey::Claim(_, claim)) => self.changed_claim(written, claim),
+            Some(ConditionKey::Global(global)) => self.changed_global(global),
+            Some(ConditionKey::Action(supported, _)) => {
                 let lacking: Vec<_> = self.actions.iter().copied().filter(|it| !supported.applies_to(it)).collect();
                 if lacking.len() == self.actions.len() {
                     return Some(Issue::KeyForOtherActions { key, supported });
@@ -178,26 +178,27 @@ impl Review<'_> {
         change.map(|change| Issue::ChangedKey { key, change })
     }
 
-    fn has_claim(&self, provider: &str, claim: Claim) -> bool {
+    fn has_claim(&self, provider: &str, claim: TokenClaim) -> bool {
         let other_provider = |principal: &Principals| matches!(principal, Principals::Federated(named) if named.to_lowercase() != provider);
         match (&self.statement.principals, self.kind) {
-            (Some(Scope::Only(listed)), Kind::Trust) => !listed.iter().all(other_provider),
-            (_, kind) => kind == Kind::Trust || claim != Claim::Groups,
+            (Some(Scope::Only(listed)), PolicyKind::Trust) => !listed.iter().all(other_provider),
+            (_, kind) => kind == PolicyKind::Trust || claim != TokenClaim::Groups,
         }
     }
 
-    fn changed_claim(&self, written: &str, claim: Claim) -> Option<&'static str> {
-        if self.kind != Kind::Trust {
+    fn changed_claim(&self, written: &str, claim: TokenClaim) -> Option<&'static str> {
+        if self.kind != PolicyKind::Trust {
             return Some("now has a value in sessions that began with a web identity");
         }
         let port_and_capital = |(host, path): (&str, &str)| host.contains(':') && path != path.to_lowercase();
         if written.split_once('/').is_some_and(port_and_capital) {
             return Some("now has a value in STS, although the issuer has a port and a capital letter");
         }
-        let is_audience =
-            |condition: &Condition| matches!(Key::parse(&condition.key), Some(Key::Claim(_, Claim::Audience)));
+        let is_audience = |condition: &Condition| {
+            matches!(ConditionKey::parse(&condition.key), Some(ConditionKey::Claim(_, TokenClaim::Audience)))
+        };
         let any_audience = !self.statement.conditions.iter().any(is_audience);
-        (claim == Claim::Groups && any_audience && self.statement.effect == Effect::Allow)
+        (claim == TokenClaim::Groups && any_audience && self.statement.effect == Effect::Allow)
             .then_some("now has a value in STS as well as in the console")
     }
 
@@ -206,7 +207,7 @@ impl Review<'_> {
         let sts = self.actions.iter().all(|action| action.starts_with("sts:"));
         match key {
             G::TokenIssueTime | G::MultiFactorAuthPresent => Some("now has a value in sessions"),
-            G::FederatedProvider if self.kind != Kind::Trust => Some("now has a value in sessions"),
+            G::FederatedProvider if self.kind != PolicyKind::Trust => Some("now has a value in sessions"),
             G::PrincipalArn if sts => Some("is now the ARN of the role when a session assumes another role"),
             G::CurrentTime | G::EpochTime | G::FederatedProvider | G::SecureTransport | G::SourceIp | G::UserName => {
                 None
@@ -231,18 +232,22 @@ impl Review<'_> {
 
     /// Two keys used to have no value in unsigned requests.
     fn anonymous(&self, condition: &Condition) -> Option<Issue> {
-        let concerned =
-            matches!(Key::parse(&condition.key), Some(Key::Global(GlobalKey::PrincipalAccount | GlobalKey::UserId)));
-        let matches = |test: &Test| match test {
-            Test::Text { pattern, .. } => pattern.matches_any_case("anonymous", &NoFacts) == Some(true),
+        let concerned = matches!(
+            ConditionKey::parse(&condition.key),
+            Some(ConditionKey::Global(GlobalKey::PrincipalAccount | GlobalKey::UserId))
+        );
+        let matches = |test: &ValueTest| match test {
+            ValueTest::Text { pattern, .. } => pattern.matches_any_case("anonymous", &NoFacts) == Some(true),
             _ => false,
         };
         let notices = match &condition.demand {
-            Demand::Absent(_) => true,
-            Demand::Match { if_exists, negated, tests, .. } => (*if_exists && !negated) || tests.iter().any(matches),
+            ConditionCheck::Absent(_) => true,
+            ConditionCheck::Match { if_exists, negated, tests, .. } => {
+                (*if_exists && !negated) || tests.iter().any(matches)
+            }
         };
         let change = "now has the value `anonymous` in unsigned requests";
-        (concerned && notices && self.kind == Kind::Bucket)
+        (concerned && notices && self.kind == PolicyKind::Bucket)
             .then(|| Issue::ChangedKey { key: condition.written.clone(), change })
     }
 }
@@ -265,8 +270,8 @@ mod tests {
         statement.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         let text = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
         let stored = Policy::bucket(&text, "b").expect("a stored policy keeps loading");
-        let messages = review(&stored, Kind::Bucket).iter().map(|finding| finding.issue.to_string()).collect();
-        (messages, Policy::parse_new(&text, Kind::Bucket, "b").is_err())
+        let messages = review(&stored, PolicyKind::Bucket).iter().map(|finding| finding.issue.to_string()).collect();
+        (messages, Policy::parse_new(&text, PolicyKind::Bucket, "b").is_err())
     }
 
     #[test]
@@ -294,7 +299,7 @@ mod tests {
             json!({ "Statement": { "Sid": sid, "Effect": "Deny", "Action": "s3:*", "Resource": "*", "Condition": condition } }).to_string()
         };
         let stored = text("a", "aws:SourceVpce");
-        let replace = |text: String| Policy::parse_replacing(&text, Kind::Identity, "", Some(&stored)).is_ok();
+        let replace = |text: String| Policy::parse_replacing(&text, PolicyKind::Identity, "", Some(&stored)).is_ok();
         assert!(replace(text("b", "aws:SourceVpce")) && !replace(text("b", "aws:SourceVpc")));
     }
 

@@ -11,7 +11,7 @@ use super::*;
 #[derive(Default)]
 struct Table(BTreeMap<String, Vec<String>>);
 
-impl Facts for Table {
+impl ConditionFacts for Table {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
         Some(self.0.get(key)?.iter().map(|value| Cow::Borrowed(value.as_str())).collect())
     }
@@ -31,7 +31,7 @@ fn holds(condition: &str, table: &Table) -> bool {
 }
 
 fn ask(policy: &Policy, action: &str, resource: &str, facts: &Table) -> bool {
-    let question = Question { action, resource, caller: Caller::User("u"), facts };
+    let question = AccessQuery { action, resource, caller: Caller::User("u"), facts };
     evaluate(&question, &PolicySet { identity: &[("p", policy)], ..Default::default() }).is_allowed()
 }
 
@@ -87,7 +87,7 @@ fn a_restricted_bucket_lets_in_nobody_who_did_not_sign_and_denies_as_before() {
     };
     let (allows, denies) = (bucket("Allow"), bucket("Deny"));
     let decide = |caller, policy, restricted, owner| {
-        let question = Question { action: "s3:GetObject", resource: "arn:aws:s3:::b/k", caller, facts: &none };
+        let question = AccessQuery { action: "s3:GetObject", resource: "arn:aws:s3:::b/k", caller, facts: &none };
         evaluate(&question, &PolicySet { bucket: Some(policy), restricted, owner, ..Default::default() })
     };
     let (anybody, user) = (Caller::Anonymous, Caller::User("u"));
@@ -96,7 +96,10 @@ fn a_restricted_bucket_lets_in_nobody_who_did_not_sign_and_denies_as_before() {
     {
         assert_eq!(decide(caller, &allows, restricted, false).is_allowed(), allowed, "{caller:?} {restricted}");
         let denied = decide(caller, &denies, restricted, true);
-        assert!(matches!(denied, Decision::Denied(Source::Bucket { .. })), "{caller:?} {restricted}: {denied:?}");
+        assert!(
+            matches!(denied, Decision::Denied(StatementSource::Bucket { .. })),
+            "{caller:?} {restricted}: {denied:?}"
+        );
     }
 }
 
@@ -227,7 +230,7 @@ fn canonical_users_are_users() {
     for (user, id, allowed) in [("ann", "ann", true), ("ann", "ann;5", false), ("bob", "bob", false), ("x", "x", false)]
     {
         let facts = Table([("aws:userid".to_owned(), vec![id.to_owned()])].into());
-        let question = Question {
+        let question = AccessQuery {
             action: "s3:GetObject",
             resource: "arn:aws:s3:::b/k",
             caller: Caller::User(user),
@@ -248,13 +251,13 @@ fn denials_win_and_sessions_limit() {
     )
     .unwrap();
     let none = Table::default();
-    let question = |caller, action| Question { action, resource: "arn:aws:s3:::b/k", caller, facts: &none };
+    let question = |caller, action| AccessQuery { action, resource: "arn:aws:s3:::b/k", caller, facts: &none };
     let identity = [("all", &all)];
     let policies = PolicySet { identity: &identity, bucket: Some(&deny), ..Default::default() };
     assert!(evaluate(&question(Caller::User("ann"), "s3:GetObject"), &policies).is_allowed());
     assert_eq!(
         evaluate(&question(Caller::User("bob"), "s3:GetObject"), &policies),
-        Decision::Denied(Source::Bucket { statement: 0, sid: Some("no".to_owned()) })
+        Decision::Denied(StatementSource::Bucket { statement: 0, sid: Some("no".to_owned()) })
     );
     let session = [("session", &read)];
     let limited = PolicySet { identity: &identity, session: &session, ..Default::default() };
@@ -263,7 +266,10 @@ fn denials_win_and_sessions_limit() {
     let owner = PolicySet { owner: true, session: &session, ..Default::default() };
     assert_eq!(evaluate(&question(Caller::User("ann"), "s3:PutObject"), &owner), Decision::NotInSession);
     let owner = PolicySet { owner: true, ..Default::default() };
-    assert_eq!(evaluate(&question(Caller::User("ann"), "s3:PutObject"), &owner), Decision::Allowed(Source::Ownership));
+    assert_eq!(
+        evaluate(&question(Caller::User("ann"), "s3:PutObject"), &owner),
+        Decision::Allowed(StatementSource::Ownership)
+    );
     assert_eq!(evaluate(&question(Caller::Anonymous, "s3:GetObject"), &PolicySet::default()), Decision::NotAllowed);
 }
 

@@ -64,7 +64,7 @@ pub fn truth(text: &str) -> Option<bool> {
 
 /// A range of addresses, or one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
+pub struct IpNetwork {
     /// As version 6; version 4 stands in `::ffff:0:0/96`.
     base: u128,
     /// Bits that count, of 128.
@@ -74,7 +74,7 @@ pub struct Network {
 /// `::ffff:0:0/96`.
 const VERSION_4: u128 = 0xffff << 32;
 
-impl Network {
+impl IpNetwork {
     /// Reads `ADDRESS` or `ADDRESS/BITS`.
     pub fn parse(text: &str) -> Option<Self> {
         let (address, bits) = match text.split_once('/') {
@@ -152,14 +152,15 @@ mod tests {
 
     #[test]
     fn networks_hold_addresses_of_both_versions() {
-        let holds = |network: &str, address: &str| Network::parse(network).unwrap().contains(address.parse().unwrap());
+        let holds =
+            |network: &str, address: &str| IpNetwork::parse(network).unwrap().contains(address.parse().unwrap());
         assert!(holds("10.0.0.0/8", "10.1.2.3") && !holds("10.0.0.0/8", "11.0.0.0"));
         assert!(holds("10.0.0.1", "10.0.0.1") && !holds("10.0.0.1", "10.0.0.2"));
         assert!(holds("10.0.0.0/8", "::ffff:10.0.0.1"));
         assert!(holds("0.0.0.0/0", "1.2.3.4") && !holds("0.0.0.0/0", "2001:db8::1"));
         assert!(holds("::/0", "1.2.3.4") && holds("2001:db8::/32", "2001:db8::1"));
         for bad in ["", "10.0.0.0/33", "10.0.0/8", "10.0.0.0/", "10.0.0.0/+8", "x", "::/129"] {
-            assert_eq!(Network::parse(bad), None, "{bad}");
+            assert_eq!(IpNetwork::parse(bad), None, "{bad}");
         }
         for (network, wide) in [
             ("0.0.0.0/0", true),
@@ -173,7 +174,7 @@ mod tests {
             ("2001:db8::/31", true),
             ("2001:db8::/32", false),
         ] {
-            assert_eq!(Network::parse(network).unwrap().is_wide(), wide, "{network}");
+            assert_eq!(IpNetwork::parse(network).unwrap().is_wide(), wide, "{network}");
         }
     }
 }

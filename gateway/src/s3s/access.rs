@@ -8,16 +8,16 @@ use s3s::access::S3AccessContext;
 use s3s::{S3Request, S3Result, s3_error};
 
 use super::intent::Describe;
-use crate::auth::Access;
+use crate::auth::AccessChecker;
 use crate::call::Call;
 
 /// Identifies the caller before the input is parsed.
-pub async fn admit(access: &Access, cx: &mut S3AccessContext<'_>) -> S3Result<()> {
+pub async fn admit(access: &AccessChecker, cx: &mut S3AccessContext<'_>) -> S3Result<()> {
     let call = called(cx.extensions_mut())?.clone();
     let (ours, theirs) = (call.operation.name(), cx.s3_op().name());
     // What was let through as one operation must not be carried out as another.
     if ours != theirs {
-        tracing::error!(ours, theirs, "a request was read in two ways");
+        tracing::error!(ours, theirs, "the gateway and s3s resolved a request to different operations; rejecting it");
         return Err(s3_error!(NotImplemented, "{theirs} is not implemented"));
     }
     if call.is_admitted() {
@@ -29,7 +29,7 @@ pub async fn admit(access: &Access, cx: &mut S3AccessContext<'_>) -> S3Result<()
 }
 
 /// Authorizes the very input that the handler will get.
-pub async fn authorize<T: Describe>(access: &Access, request: &mut S3Request<T>) -> S3Result<()> {
+pub async fn authorize<T: Describe>(access: &AccessChecker, request: &mut S3Request<T>) -> S3Result<()> {
     let call = called(&request.extensions)?;
     let intent = request.input.intent(&request.headers).inspect_err(|error| call.note_argument(error))?;
     request.input.retain(access.authorize(call, intent).await?.allowed());

@@ -125,7 +125,8 @@ fn matching(mut params: Params, if_match: Option<&ETagCondition>) -> Params {
 
 /// Corrects the source of a copy, in which s3s does not read `+` as a space.
 fn copy_source(parsed: &mut CopySource, headers: &HeaderMap, params: Params) -> S3Result<(ObjectName, Params)> {
-    let invalid = || s3_error!(InvalidArgument, "The x-amz-copy-source header is not an object's path");
+    let invalid =
+        || s3_error!(InvalidArgument, "Copy Source must mention the source bucket and key: sourcebucket/sourcekey");
     *parsed = copied::source(headers).ok_or_else(invalid)?;
     let source = source_name(parsed)?;
     let params = params.with(Key::CopySource, Some(&format!("{}/{}", source.bucket, source.key)));
@@ -243,7 +244,7 @@ describe!(AbortMultipartUploadInput ListPartsInput => |input| object(&input.buck
 
 describe!(RenameObjectInput => |input| {
     let source = copied::renamed(&input.rename_source, &input.bucket).filter(|key| !key.is_empty());
-    let source = source.ok_or_else(|| s3_error!(InvalidArgument, "The rename source is not an object key in UTF-8"))?;
+    let source = source.ok_or_else(|| s3_error!(InvalidArgument, "The rename source must be a UTF-8 object key"))?;
     let mut params =
         creating(Params::default(), input.destination_if_match.as_ref(), input.destination_if_none_match.as_ref());
     params.probes |= input.destination_if_modified_since.is_some() || input.destination_if_unmodified_since.is_some();

@@ -5,12 +5,12 @@ use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
 use super::access;
-use crate::auth::Access;
+use crate::auth::AccessChecker;
 use crate::call::Call;
-use crate::s3::unconfigured::{Absent, absent, removed};
+use crate::s3::unconfigured::{MissingConfiguration, absent, removed};
 use crate::s3::{
-    Parsed, S3Service, acl, attributes, bucket, complete, copy, delete, document, fork, get, inert, lifecycle, list,
-    lock, multipart, policy, post, put, rename, tagging, unconfigured, uploads, version, versions,
+    ParsedRequest, S3Service, acl, attributes, bucket, complete, copy, delete, document, fork, get, lifecycle, list,
+    lock, multipart, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
 };
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
@@ -20,7 +20,7 @@ use crate::s3::{
 macro_rules! operations {
     ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path ; )*) => {
         #[async_trait::async_trait]
-        impl S3Access for Access {
+        impl S3Access for AccessChecker {
             async fn check(&self, cx: &mut S3AccessContext<'_>) -> S3Result<()> {
                 access::admit(self, cx).await
             }
@@ -38,7 +38,7 @@ macro_rules! operations {
                 async fn $name(&self, mut req: S3Request<$input>) -> S3Result<S3Response<$output>> {
                     let call = Call::of(&req.extensions).cloned();
                     if let Some(call) = &call
-                        && let Some(there) = self.elsewhere(call, Parsed { input: &mut req.input, headers: &mut req.headers }).await?
+                        && let Some(there) = self.elsewhere(call, ParsedRequest { input: &mut req.input, headers: &mut req.headers }).await?
                     {
                         let arriving = fork::arriving(&mut req);
                         return Err(Box::pin(self.pass_on(call, there, arriving)).await);
@@ -112,10 +112,10 @@ operations! {
     get_bucket_ownership_controls(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput = policy::ownership;
     put_bucket_ownership_controls(PutBucketOwnershipControlsInput) -> PutBucketOwnershipControlsOutput = policy::put_ownership;
     delete_bucket_ownership_controls(DeleteBucketOwnershipControlsInput) -> DeleteBucketOwnershipControlsOutput = policy::delete_ownership;
-    put_bucket_request_payment(PutBucketRequestPaymentInput) -> PutBucketRequestPaymentOutput = inert::put_request_payment;
-    put_bucket_logging(PutBucketLoggingInput) -> PutBucketLoggingOutput = inert::put_logging;
-    put_bucket_accelerate_configuration(PutBucketAccelerateConfigurationInput) -> PutBucketAccelerateConfigurationOutput = inert::put_accelerate;
-    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput = inert::put_notification;
+    put_bucket_request_payment(PutBucketRequestPaymentInput) -> PutBucketRequestPaymentOutput = stubs::put_request_payment;
+    put_bucket_logging(PutBucketLoggingInput) -> PutBucketLoggingOutput = stubs::put_logging;
+    put_bucket_accelerate_configuration(PutBucketAccelerateConfigurationInput) -> PutBucketAccelerateConfigurationOutput = stubs::put_accelerate;
+    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput = stubs::put_notification;
 
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = document::put_cors;
     get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput = document::cors;
@@ -151,14 +151,14 @@ operations! {
     list_bucket_inventory_configurations(ListBucketInventoryConfigurationsInput) -> ListBucketInventoryConfigurationsOutput = unconfigured::inventory;
     list_bucket_metrics_configurations(ListBucketMetricsConfigurationsInput) -> ListBucketMetricsConfigurationsOutput = unconfigured::metrics;
 
-    get_bucket_analytics_configuration(GetBucketAnalyticsConfigurationInput) -> GetBucketAnalyticsConfigurationOutput ! Absent::Configuration;
-    delete_bucket_analytics_configuration(DeleteBucketAnalyticsConfigurationInput) -> DeleteBucketAnalyticsConfigurationOutput ! Absent::Configuration;
-    get_bucket_intelligent_tiering_configuration(GetBucketIntelligentTieringConfigurationInput) -> GetBucketIntelligentTieringConfigurationOutput ! Absent::Configuration;
-    delete_bucket_intelligent_tiering_configuration(DeleteBucketIntelligentTieringConfigurationInput) -> DeleteBucketIntelligentTieringConfigurationOutput ! Absent::Configuration;
-    get_bucket_inventory_configuration(GetBucketInventoryConfigurationInput) -> GetBucketInventoryConfigurationOutput ! Absent::Configuration;
-    delete_bucket_inventory_configuration(DeleteBucketInventoryConfigurationInput) -> DeleteBucketInventoryConfigurationOutput ! Absent::Configuration;
-    get_bucket_metrics_configuration(GetBucketMetricsConfigurationInput) -> GetBucketMetricsConfigurationOutput ! Absent::Configuration;
-    delete_bucket_metrics_configuration(DeleteBucketMetricsConfigurationInput) -> DeleteBucketMetricsConfigurationOutput ! Absent::Configuration;
+    get_bucket_analytics_configuration(GetBucketAnalyticsConfigurationInput) -> GetBucketAnalyticsConfigurationOutput ! MissingConfiguration::Configuration;
+    delete_bucket_analytics_configuration(DeleteBucketAnalyticsConfigurationInput) -> DeleteBucketAnalyticsConfigurationOutput ! MissingConfiguration::Configuration;
+    get_bucket_intelligent_tiering_configuration(GetBucketIntelligentTieringConfigurationInput) -> GetBucketIntelligentTieringConfigurationOutput ! MissingConfiguration::Configuration;
+    delete_bucket_intelligent_tiering_configuration(DeleteBucketIntelligentTieringConfigurationInput) -> DeleteBucketIntelligentTieringConfigurationOutput ! MissingConfiguration::Configuration;
+    get_bucket_inventory_configuration(GetBucketInventoryConfigurationInput) -> GetBucketInventoryConfigurationOutput ! MissingConfiguration::Configuration;
+    delete_bucket_inventory_configuration(DeleteBucketInventoryConfigurationInput) -> DeleteBucketInventoryConfigurationOutput ! MissingConfiguration::Configuration;
+    get_bucket_metrics_configuration(GetBucketMetricsConfigurationInput) -> GetBucketMetricsConfigurationOutput ! MissingConfiguration::Configuration;
+    delete_bucket_metrics_configuration(DeleteBucketMetricsConfigurationInput) -> DeleteBucketMetricsConfigurationOutput ! MissingConfiguration::Configuration;
 
-    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput ! Absent::Replication;
+    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput ! MissingConfiguration::Replication;
 }

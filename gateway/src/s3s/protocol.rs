@@ -7,7 +7,7 @@ use s3s::region::Region;
 use s3s::service::{S3Service, S3ServiceBuilder};
 
 use super::rules::Rules;
-use crate::auth::{Access, Keyring, Provider};
+use crate::auth::{AccessChecker, Keyring, SecretProvider};
 use crate::form::fields::{FIELD_MAX, FIELDS_MAX, PARTS_MAX};
 use crate::guard::host::Domains;
 use crate::sts::Sts;
@@ -17,7 +17,7 @@ const MAX_PUT: u64 = 5 << 30;
 const MAX_SIGNED_CHUNK: usize = 16 << 20;
 
 /// What it is made of.
-pub struct Parts {
+pub struct ProtocolConfig {
     /// The region that signatures must name.
     pub region: String,
     /// The longest document.
@@ -29,10 +29,10 @@ pub struct Parts {
     /// Whose keys there are.
     pub keyring: Arc<Keyring>,
     /// Who may do what.
-    pub access: Access,
+    pub access: AccessChecker,
 }
 
-impl Parts {
+impl ProtocolConfig {
     /// The protocol in front of `s3`; `None`: the region's name is none.
     pub fn build(self, s3: impl s3s::S3) -> Option<S3Service> {
         let mut rules = S3Config::default();
@@ -53,7 +53,7 @@ impl Parts {
         builder.set_config(Arc::new(Rules(Arc::new(rules))));
         builder.set_host(self.domains);
         builder.set_route(self.sts);
-        builder.set_auth(Provider(self.keyring));
+        builder.set_auth(SecretProvider(self.keyring));
         builder.set_access(self.access);
         Some(builder.build())
     }

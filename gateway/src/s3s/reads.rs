@@ -10,12 +10,12 @@ use super::range;
 use crate::operation::Operation;
 
 /// Headers to replace, or to leave out.
-pub type Meant = Vec<(HeaderName, Option<HeaderValue>)>;
+pub type HeaderOverrides = Vec<(HeaderName, Option<HeaderValue>)>;
 
 /// What s3s does not understand in the headers of a read, as it is meant.
-pub fn meant(operation: Operation, headers: &HeaderMap) -> Meant {
+pub fn meant(operation: Operation, headers: &HeaderMap) -> HeaderOverrides {
     if !matches!(operation, Operation::GetObject | Operation::HeadObject) {
-        return Meant::new();
+        return HeaderOverrides::new();
     }
     let range = range::meant(headers).map(|meant| (header::RANGE, meant));
     let dates = [header::IF_MODIFIED_SINCE, header::IF_UNMODIFIED_SINCE].into_iter().filter_map(|name| {

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use s3s::config::{S3Config, S3ConfigProvider};
 
-use crate::guard::hoisted::Lifted;
+use crate::guard::hoisted::HoistedHeaders;
 
 tokio::task_local! {
-    static LIFTED: Lifted;
+    static HOISTED: HoistedHeaders;
 }
 
 /// `work`, on a request with these headers: s3s, which refuses headers that no signature covers, lets them pass.
-pub fn within<F: Future>(lifted: Lifted, work: F) -> impl Future<Output = F::Output> {
-    LIFTED.scope(lifted, work)
+pub fn within<F: Future>(lifted: HoistedHeaders, work: F) -> impl Future<Output = F::Output> {
+    HOISTED.scope(lifted, work)
 }
 
 /// The rules of s3s, for the request at hand.
@@ -20,7 +20,7 @@ pub struct Rules(pub Arc<S3Config>);
 
 impl S3ConfigProvider for Rules {
     fn snapshot(&self) -> Arc<S3Config> {
-        let lifted = LIFTED.try_with(Lifted::clone).unwrap_or_default();
+        let lifted = HOISTED.try_with(HoistedHeaders::clone).unwrap_or_default();
         if lifted.0.is_empty() {
             return self.0.clone();
         }

@@ -7,11 +7,11 @@ use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 use holdfast_wire::seam::Random;
 use zeroize::Zeroizing;
 
-use super::key::{DataKey, KEY_LEN, Unsealable, WrappingKey};
+use super::key::{DataKey, DecryptError, KEY_LEN, WrappingKey};
 
 /// Why a customer's key cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadCustomerKey {
+pub enum CustomerKeyError {
     /// Another algorithm.
     #[error("The encryption request you specified is not valid. Supported value: AES256.")]
     Algorithm,
@@ -46,20 +46,20 @@ impl CustomerKey {
         algorithm: Option<&str>,
         key: Option<&str>,
         md5: Option<&str>,
-    ) -> Result<Option<Self>, BadCustomerKey> {
+    ) -> Result<Option<Self>, CustomerKeyError> {
         let (algorithm, key) = match (algorithm, key) {
             (None, None) if md5.is_none() => return Ok(None),
-            (Some(algorithm), _) if algorithm != "AES256" => return Err(BadCustomerKey::Algorithm),
+            (Some(algorithm), _) if algorithm != "AES256" => return Err(CustomerKeyError::Algorithm),
             (Some(algorithm), Some(key)) => (algorithm, key),
-            _ => return Err(BadCustomerKey::Incomplete),
+            _ => return Err(CustomerKeyError::Incomplete),
         };
         debug_assert_eq!(algorithm, "AES256");
-        let bytes = Zeroizing::new(STANDARD.decode(key).map_err(|_| BadCustomerKey::Key)?);
-        let bytes = Zeroizing::new(<[u8; KEY_LEN]>::try_from(&bytes[..]).map_err(|_| BadCustomerKey::Key)?);
-        let md5 = md5.ok_or(BadCustomerKey::NoMd5)?;
+        let bytes = Zeroizing::new(STANDARD.decode(key).map_err(|_| CustomerKeyError::Key)?);
+        let bytes = Zeroizing::new(<[u8; KEY_LEN]>::try_from(&bytes[..]).map_err(|_| CustomerKeyError::Key)?);
+        let md5 = md5.ok_or(CustomerKeyError::NoMd5)?;
         let computed = STANDARD.encode(crate::checksum::of(ChecksumAlgorithm::Md5, &bytes[..]));
         if computed != md5 {
-            return Err(BadCustomerKey::Md5);
+            return Err(CustomerKeyError::Md5);
         }
         Ok(Some(Self { key: WrappingKey::new(&bytes), md5: computed }))
     }
@@ -70,7 +70,7 @@ impl CustomerKey {
     }
 
     /// The object's key, if this is the key that it is wrapped with.
-    pub fn open(&self, seal: &Encryption) -> Result<DataKey, Unsealable> {
+    pub fn open(&self, seal: &Encryption) -> Result<DataKey, DecryptError> {
         DataKey::unwrap(&seal.wrapped, &self.key)
     }
 }

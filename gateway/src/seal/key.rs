@@ -19,8 +19,8 @@ const TAG: &[u8] = b"holdfast entity tag 1";
 
 /// A wrapped key, or a chunk, is not what this key made: another key, or damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not sealed with this key, or damaged")]
-pub struct Unsealable;
+#[error("decryption failed: the key is wrong or the data is corrupt")]
+pub struct DecryptError;
 
 /// A key that wraps others.
 pub(super) struct WrappingKey(LessSafeKey);
@@ -56,16 +56,16 @@ impl DataKey {
         wrapped.extend_from_slice(&self.0[..]);
         let nonce = Nonce::assume_unique_for_key(nonce);
         let tag = by.0.seal_in_place_separate_tag(nonce, Aad::from(WRAP), &mut wrapped[aead::NONCE_LEN..]);
-        wrapped.extend_from_slice(tag.expect("32 bytes are not too long").as_ref());
+        wrapped.extend_from_slice(tag.expect("32 bytes are within the AES-GCM length limit").as_ref());
         wrapped
     }
 
-    pub(super) fn unwrap(wrapped: &[u8], by: &WrappingKey) -> Result<Self, Unsealable> {
-        let (nonce, sealed) = wrapped.split_at_checked(aead::NONCE_LEN).ok_or(Unsealable)?;
-        let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(|_| Unsealable)?;
+    pub(super) fn unwrap(wrapped: &[u8], by: &WrappingKey) -> Result<Self, DecryptError> {
+        let (nonce, sealed) = wrapped.split_at_checked(aead::NONCE_LEN).ok_or(DecryptError)?;
+        let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(|_| DecryptError)?;
         let mut sealed = Zeroizing::new(sealed.to_vec());
-        let opened = by.0.open_in_place(nonce, Aad::from(WRAP), &mut sealed).map_err(|_| Unsealable)?;
-        Ok(Self(Zeroizing::new(<[u8; KEY_LEN]>::try_from(&*opened).map_err(|_| Unsealable)?)))
+        let opened = by.0.open_in_place(nonce, Aad::from(WRAP), &mut sealed).map_err(|_| DecryptError)?;
+        Ok(Self(Zeroizing::new(<[u8; KEY_LEN]>::try_from(&*opened).map_err(|_| DecryptError)?)))
     }
 
     /// The key of the segment with this salt.
@@ -89,7 +89,7 @@ impl DataKey {
 }
 
 fn cipher(bytes: &[u8; KEY_LEN]) -> LessSafeKey {
-    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, bytes).expect("a key of 32 bytes"))
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, bytes).expect("the key is 32 bytes long"))
 }
 
 /// The key of one segment.
@@ -103,13 +103,13 @@ impl SegmentKey {
     /// Encrypts a chunk in place and puts its tag behind it.
     pub(super) fn seal(&self, chunk: u64, last: bool, bytes: &mut bytes::BytesMut) {
         let tag = self.cipher.seal_in_place_separate_tag(nonce(chunk, last), Aad::empty(), &mut bytes[..]);
-        bytes.extend_from_slice(tag.expect("a chunk is not too long").as_ref());
+        bytes.extend_from_slice(tag.expect("a chunk is within the AES-GCM length limit").as_ref());
     }
 
     /// Decrypts a chunk in place and cuts its tag off.
-    pub(super) fn open(&self, chunk: u64, last: bool, bytes: &mut bytes::BytesMut) -> Result<(), Unsealable> {
+    pub(super) fn open(&self, chunk: u64, last: bool, bytes: &mut bytes::BytesMut) -> Result<(), DecryptError> {
         let opened = self.cipher.open_in_place(nonce(chunk, last), Aad::empty(), &mut bytes[..]);
-        let len = opened.map_err(|_| Unsealable)?.len();
+        let len = opened.map_err(|_| DecryptError)?.len();
         bytes.truncate(len);
         Ok(())
     }

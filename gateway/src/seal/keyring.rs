@@ -14,24 +14,24 @@ use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 use holdfast_wire::seam::Random;
 use zeroize::Zeroizing;
 
-use super::key::{DataKey, KEY_LEN, Unsealable, WrappingKey};
+use super::key::{DataKey, DecryptError, KEY_LEN, WrappingKey};
 
 /// Characters of a key's name.
 const NAME_MAX: usize = 32;
 
 /// Why a key ring cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadKeyRing {
+pub enum KeyRingError {
     /// A line is not `NAME:KEY`.
     #[error(
         "line {0} of the encryption keys is not NAME:KEY with a name of up to {NAME_MAX} letters, digits, '.', '_' or '-'"
     )]
     Line(usize),
     /// A key is not 32 bytes.
-    #[error("line {0} of the encryption keys does not hold a key of 32 bytes in base64")]
+    #[error("line {0} of the encryption keys does not contain a base64-encoded 32-byte key")]
     Key(usize),
     /// A name comes twice.
-    #[error("the encryption keys name {0:?} twice")]
+    #[error("the encryption keys contain the name {0:?} twice")]
     Twice(String),
     /// There is no key.
     #[error("the encryption keys are empty")]
@@ -49,26 +49,26 @@ impl fmt::Debug for KeyRing {
 
 impl KeyRing {
     /// Reads a ring: one `NAME:KEY` a line (or, between spaces or commas, several), newest first; `#` begins a comment.
-    pub fn parse(text: &str) -> Result<Self, BadKeyRing> {
+    pub fn parse(text: &str) -> Result<Self, KeyRingError> {
         let mut keys: Vec<(String, WrappingKey)> = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split('#').next().unwrap_or_default();
             for entry in line.split([' ', '\t', ',', '\r']).filter(|entry| !entry.is_empty()) {
-                let (name, key) = entry.split_once(':').ok_or(BadKeyRing::Line(number))?;
+                let (name, key) = entry.split_once(':').ok_or(KeyRingError::Line(number))?;
                 let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
                 if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(legal) {
-                    return Err(BadKeyRing::Line(number));
+                    return Err(KeyRingError::Line(number));
                 }
-                let bytes = Zeroizing::new(STANDARD.decode(key).map_err(|_| BadKeyRing::Key(number))?);
-                let bytes = <[u8; KEY_LEN]>::try_from(&bytes[..]).map_err(|_| BadKeyRing::Key(number))?;
+                let bytes = Zeroizing::new(STANDARD.decode(key).map_err(|_| KeyRingError::Key(number))?);
+                let bytes = <[u8; KEY_LEN]>::try_from(&bytes[..]).map_err(|_| KeyRingError::Key(number))?;
                 let bytes = Zeroizing::new(bytes);
                 if keys.iter().any(|(known, _)| known == name) {
-                    return Err(BadKeyRing::Twice(name.to_owned()));
+                    return Err(KeyRingError::Twice(name.to_owned()));
                 }
                 keys.push((name.to_owned(), WrappingKey::new(&bytes)));
             }
         }
-        if keys.is_empty() { Err(BadKeyRing::Empty) } else { Ok(Self(keys)) }
+        if keys.is_empty() { Err(KeyRingError::Empty) } else { Ok(Self(keys)) }
     }
 
     /// A fresh key as it stands in a ring.
@@ -90,7 +90,7 @@ impl KeyRing {
     }
 
     /// The object's key; `None` if the ring has not the key `name` that it is wrapped with.
-    pub fn open(&self, name: &str, seal: &Encryption) -> Option<Result<DataKey, Unsealable>> {
+    pub fn open(&self, name: &str, seal: &Encryption) -> Option<Result<DataKey, DecryptError>> {
         let (_, key) = self.0.iter().find(|(known, _)| known == name)?;
         Some(DataKey::unwrap(&seal.wrapped, key))
     }
@@ -118,18 +118,18 @@ mod tests {
         assert_eq!(opened.etag("x"), key.etag("x"));
         assert_eq!(after.seal(&key, Salt(1), &random).by, SealedBy::Ring("new".to_owned()));
         assert!(before.open("new", &seal).is_none());
-        assert_eq!(after.open("new", &seal).unwrap().unwrap_err(), Unsealable);
+        assert_eq!(after.open("new", &seal).unwrap().unwrap_err(), DecryptError);
         assert!(!format!("{after:?}").contains("AAEC"));
     }
 
     #[test]
     fn mistakes_are_named() {
         let bad = |text: &str| KeyRing::parse(text).unwrap_err();
-        assert_eq!(bad(""), BadKeyRing::Empty);
-        assert_eq!(bad("# nothing"), BadKeyRing::Empty);
-        assert_eq!(bad("\nkey"), BadKeyRing::Line(2));
-        assert_eq!(bad(&format!("a/b:{A}")), BadKeyRing::Line(1));
-        assert_eq!(bad("a:AAEC"), BadKeyRing::Key(1));
-        assert_eq!(bad(&format!("a:{A},a:{B}")), BadKeyRing::Twice("a".to_owned()));
+        assert_eq!(bad(""), KeyRingError::Empty);
+        assert_eq!(bad("# nothing"), KeyRingError::Empty);
+        assert_eq!(bad("\nkey"), KeyRingError::Line(2));
+        assert_eq!(bad(&format!("a/b:{A}")), KeyRingError::Line(1));
+        assert_eq!(bad("a:AAEC"), KeyRingError::Key(1));
+        assert_eq!(bad(&format!("a:{A},a:{B}")), KeyRingError::Twice("a".to_owned()));
     }
 }

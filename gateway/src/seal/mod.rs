@@ -17,7 +17,7 @@ mod key;
 mod keyring;
 mod stream;
 
-pub use customer::{BadCustomerKey, CustomerKey};
-pub use key::{DataKey, SegmentKey, Unsealable};
-pub use keyring::{BadKeyRing, KeyRing};
+pub use customer::{CustomerKey, CustomerKeyError};
+pub use key::{DataKey, DecryptError, SegmentKey};
+pub use keyring::{KeyRing, KeyRingError};
 pub use stream::{open, seal, seal_stream};

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::sealed::{CHUNK, Span, TAG, stored_len};
+use holdfast_wire::sealed::{CHUNK, SegmentSpan, TAG, stored_len};
 
 use super::key::{DataKey, SegmentKey};
 
@@ -32,7 +32,7 @@ pub fn seal_stream(
     len: u64,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
 ) -> BoxStream<'static, Result<Bytes, CallError>> {
-    let state = Sealing { key, plain, waiting: Bytes::new(), filled: empty_chunk(), number: 0, left: len };
+    let state = EncryptingStream { key, plain, waiting: Bytes::new(), filled: empty_chunk(), number: 0, left: len };
     stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|chunk| (chunk, state))) }).boxed()
 }
 
@@ -40,7 +40,7 @@ fn empty_chunk() -> BytesMut {
     BytesMut::with_capacity(CHUNK_LEN + TAG_LEN)
 }
 
-struct Sealing {
+struct EncryptingStream {
     key: SegmentKey,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
     /// What did not fit into the last chunk.
@@ -51,7 +51,7 @@ struct Sealing {
     left: u64,
 }
 
-impl Sealing {
+impl EncryptingStream {
     async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         let wanted = self.left.min(CHUNK) as usize;
         loop {
@@ -82,31 +82,33 @@ impl Sealing {
 /// ends the stream with an error before any byte of that chunk.
 pub fn open(
     key: &DataKey,
-    spans: Vec<Span>,
+    spans: Vec<SegmentSpan>,
     stored: BoxStream<'static, Result<Bytes, CallError>>,
 ) -> BoxStream<'static, Result<Bytes, CallError>> {
     let spans = spans.into_iter().map(|span| (key.segment(span.salt), span)).collect();
-    let state = Opening { spans, chunk: None, stored: stored.boxed(), waiting: Bytes::new() };
+    let state = DecryptingStream { spans, chunk: None, stored: stored.boxed(), waiting: Bytes::new() };
     stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|bytes| (bytes, state))) }).boxed()
 }
 
-struct Opening<S> {
-    spans: VecDeque<(SegmentKey, Span)>,
+struct DecryptingStream<S> {
+    spans: VecDeque<(SegmentKey, SegmentSpan)>,
     /// The next chunk of the first span.
     chunk: Option<u64>,
     stored: S,
     waiting: Bytes,
 }
 
-impl<S: Stream<Item = Result<Bytes, CallError>> + Unpin> Opening<S> {
+impl<S: Stream<Item = Result<Bytes, CallError>> + Unpin> DecryptingStream<S> {
     async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         let Some((_, span)) = self.spans.front() else { return Ok(None) };
         let (span, number) = (*span, self.chunk.unwrap_or(span.first_chunk()));
         let mut bytes = self.take(span.chunk_len(number) as usize + TAG_LEN).await?;
         let Some((key, _)) = self.spans.front() else { return Ok(None) };
         key.open(number, span.is_last(number), &mut bytes).map_err(|error| {
-            tracing::error!(%error, number, "a chunk of an encrypted object cannot be opened");
-            CallError::Malformed { reason: "a chunk of an encrypted object cannot be opened".to_owned() }
+            tracing::error!(%error, number, "failed to decrypt a chunk of an encrypted object; the read fails");
+            CallError::Malformed {
+                reason: "failed to decrypt a chunk of an encrypted object; the read fails".to_owned(),
+            }
         })?;
         if number == span.last_chunk() {
             self.spans.pop_front();
@@ -156,7 +158,7 @@ mod tests {
         (0..len).map(|at| (at / 7) as u8).collect()
     }
 
-    fn range(sealed: &[u8], span: &Span) -> std::ops::Range<usize> {
+    fn range(sealed: &[u8], span: &SegmentSpan) -> std::ops::Range<usize> {
         let begin = span.first_chunk() * (CHUNK + TAG);
         let end = (span.last_chunk() + 1) * (CHUNK + TAG);
         begin as usize..(end as usize).min(sealed.len())
@@ -172,7 +174,7 @@ mod tests {
             prop_assert_eq!(&sealed, &seal(&key.segment(Salt(5)), &bytes));
             let first = ((len - 1) as f64 * from) as u64;
             let count = 1 + ((len as u64 - first - 1) as f64 * part) as u64;
-            let span = Span { salt: Salt(5), segment: len as u64, first, count };
+            let span = SegmentSpan { salt: Salt(5), segment: len as u64, first, count };
             let opened = all(open(&key, vec![span], cut(&sealed[range(&sealed, &span)], cuts))).unwrap();
             prop_assert_eq!(&opened, &bytes[first as usize..(first + count) as usize]);
         }
@@ -190,8 +192,8 @@ mod tests {
     fn what_was_changed_swapped_or_cut_is_not_opened() {
         let (key, bytes) = (DataKey::draw(&OsRandom), plain(3 * CHUNK_LEN));
         let sealed = seal(&key.segment(Salt(1)), &bytes).to_vec();
-        let span = Span { salt: Salt(1), segment: bytes.len() as u64, first: 0, count: bytes.len() as u64 };
-        let opens = |span: Span, sealed: &[u8]| all(open(&key, vec![span], cut(sealed, 1000)));
+        let span = SegmentSpan { salt: Salt(1), segment: bytes.len() as u64, first: 0, count: bytes.len() as u64 };
+        let opens = |span: SegmentSpan, sealed: &[u8]| all(open(&key, vec![span], cut(sealed, 1000)));
         assert_eq!(opens(span, &sealed).unwrap(), bytes);
         for at in [0, CHUNK_LEN - 1, CHUNK_LEN, sealed.len() - 1] {
             let mut other = sealed.clone();
@@ -203,9 +205,9 @@ mod tests {
         assert!(opens(span, &swapped).is_err());
         assert!(opens(span, &sealed[..2 * one]).is_err());
         // Cut at a chunk's end, by someone who changes the record's size too.
-        let shorter = Span { segment: 2 * CHUNK, count: 2 * CHUNK, ..span };
+        let shorter = SegmentSpan { segment: 2 * CHUNK, count: 2 * CHUNK, ..span };
         assert!(opens(shorter, &sealed[..2 * one]).is_err());
-        assert!(opens(Span { salt: Salt(2), ..span }, &sealed).is_err());
+        assert!(opens(SegmentSpan { salt: Salt(2), ..span }, &sealed).is_err());
         let other = DataKey::draw(&OsRandom);
         assert!(all(open(&other, vec![span], cut(&sealed, 1000))).is_err());
     }

@@ -10,24 +10,24 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::Refused;
-use super::oidc::{Nets, OidcConfig, Provider};
-use super::person::Person;
-use crate::auth::Secret;
+use super::StsError;
+use super::federated_user::FederatedUser;
+use super::oidc::{OidcConfig, OidcNets, OidcProvider};
+use crate::auth::SigningSecret;
 use crate::auth::sign::parameters;
-use crate::fetch::Form;
+use crate::fetch::PostedForm;
 
 /// Endpoints are used without a question for so long.
-const FRESH_FOR: Duration = Duration::from_secs(600);
+const CACHE_TTL: Duration = Duration::from_secs(600);
 /// Requested besides `openid` unless scopes are configured, where the provider supports them.
 const SCOPES: [&str; 3] = ["profile", "email", "groups"];
 
 /// A client of an identity provider.
 pub struct RelyingParty {
-    provider: Provider,
+    provider: OidcProvider,
     secure: bool,
     client: String,
-    secret: Option<Secret>,
+    secret: Option<SigningSecret>,
     scopes: Vec<String>,
     endpoints: Mutex<Option<(Instant, Arc<Endpoints>)>>,
 }
@@ -53,7 +53,7 @@ pub struct Authorization {
 /// What a browser has brought back, and what it had drawn before it left.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Code {
+pub struct AuthorizationCode {
     code: String,
     verifier: String,
     nonce: String,
@@ -67,9 +67,15 @@ struct Tokens {
 
 impl RelyingParty {
     /// The client `client` of the provider of `config`; a public one has no secret. Without `scopes` the usual ones are requested.
-    pub fn new(config: OidcConfig, nets: Nets, client: String, secret: Option<Secret>, scopes: Vec<String>) -> Self {
+    pub fn new(
+        config: OidcConfig,
+        nets: OidcNets,
+        client: String,
+        secret: Option<SigningSecret>,
+        scopes: Vec<String>,
+    ) -> Self {
         let secure = !config.issuer.starts_with("http://");
-        let provider = Provider::new(OidcConfig { audiences: vec![client.clone()], ..config }, nets);
+        let provider = OidcProvider::new(OidcConfig { audiences: vec![client.clone()], ..config }, nets);
         Self { provider, secure, client, secret, scopes, endpoints: Mutex::default() }
     }
 
@@ -79,7 +85,7 @@ impl RelyingParty {
     }
 
     /// Where a browser is sent.
-    pub async fn authorization(&self) -> Result<Authorization, Refused> {
+    pub async fn authorization(&self) -> Result<Authorization, StsError> {
         let endpoints = self.endpoints().await?;
         let known = SCOPES.into_iter().filter(|scope| endpoints.scopes_supported.iter().any(|known| known == scope));
         let configured = self.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
@@ -89,19 +95,19 @@ impl RelyingParty {
     }
 
     /// Whose code it is. The provider answers that once.
-    pub async fn redeem(&self, code: &Code, now_ms: u64) -> Result<Person, Refused> {
+    pub async fn redeem(&self, code: &AuthorizationCode, now_ms: u64) -> Result<FederatedUser, StsError> {
         let endpoints = self.endpoints().await?;
         let answer = self.provider.ask(&endpoints.token_endpoint, Some(self.form(&endpoints, code))).await;
-        let tokens: Tokens = serde_json::from_slice(&answer.map_err(Refused::IdpCommunication)?)
-            .map_err(|_| Refused::IdpCommunication("its answer has no ID token".to_owned()))?;
+        let tokens: Tokens = serde_json::from_slice(&answer.map_err(StsError::IdpCommunication)?)
+            .map_err(|_| StsError::IdpCommunication("the token response contains no ID token".to_owned()))?;
         let identity = self.provider.verify(&tokens.id_token, now_ms).await?;
         if identity.text("nonce") != Some(&code.nonce) || identity.text("azp").is_some_and(|azp| azp != self.client) {
-            return Err(Refused::InvalidIdentityToken("the token is for another sign-in".to_owned()));
+            return Err(StsError::InvalidIdentityToken("the token was issued for a different sign-in".to_owned()));
         }
-        Ok(Person::of_token(self.provider(), identity))
+        Ok(FederatedUser::of_token(self.provider(), identity))
     }
 
-    fn form(&self, endpoints: &Endpoints, code: &Code) -> Form {
+    fn form(&self, endpoints: &Endpoints, code: &AuthorizationCode) -> PostedForm {
         let mut fields = vec![
             ("grant_type", "authorization_code"),
             ("code", code.code.as_str()),
@@ -110,7 +116,7 @@ impl RelyingParty {
         ];
         let methods = &endpoints.token_endpoint_auth_methods_supported;
         let basic = methods.is_empty() || methods.iter().any(|method| method == "client_secret_basic");
-        let secret = self.secret.as_ref().map(Secret::key);
+        let secret = self.secret.as_ref().map(SigningSecret::key);
         let authorization = match secret.as_ref().map(|secret| secret.expose()) {
             Some(secret) if basic => {
                 // Both are encoded as in a form first: RFC 6749, section 2.3.1.
@@ -123,19 +129,19 @@ impl RelyingParty {
                 None
             }
         };
-        Form { body: parameters(fields), authorization }
+        PostedForm { body: parameters(fields), authorization }
     }
 
-    async fn endpoints(&self) -> Result<Arc<Endpoints>, Refused> {
+    async fn endpoints(&self) -> Result<Arc<Endpoints>, StsError> {
         let mut kept = self.endpoints.lock().await;
-        if let Some((_, endpoints)) = kept.as_ref().filter(|(at, _)| at.elapsed() < FRESH_FOR) {
+        if let Some((_, endpoints)) = kept.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
             return Ok(endpoints.clone());
         }
-        let found: Endpoints = self.provider.discover().await.map_err(Refused::IdpCommunication)?;
+        let found: Endpoints = self.provider.discover().await.map_err(StsError::IdpCommunication)?;
         for url in [&found.authorization_endpoint, &found.token_endpoint] {
             let usable = url.starts_with("https://") || (!self.secure && url.starts_with("http://"));
             if !usable {
-                return Err(Refused::IdpCommunication(format!("its endpoint {url} is not https")));
+                return Err(StsError::IdpCommunication(format!("the endpoint {url} does not use HTTPS")));
             }
         }
         Ok(kept.insert((Instant::now(), Arc::new(found))).1.clone())

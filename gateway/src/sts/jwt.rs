@@ -14,7 +14,7 @@ const LEEWAY_S: i64 = 60;
 
 /// Why a token is not believed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadToken {
+pub enum TokenError {
     /// Not three parts of base64url with JSON in them.
     #[error("the token is malformed")]
     Malformed,
@@ -22,16 +22,16 @@ pub enum BadToken {
     #[error("the token's algorithm is not one of RS256, RS384, RS512, ES256, ES384")]
     Algorithm,
     /// No key of the provider's fits.
-    #[error("the token was signed by no key of the provider's")]
+    #[error("the token is not signed by any of the identity provider's keys")]
     UnknownKey,
     /// The signature is wrong.
-    #[error("the token's signature is wrong")]
+    #[error("the token's signature is invalid")]
     Signature,
     /// Another issuer's.
-    #[error("the token is of another issuer")]
+    #[error("the token has a different issuer")]
     Issuer,
     /// For another audience.
-    #[error("the token is for another audience")]
+    #[error("the token has a different audience")]
     Audience,
     /// Not valid yet.
     #[error("the token is not valid yet")]
@@ -42,13 +42,13 @@ pub enum BadToken {
 }
 
 #[derive(Deserialize)]
-struct Header {
+struct JwtHeader {
     alg: String,
     kid: Option<String>,
 }
 
 #[derive(Deserialize)]
-struct Payload {
+struct JwtPayload {
     iss: String,
     sub: String,
     aud: Audience,
@@ -66,14 +66,14 @@ enum Audience {
 
 /// One key of a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key {
+pub struct Jwk {
     id: Option<String>,
     algorithm: Option<String>,
-    public: Public,
+    public: JwkPublicKey,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Public {
+enum JwkPublicKey {
     Rsa {
         n: Vec<u8>,
         e: Vec<u8>,
@@ -90,7 +90,7 @@ enum Curve {
 
 /// A provider's keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeySet(Vec<Key>);
+pub struct KeySet(Vec<Jwk>);
 
 #[derive(Deserialize)]
 struct RawSet {
@@ -120,13 +120,13 @@ impl KeySet {
 }
 
 impl RawKey {
-    fn key(self) -> Option<Key> {
+    fn key(self) -> Option<Jwk> {
         if self.purpose.as_deref().is_some_and(|purpose| purpose != "sig") {
             return None;
         }
         let bytes = |text: Option<String>| URL_SAFE_NO_PAD.decode(text?.trim_end_matches('=')).ok();
         let public = match self.kty.as_str() {
-            "RSA" => Public::Rsa { n: bytes(self.n)?, e: bytes(self.e)? },
+            "RSA" => JwkPublicKey::Rsa { n: bytes(self.n)?, e: bytes(self.e)? },
             "EC" => {
                 let (curve, len) = match self.crv.as_deref()? {
                     "P-256" => (Curve::P256, 32),
@@ -137,16 +137,16 @@ impl RawKey {
                 if x.len() != len || y.len() != len {
                     return None;
                 }
-                Public::Ec(curve, [&[4], &x[..], &y].concat())
+                JwkPublicKey::Ec(curve, [&[4], &x[..], &y].concat())
             }
             _ => return None,
         };
-        Some(Key { id: self.kid, algorithm: self.alg, public })
+        Some(Jwk { id: self.kid, algorithm: self.alg, public })
     }
 }
 
-impl Key {
-    fn fits(&self, header: &Header) -> bool {
+impl Jwk {
+    fn fits(&self, header: &JwtHeader) -> bool {
         let same_id = self.id.is_none() || header.kid.is_none() || self.id == header.kid;
         same_id && self.algorithm.as_ref().is_none_or(|algorithm| *algorithm == header.alg)
     }
@@ -154,7 +154,7 @@ impl Key {
     /// Whether this key signed `message`; `None`: it is not of the algorithm's kind.
     fn signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> Option<bool> {
         Some(match (&self.public, algorithm) {
-            (Public::Rsa { n, e }, "RS256" | "RS384" | "RS512") => {
+            (JwkPublicKey::Rsa { n, e }, "RS256" | "RS384" | "RS512") => {
                 let parameters = match algorithm {
                     "RS256" => &RSA_PKCS1_2048_8192_SHA256,
                     "RS384" => &RSA_PKCS1_2048_8192_SHA384,
@@ -162,10 +162,10 @@ impl Key {
                 };
                 RsaPublicKeyComponents { n, e }.verify(parameters, message, signature).is_ok()
             }
-            (Public::Ec(Curve::P256, point), "ES256") => {
+            (JwkPublicKey::Ec(Curve::P256, point), "ES256") => {
                 UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).verify(message, signature).is_ok()
             }
-            (Public::Ec(Curve::P384, point), "ES384") => {
+            (JwkPublicKey::Ec(Curve::P384, point), "ES384") => {
                 UnparsedPublicKey::new(&ECDSA_P384_SHA384_FIXED, point).verify(message, signature).is_ok()
             }
             _ => return None,
@@ -175,7 +175,7 @@ impl Key {
 
 /// Whom a token speaks of.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct TokenIdentity {
     /// `sub`
     pub subject: String,
     /// That of the wanted audiences which it names.
@@ -183,7 +183,7 @@ pub struct Identity {
     claims: Value,
 }
 
-impl Identity {
+impl TokenIdentity {
     /// A further claim, if it is text.
     pub fn text(&self, claim: &str) -> Option<&str> {
         self.claims[claim].as_str()
@@ -203,13 +203,13 @@ impl Identity {
 }
 
 /// The issuer that a token claims. It is not verified, and only selects the provider whose keys then verify the token.
-pub fn claimed_issuer(token: &str) -> Result<String, BadToken> {
-    part::<Payload>(token.split('.').nth(1).ok_or(BadToken::Malformed)?).map(|payload| payload.iss)
+pub fn claimed_issuer(token: &str) -> Result<String, TokenError> {
+    part::<JwtPayload>(token.split('.').nth(1).ok_or(TokenError::Malformed)?).map(|payload| payload.iss)
 }
 
-fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, BadToken> {
-    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| BadToken::Malformed)?;
-    serde_json::from_slice(&bytes).map_err(|_| BadToken::Malformed)
+fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, TokenError> {
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed)?;
+    serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
 }
 
 /// Checks a token: signature first, then what it says.
@@ -219,42 +219,42 @@ pub fn verify(
     issuer: &str,
     audiences: &[String],
     now_ms: u64,
-) -> Result<Identity, BadToken> {
+) -> Result<TokenIdentity, TokenError> {
     let mut parts = token.split('.');
     let (Some(head), Some(body), Some(signature), None) = (parts.next(), parts.next(), parts.next(), parts.next())
     else {
-        return Err(BadToken::Malformed);
+        return Err(TokenError::Malformed);
     };
-    let header: Header = part(head)?;
+    let header: JwtHeader = part(head)?;
     if !["RS256", "RS384", "RS512", "ES256", "ES384"].contains(&header.alg.as_str()) {
-        return Err(BadToken::Algorithm);
+        return Err(TokenError::Algorithm);
     }
-    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| BadToken::Malformed)?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Malformed)?;
     let message = &token.as_bytes()[..head.len() + 1 + body.len()];
     let fitting = keys.0.iter().filter(|key| key.fits(&header));
     let verdicts: Vec<bool> = fitting.filter_map(|key| key.signed(&header.alg, message, &signature)).collect();
     if verdicts.is_empty() {
-        return Err(BadToken::UnknownKey);
+        return Err(TokenError::UnknownKey);
     }
     if !verdicts.contains(&true) {
-        return Err(BadToken::Signature);
+        return Err(TokenError::Signature);
     }
-    let payload: Payload = part(body)?;
+    let payload: JwtPayload = part(body)?;
     if payload.iss != issuer {
-        return Err(BadToken::Issuer);
+        return Err(TokenError::Issuer);
     }
     let named = match payload.aud {
         Audience::One(one) => vec![one],
         Audience::Several(several) => several,
     };
-    let audience = named.into_iter().find(|one| audiences.contains(one)).ok_or(BadToken::Audience)?;
+    let audience = named.into_iter().find(|one| audiences.contains(one)).ok_or(TokenError::Audience)?;
     let now = (now_ms / 1000) as i64;
     if now >= (payload.exp as i64).saturating_add(LEEWAY_S) {
-        return Err(BadToken::Expired);
+        return Err(TokenError::Expired);
     }
     let early = |time: Option<f64>| time.is_some_and(|time| (time as i64).saturating_sub(LEEWAY_S) > now);
     if early(payload.nbf) || early(payload.iat) {
-        return Err(BadToken::TooEarly);
+        return Err(TokenError::TooEarly);
     }
-    Ok(Identity { subject: payload.sub, audience, claims: part(body)? })
+    Ok(TokenIdentity { subject: payload.sub, audience, claims: part(body)? })
 }

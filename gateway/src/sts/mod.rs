@@ -6,11 +6,11 @@
 //! form ─▶ Ask ─▶ may the caller take on the role? (its trust policy) ─▶ Claims ─▶ a key that nobody has to store
 //! ```
 
-mod answer;
 pub mod code;
+pub mod federated_user;
 pub mod jwt;
 pub mod oidc;
-pub mod person;
+mod response;
 #[cfg(test)]
 mod tests;
 pub mod trust;
@@ -24,18 +24,18 @@ use http_body_util::{BodyExt, Limited};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
-use self::answer::Answer;
-pub use self::answer::error_document;
-use self::oidc::Provider;
-use self::person::Person;
-use self::trust::Assumption;
-use crate::auth::facts::Context;
-use crate::auth::session::{Claims, SESSION_MAX_MS};
+use self::federated_user::FederatedUser;
+use self::oidc::OidcProvider;
+use self::response::StsResponse;
+pub use self::response::error_document;
+use self::trust::RoleAssumption;
+use crate::auth::facts::CallerContext;
+use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
-use crate::call::{Call, Provenance, Who};
+use crate::call::{Call, CallerIdentity, Provenance};
 use crate::guard::{query, selection};
 use crate::operation::Operation;
-use crate::policy::{Kind, Policy};
+use crate::policy::{Policy, PolicyKind};
 
 /// The largest form, bytes.
 const FORM_MAX: usize = 64 << 10;
@@ -53,13 +53,13 @@ const CHAIN_MAX: usize = 16;
 pub struct Sts {
     keyring: Arc<Keyring>,
     random: Arc<dyn Random>,
-    providers: Vec<Provider>,
+    providers: Vec<OidcProvider>,
     region: String,
 }
 
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum StsError {
     /// Who asks may not.
     #[error("{0}")]
     AccessDenied(String),
@@ -67,7 +67,7 @@ pub enum Refused {
     #[error("{0}")]
     Validation(String),
     /// A parameter that is needed.
-    #[error("The parameter {0} is missing")]
+    #[error("The required parameter {0} is missing")]
     Missing(&'static str),
     /// No such action.
     #[error("Could not find operation {0}")]
@@ -86,7 +86,7 @@ pub enum Refused {
     IdpCommunication(String),
 }
 
-impl Refused {
+impl StsError {
     fn code(&self) -> (&'static str, StatusCode) {
         match self {
             Self::AccessDenied(_) => ("AccessDenied", StatusCode::FORBIDDEN),
@@ -102,29 +102,29 @@ impl Refused {
 }
 
 /// The form's fields.
-struct Form(BTreeMap<String, String>);
+struct StsParams(BTreeMap<String, String>);
 
-impl Form {
-    fn parse(text: &str) -> Result<Self, Refused> {
+impl StsParams {
+    fn parse(text: &str) -> Result<Self, StsError> {
         let mut fields = BTreeMap::new();
         // Parameters that begin with `X-Amz-` belong to the signature.
         for pair in query::pairs(text).filter(|pair| !pair.name.to_ascii_lowercase().starts_with("x-amz-")) {
             if fields.insert(pair.name.to_string(), pair.value.to_string()).is_some() {
-                return Err(Refused::Validation(format!("{} stands twice", pair.name)));
+                return Err(StsError::Validation(format!("The parameter {} is specified more than once", pair.name)));
             }
         }
         Ok(Self(fields))
     }
 
-    fn get(&self, name: &'static str) -> Result<&str, Refused> {
-        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty()).ok_or(Refused::Missing(name))
+    fn get(&self, name: &'static str) -> Result<&str, StsError> {
+        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty()).ok_or(StsError::Missing(name))
     }
 
     /// What would narrow or widen a session and is not understood must not be passed over.
-    fn refuse_others(&self, known: &[&str]) -> Result<(), Refused> {
+    fn refuse_others(&self, known: &[&str]) -> Result<(), StsError> {
         let common = ["Action", "Version", "RoleArn", "RoleSessionName", "DurationSeconds", "Policy"];
         match self.0.keys().find(|name| !common.contains(&name.as_str()) && !known.contains(&name.as_str())) {
-            Some(name) => Err(Refused::Validation(format!("{name} is not supported"))),
+            Some(name) => Err(StsError::Validation(format!("{name} is not supported"))),
             None => Ok(()),
         }
     }
@@ -132,76 +132,87 @@ impl Form {
 
 impl Sts {
     /// For the roles that `keyring` knows; `providers` authenticate web identities.
-    pub fn new(keyring: Arc<Keyring>, random: Arc<dyn Random>, providers: Vec<Provider>, region: String) -> Self {
+    pub fn new(keyring: Arc<Keyring>, random: Arc<dyn Random>, providers: Vec<OidcProvider>, region: String) -> Self {
         Self { keyring, random, providers, region }
     }
 
-    async fn answer(&self, call: &Call, who: &Who, body: Body) -> Result<Answer, Refused> {
+    async fn answer(&self, call: &Call, who: &CallerIdentity, body: Body) -> Result<StsResponse, StsError> {
         let bytes = Limited::new(body, FORM_MAX).collect().await;
-        let bytes = bytes.map_err(|_| Refused::Validation("the form is too large or broke off".to_owned()))?.to_bytes();
-        let body = std::str::from_utf8(&bytes).map_err(|_| Refused::Validation("the form is not UTF-8".to_owned()))?;
+        let bytes = bytes
+            .map_err(|_| StsError::Validation("The request body is too large or incomplete".to_owned()))?
+            .to_bytes();
+        let body = std::str::from_utf8(&bytes)
+            .map_err(|_| StsError::Validation("The request body is not valid UTF-8".to_owned()))?;
         if !body.is_empty() && !selection::is_urlencoded(&call.head.headers) {
-            return Err(Refused::Validation("the body must be application/x-www-form-urlencoded".to_owned()));
+            return Err(StsError::Validation("The Content-Type must be application/x-www-form-urlencoded".to_owned()));
         }
-        let form = Form::parse(&format!("{}&{body}", call.head.uri.query().unwrap_or_default()))?;
-        let context = Context::of(call, who, self.keyring.now_ms(), &self.region);
+        let form = StsParams::parse(&format!("{}&{body}", call.head.uri.query().unwrap_or_default()))?;
+        let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
         match (form.get("Action")?, who) {
             ("AssumeRoleWithWebIdentity", _) => {
                 form.refuse_others(&["WebIdentityToken", "ProviderId"])?;
                 let person = self.verify(form.get("WebIdentityToken")?).await?;
                 // The token alone decides, whoever else has signed the request.
-                self.assume(&form, &Context { who: &Who::Anonymous, ..context }, Some(&person))
+                self.assume(&form, &CallerContext { who: &CallerIdentity::Anonymous, ..context }, Some(&person))
             }
-            ("AssumeRole" | "GetCallerIdentity", Who::Anonymous) => {
-                Err(Refused::AccessDenied("Request is missing Authentication Token".to_owned()))
+            ("AssumeRole" | "GetCallerIdentity", CallerIdentity::Anonymous) => {
+                Err(StsError::AccessDenied("Request is missing Authentication Token".to_owned()))
             }
             ("AssumeRole", _) => form.refuse_others(&["ExternalId"]).and_then(|()| self.assume(&form, &context, None)),
-            ("GetCallerIdentity", _) => Ok(Answer::Caller(who.clone())),
-            (other, _) => Err(Refused::Action(other.to_owned())),
+            ("GetCallerIdentity", _) => Ok(StsResponse::Caller(who.clone())),
+            (other, _) => Err(StsError::Action(other.to_owned())),
         }
     }
 
-    async fn who(&self, req: &S3Request<Body>) -> S3Result<Who> {
-        let Some(credentials) = &req.credentials else { return Ok(Who::Anonymous) };
+    async fn who(&self, req: &S3Request<Body>) -> S3Result<CallerIdentity> {
+        let Some(credentials) = &req.credentials else { return Ok(CallerIdentity::Anonymous) };
         if req.service.as_deref() != Some("sts") {
-            return Err(s3_error!(AccessDenied, "Credential should be scoped to the service sts"));
+            return Err(s3_error!(AccessDenied, "Credential should be scoped to correct service: 'sts'."));
         }
         self.keyring.identify(&credentials.access_key, access::token(&req.headers, &req.uri).as_deref()).await
     }
 
     /// The subject of a token, verified with the keys of the provider that it names.
-    async fn verify(&self, token: &str) -> Result<Person, Refused> {
-        let invalid = |why: &dyn ToString| Refused::InvalidIdentityToken(why.to_string());
+    async fn verify(&self, token: &str) -> Result<FederatedUser, StsError> {
+        let invalid = |why: &dyn ToString| StsError::InvalidIdentityToken(why.to_string());
         if self.providers.is_empty() {
             return Err(invalid(&"No OpenIDConnect provider is configured"));
         }
         let issuer = jwt::claimed_issuer(token).map_err(|bad| invalid(&bad))?;
         let provider = self.providers.iter().find(|provider| provider.issuer() == issuer);
-        let provider = provider.ok_or_else(|| invalid(&jwt::BadToken::Issuer))?;
-        Ok(Person::of_token(provider.name(), provider.verify(token, self.keyring.now_ms()).await?))
+        let provider = provider.ok_or_else(|| invalid(&jwt::TokenError::Issuer))?;
+        Ok(FederatedUser::of_token(provider.name(), provider.verify(token, self.keyring.now_ms()).await?))
     }
 
     /// A key for the role that the form names, if the caller may assume it.
-    fn assume(&self, form: &Form, context: &Context<'_>, person: Option<&Person>) -> Result<Answer, Refused> {
+    fn assume(
+        &self,
+        form: &StsParams,
+        context: &CallerContext<'_>,
+        person: Option<&FederatedUser>,
+    ) -> Result<StsResponse, StsError> {
         let (session_name, arn, who) = (form.get("RoleSessionName")?, form.get("RoleArn")?, context.who);
         let legal = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
         if !(2..=64).contains(&session_name.len()) || !session_name.chars().all(legal) {
-            return Err(Refused::Validation("RoleSessionName has 2 to 64 letters, digits and _+=,.@-".to_owned()));
+            return Err(StsError::Validation(
+                "RoleSessionName must consist of 2 to 64 letters, digits or _+=,.@-".to_owned(),
+            ));
         }
-        let assumption = Assumption { context, person, session_name, external_id: form.get("ExternalId").ok() };
-        let name = role_name(arn).ok_or_else(|| Refused::Validation(format!("{arn} is invalid")))?;
+        let assumption = RoleAssumption { context, person, session_name, external_id: form.get("ExternalId").ok() };
+        let name = role_name(arn).ok_or_else(|| StsError::Validation(format!("{arn} is invalid")))?;
         let directory = self.keyring.directory();
         let role =
             directory.roles.get(name).filter(|role| who.is_root() || assumption.decide(name, &role.trust).is_allowed());
         let action = assumption.action();
         let role = role
-            .ok_or_else(|| Refused::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;
+            .ok_or_else(|| StsError::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;
         let policy = form.get("Policy").ok().map(str::to_owned);
         if let Some(text) = &policy {
             if text.len() > POLICY_MAX {
-                return Err(Refused::Validation(format!("Policy has at most {POLICY_MAX} characters")));
+                return Err(StsError::Validation(format!("Policy must not be longer than {POLICY_MAX} characters")));
             }
-            Policy::parse_new(text, Kind::Identity, "").map_err(|error| Refused::MalformedPolicy(error.to_string()))?;
+            Policy::parse_new(text, PolicyKind::Identity, "")
+                .map_err(|error| StsError::MalformedPolicy(error.to_string()))?;
         }
         let seconds = duration(form.0.get("DurationSeconds").map(String::as_str), role.session_max_s, Some(who))?;
         let federation = person.map(|person| person.identity.clone());
@@ -212,18 +223,19 @@ impl Sts {
             // No removal of a user can end such a chain, so it must not renew itself.
             expires_ms = expires_ms.min(provenance.issued_ms + SESSION_MAX_MS);
         }
-        let claims = Claims { role: name.to_owned(), session: session_name.to_owned(), policy, expires_ms, provenance };
+        let claims =
+            SessionClaims { role: name.to_owned(), session: session_name.to_owned(), policy, expires_ms, provenance };
         let key = self.keyring.sessions().issue(&*self.random, &claims);
-        Ok(Answer::Role { action: action.trim_start_matches("sts:"), claims: Box::new(claims), key, subject })
+        Ok(StsResponse::Role { action: action.trim_start_matches("sts:"), claims: Box::new(claims), key, subject })
     }
 }
 
 /// Adds the user and roles whose removal ends a session that `who` starts.
-fn descend(who: &Who, mut fresh: Provenance) -> Result<Provenance, Refused> {
+fn descend(who: &CallerIdentity, mut fresh: Provenance) -> Result<Provenance, StsError> {
     let (user, mut roles) = match who {
-        Who::Anonymous | Who::Root { .. } => (None, Vec::new()),
-        Who::User { name, .. } => (Some(name.to_string()), Vec::new()),
-        Who::Session { role, provenance, .. } => {
+        CallerIdentity::Anonymous | CallerIdentity::Root { .. } => (None, Vec::new()),
+        CallerIdentity::User { name, .. } => (Some(name.to_string()), Vec::new()),
+        CallerIdentity::Session { role, provenance, .. } => {
             if provenance.is_unrecorded() {
                 (fresh.issued_ms, fresh.version) = (provenance.issued_ms, provenance.version);
             }
@@ -234,23 +246,25 @@ fn descend(who: &Who, mut fresh: Provenance) -> Result<Provenance, Refused> {
     roles.dedup();
     match roles.len() < CHAIN_MAX {
         true => Ok(Provenance { user, roles, ..fresh }),
-        false => Err(Refused::Validation(format!("A chain of sessions may pass through at most {CHAIN_MAX} roles"))),
+        false => Err(StsError::Validation(format!("A chain of sessions may pass through at most {CHAIN_MAX} roles"))),
     }
 }
 
 /// Seconds that a session of a role lasts: as long as is asked for and the role allows. One that another session takes on lasts an hour at most,
 /// or who holds it could go on for ever.
-fn duration(asked: Option<&str>, of_role: u32, who: Option<&Who>) -> Result<u32, Refused> {
-    let chained = matches!(who, Some(Who::Session { .. }));
+fn duration(asked: Option<&str>, of_role: u32, who: Option<&CallerIdentity>) -> Result<u32, StsError> {
+    let chained = matches!(who, Some(CallerIdentity::Session { .. }));
     let most = if chained { of_role.min(CHAINED_MAX_S) } else { of_role };
     let Some(text) = asked else { return Ok(SESSION_S.min(most)) };
     match text.parse() {
         Ok(seconds) if (SESSION_MIN_S..=most).contains(&seconds) => Ok(seconds),
-        Ok(seconds) if chained && (most..=of_role).contains(&seconds) => Err(Refused::Validation(
+        Ok(seconds) if chained && (most..=of_role).contains(&seconds) => Err(StsError::Validation(
             "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining"
                 .to_owned(),
         )),
-        _ => Err(Refused::Validation(format!("DurationSeconds is from {SESSION_MIN_S} to {most} for this role"))),
+        _ => Err(StsError::Validation(format!(
+            "DurationSeconds must be between {SESSION_MIN_S} and {most} for this role"
+        ))),
     }
 }
 

@@ -11,19 +11,19 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use super::Refused;
-use super::jwt::{self, BadToken, Identity, KeySet};
+use super::StsError;
+use super::jwt::{self, KeySet, TokenError, TokenIdentity};
 use crate::fetch;
 
 /// Keys are used without a question for so long.
-const FRESH_FOR: Duration = Duration::from_secs(600);
+const CACHE_TTL: Duration = Duration::from_secs(600);
 /// The same for keys in a file, which is cheap to read again.
-const FILE_FRESH_FOR: Duration = Duration::from_secs(5);
+const FILE_CACHE_TTL: Duration = Duration::from_secs(5);
 /// Keys that cannot be fetched anew are used for so long.
-const USABLE_FOR: Duration = Duration::from_secs(24 * 3600);
+const STALE_KEYS_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Between two fetches because of keys that are not there.
-const ASK_AGAIN: Duration = Duration::from_secs(5);
-const WITHIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What is configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub type KeyFiles = Arc<dyn Fn(&Path) -> Result<KeySet, String> + Send + Sync>;
 
 /// How providers are reached.
 #[derive(Clone)]
-pub struct Nets {
+pub struct OidcNets {
     /// Where their URLs are http.
     pub plain: Arc<dyn Net>,
     /// Where they are https: connections are TLS. `None`: no authorities are known.
@@ -61,22 +61,22 @@ pub struct Nets {
     pub key_files: Option<KeyFiles>,
 }
 
-impl std::fmt::Debug for Nets {
+impl std::fmt::Debug for OidcNets {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Nets").field("https", &self.https.is_some()).finish_non_exhaustive()
     }
 }
 
 /// A provider.
-pub struct Provider {
+pub struct OidcProvider {
     config: OidcConfig,
-    nets: Nets,
-    kept: Mutex<Option<Kept>>,
+    nets: OidcNets,
+    kept: Mutex<Option<CachedKeySet>>,
     fetching: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone)]
-struct Kept {
+struct CachedKeySet {
     keys: Arc<KeySet>,
     at: Instant,
     tried: Instant,
@@ -90,13 +90,13 @@ struct Discovery<T> {
 }
 
 #[derive(Deserialize)]
-struct Keys {
+struct JwksLocation {
     jwks_uri: String,
 }
 
-impl Provider {
+impl OidcProvider {
     /// The provider of `config`, reached through `nets`.
-    pub fn new(config: OidcConfig, nets: Nets) -> Self {
+    pub fn new(config: OidcConfig, nets: OidcNets) -> Self {
         Self { config, nets, kept: Mutex::new(None), fetching: tokio::sync::Mutex::new(()) }
     }
 
@@ -112,25 +112,26 @@ impl Provider {
     }
 
     /// Whom a token speaks of, if it is to be believed.
-    pub async fn verify(&self, token: &str, now_ms: u64) -> Result<Identity, Refused> {
+    pub async fn verify(&self, token: &str, now_ms: u64) -> Result<TokenIdentity, StsError> {
         let check = |keys: &KeySet| jwt::verify(token, keys, &self.config.issuer, &self.config.audiences, now_ms);
-        let fresh_for = if matches!(self.config.jwks, Jwks::File(_)) { FILE_FRESH_FOR } else { FRESH_FOR };
+        let fresh_for = if matches!(self.config.jwks, Jwks::File(_)) { FILE_CACHE_TTL } else { CACHE_TTL };
         let mut kept = self.keys(fresh_for).await?;
         let mut verdict = check(&kept.keys);
         // Providers change keys: one that is not known may be new.
-        if matches!(verdict, Err(BadToken::UnknownKey | BadToken::Signature)) && kept.tried.elapsed() >= ASK_AGAIN {
+        if matches!(verdict, Err(TokenError::UnknownKey | TokenError::Signature)) && kept.tried.elapsed() >= RETRY_DELAY
+        {
             kept = self.keys(Duration::ZERO).await?;
             verdict = check(&kept.keys);
         }
         verdict.map_err(|bad| match bad {
-            BadToken::Expired => Refused::ExpiredToken,
-            other => Refused::InvalidIdentityToken(other.to_string()),
+            TokenError::Expired => StsError::ExpiredToken,
+            other => StsError::InvalidIdentityToken(other.to_string()),
         })
     }
 
     /// The keys, no older than `age` if they can be fetched.
-    async fn keys(&self, age: Duration) -> Result<Kept, Refused> {
-        let fresh = |kept: &Kept| kept.at.elapsed() < age;
+    async fn keys(&self, age: Duration) -> Result<CachedKeySet, StsError> {
+        let fresh = |kept: &CachedKeySet| kept.at.elapsed() < age;
         let known = self.kept.lock().clone();
         if let Some(kept) = known.filter(fresh) {
             return Ok(kept);
@@ -144,12 +145,12 @@ impl Provider {
         }
         let now = Instant::now();
         let kept = match (self.fetch().await, known) {
-            (Ok(keys), _) => Kept { keys: Arc::new(keys), at: now, tried: now },
-            (Err(error), Some(old)) if old.at.elapsed() < USABLE_FOR => {
-                tracing::warn!(error, "the identity provider's keys cannot be fetched anew: the old ones are used");
-                Kept { tried: now, ..old }
+            (Ok(keys), _) => CachedKeySet { keys: Arc::new(keys), at: now, tried: now },
+            (Err(error), Some(old)) if old.at.elapsed() < STALE_KEYS_TTL => {
+                tracing::warn!(error, "failed to refresh the identity provider's keys; using the cached keys");
+                CachedKeySet { tried: now, ..old }
             }
-            (Err(error), _) => return Err(Refused::IdpCommunication(error)),
+            (Err(error), _) => return Err(StsError::IdpCommunication(error)),
         };
         *self.kept.lock() = Some(kept.clone());
         Ok(kept)
@@ -157,31 +158,31 @@ impl Provider {
 
     async fn fetch(&self) -> Result<KeySet, String> {
         let jwks = match &self.config.jwks {
-            Jwks::File(path) => return self.nets.key_files.as_ref().ok_or("key files cannot be read here")?(path),
+            Jwks::File(path) => return self.nets.key_files.as_ref().ok_or("this process cannot read key files")?(path),
             Jwks::Url(url) => url.clone(),
-            Jwks::Discovered => self.discover::<Keys>().await?.jwks_uri,
+            Jwks::Discovered => self.discover::<JwksLocation>().await?.jwks_uri,
         };
-        KeySet::parse(&self.ask(&jwks, None).await?).ok_or_else(|| format!("{jwks} is no set of keys"))
+        KeySet::parse(&self.ask(&jwks, None).await?).ok_or_else(|| format!("{jwks} is not a valid JSON Web Key Set"))
     }
 
     /// A part of the issuer's discovery document.
     pub(super) async fn discover<T: DeserializeOwned>(&self) -> Result<T, String> {
         let url = format!("{}/.well-known/openid-configuration", self.config.issuer.trim_end_matches('/'));
         let found: Discovery<T> = serde_json::from_slice(&self.ask(&url, None).await?)
-            .map_err(|error| format!("{url} is no discovery document: {error}"))?;
+            .map_err(|error| format!("{url} is not a valid OpenID Connect discovery document: {error}"))?;
         if found.issuer != self.config.issuer {
-            return Err(format!("{url} speaks of another issuer: {}", found.issuer));
+            return Err(format!("{url} specifies a different issuer: {}", found.issuer));
         }
         Ok(found.wanted)
     }
 
-    pub(super) async fn ask(&self, url: &str, form: Option<fetch::Form>) -> Result<Bytes, String> {
+    pub(super) async fn ask(&self, url: &str, form: Option<fetch::PostedForm>) -> Result<Bytes, String> {
         let net = |secure| match (secure, &self.nets.https) {
             (false, _) => Ok(self.nets.plain.clone()),
             (true, Some(net)) => Ok(net.clone()),
-            (true, None) => Err("no authorities are known: set oidc-ca".to_owned()),
+            (true, None) => Err("no CA certificates are configured: set oidc-ca".to_owned()),
         };
-        let got = timeout(WITHIN, fetch::ask(url, form, net)).await;
-        got.unwrap_or_else(|_| Err("no answer in time".to_owned())).map_err(|error| format!("{url}: {error}"))
+        let got = timeout(TIMEOUT, fetch::ask(url, form, net)).await;
+        got.unwrap_or_else(|_| Err("the request timed out".to_owned())).map_err(|error| format!("{url}: {error}"))
     }
 }

@@ -9,8 +9,8 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::jwt::{BadToken, KeySet, verify};
-use super::oidc::{Jwks, Nets, OidcConfig};
+use super::jwt::{KeySet, TokenError, verify};
+use super::oidc::{Jwks, OidcConfig, OidcNets};
 use super::*;
 
 /// A key of 2048 bits that was forgotten after it had signed [`RSA_TOKEN`].
@@ -66,10 +66,10 @@ fn a_service_accounts_token_is_believed() {
     let now = 1_800_000_000_000;
     let identity = check(ISSUER, "holdfast", now).unwrap();
     assert_eq!((&*identity.subject, &*identity.audience), ("system:serviceaccount:team:app", "holdfast"));
-    assert_eq!(check("https://elsewhere", "holdfast", now), Err(BadToken::Issuer));
-    assert_eq!(check(ISSUER, "other", now), Err(BadToken::Audience));
-    assert_eq!(check(ISSUER, "holdfast", 5_000_000_000_000), Err(BadToken::Expired));
-    assert_eq!(check(ISSUER, "holdfast", 1_000_000_000_000), Err(BadToken::TooEarly));
+    assert_eq!(check("https://elsewhere", "holdfast", now), Err(TokenError::Issuer));
+    assert_eq!(check(ISSUER, "other", now), Err(TokenError::Audience));
+    assert_eq!(check(ISSUER, "holdfast", 5_000_000_000_000), Err(TokenError::Expired));
+    assert_eq!(check(ISSUER, "holdfast", 1_000_000_000_000), Err(TokenError::TooEarly));
 }
 
 #[test]
@@ -79,16 +79,16 @@ fn nothing_else_is_believed() {
     let check = |token: &str, now_ms| verify(token, &keys, ISSUER, &["holdfast".to_owned()], now_ms);
     let token = signer.sign(&claims());
     assert!(check(&token, 1_500_000).is_ok());
-    assert_eq!(check(&other.sign(&claims()), 1_500_000), Err(BadToken::Signature));
-    assert_eq!(check(&Signer::new("k2").sign(&claims()), 1_500_000), Err(BadToken::UnknownKey));
-    assert_eq!(check(&token, 2_100_000), Err(BadToken::Expired));
+    assert_eq!(check(&other.sign(&claims()), 1_500_000), Err(TokenError::Signature));
+    assert_eq!(check(&Signer::new("k2").sign(&claims()), 1_500_000), Err(TokenError::UnknownKey));
+    assert_eq!(check(&token, 2_100_000), Err(TokenError::Expired));
     let parts: Vec<&str> = token.split('.').collect();
     let none = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
     let hmac = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","kid":"k1"}"#);
     let admin = URL_SAFE_NO_PAD.encode(claims().to_string().replace("app", "admin"));
-    assert_eq!(check(&format!("{none}.{}.", parts[1]), 1_500_000), Err(BadToken::Algorithm));
-    assert_eq!(check(&format!("{hmac}.{}.{}", parts[1], parts[2]), 1_500_000), Err(BadToken::Algorithm));
-    assert_eq!(check(&format!("{}.{admin}.{}", parts[0], parts[2]), 1_500_000), Err(BadToken::Signature));
+    assert_eq!(check(&format!("{none}.{}.", parts[1]), 1_500_000), Err(TokenError::Algorithm));
+    assert_eq!(check(&format!("{hmac}.{}.{}", parts[1], parts[2]), 1_500_000), Err(TokenError::Algorithm));
+    assert_eq!(check(&format!("{}.{admin}.{}", parts[0], parts[2]), 1_500_000), Err(TokenError::Signature));
     for broken in ["", "a.b", "a.b.c", &token[1..], &format!("{token}.x")] {
         assert!(check(broken, 1_500_000).is_err(), "{broken}");
     }
@@ -124,11 +124,11 @@ async fn keys_are_fetched_once_and_anew_when_one_is_unknown() {
     let (documents, served) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicUsize::new(0)));
     let server = tokio::spawn(serve(listener, documents.clone(), served.clone()));
     let config = OidcConfig { issuer: ISSUER.to_owned(), audiences: vec!["holdfast".to_owned()], jwks: Jwks::Url(url) };
-    let provider = Provider::new(config, Nets { plain: Arc::new(TcpNet), https: None, key_files: None });
+    let provider = OidcProvider::new(config, OidcNets { plain: Arc::new(TcpNet), https: None, key_files: None });
     assert_eq!(provider.name(), "kubernetes.default.svc");
     let (one, two) = (Signer::new("one"), Signer::new("two"));
     let failed = provider.verify(&one.sign(&claims()), 1_500_000).await.unwrap_err();
-    assert!(matches!(failed, Refused::IdpCommunication(_)), "{failed}");
+    assert!(matches!(failed, StsError::IdpCommunication(_)), "{failed}");
     documents.lock().push(json!({ "keys": [one.jwk()] }).to_string());
     for _ in 0..3 {
         provider.verify(&one.sign(&claims()), 1_500_000).await.unwrap();
@@ -151,10 +151,10 @@ async fn a_rotated_key_file_is_read_again_and_its_old_key_stops_working() {
     let file = Arc::new(Mutex::new(set(&[old.jwk()])));
     let read = file.clone();
     let nets =
-        Nets { plain: Arc::new(TcpNet), https: None, key_files: Some(Arc::new(move |_| Ok(read.lock().clone()))) };
+        OidcNets { plain: Arc::new(TcpNet), https: None, key_files: Some(Arc::new(move |_| Ok(read.lock().clone()))) };
     let jwks = Jwks::File("jwks.json".into());
     let provider =
-        Provider::new(OidcConfig { issuer: ISSUER.to_owned(), audiences: vec!["holdfast".to_owned()], jwks }, nets);
+        OidcProvider::new(OidcConfig { issuer: ISSUER.to_owned(), audiences: vec!["holdfast".to_owned()], jwks }, nets);
     assert!(provider.verify(&old.sign(&claims()), 1_500_000).await.is_ok());
     *file.lock() = set(&[new.jwk()]);
     tokio::time::advance(std::time::Duration::from_secs(6)).await;
@@ -178,11 +178,11 @@ fn a_groups_claim_that_was_left_out_is_unknown_and_not_empty() {
 
 #[test]
 fn forms_are_read_strictly() {
-    let form = Form::parse("Action=AssumeRole&RoleArn=a%3Ab&RoleSessionName=x+y").unwrap();
+    let form = StsParams::parse("Action=AssumeRole&RoleArn=a%3Ab&RoleSessionName=x+y").unwrap();
     assert_eq!((form.get("RoleArn").unwrap(), form.get("RoleSessionName").unwrap()), ("a:b", "x y"));
-    assert_eq!(form.get("Policy"), Err(Refused::Missing("Policy")));
-    assert!(Form::parse("Action=a&Action=b").is_err());
-    let limited = Form::parse("Action=AssumeRole&PolicyArns.member.1.arn=x").unwrap();
+    assert_eq!(form.get("Policy"), Err(StsError::Missing("Policy")));
+    assert!(StsParams::parse("Action=a&Action=b").is_err());
+    let limited = StsParams::parse("Action=AssumeRole&PolicyArns.member.1.arn=x").unwrap();
     assert!(limited.refuse_others(&[]).is_err(), "a limit that is not understood is not passed over");
     let arn = |text| role_name(text);
     assert_eq!(arn("arn:aws:iam::000000000000:role/team/app"), Some("app"));
@@ -192,7 +192,7 @@ fn forms_are_read_strictly() {
 
 #[test]
 fn a_session_that_another_takes_on_lasts_an_hour_at_most() {
-    let session = Who::Session {
+    let session = CallerIdentity::Session {
         role: "app".into(),
         id: "role/app".into(),
         provenance: Default::default(),
@@ -201,8 +201,8 @@ fn a_session_that_another_takes_on_lasts_an_hour_at_most() {
         policies: Default::default(),
         limits: Default::default(),
     };
-    let root = Who::Root { access_key: "AKROOT".into() };
-    let lasts = |who: &Who, asked| duration(asked, 12 * 3600, Some(who)).ok();
+    let root = CallerIdentity::Root { access_key: "AKROOT".into() };
+    let lasts = |who: &CallerIdentity, asked| duration(asked, 12 * 3600, Some(who)).ok();
     assert_eq!((lasts(&root, None), lasts(&root, Some("43200"))), (Some(3600), Some(43_200)));
     assert_eq!((lasts(&session, None), lasts(&session, Some("3600"))), (Some(3600), Some(3600)));
     assert_eq!(duration(None, 900, Some(&session)).ok(), Some(900));
@@ -213,7 +213,7 @@ fn a_session_that_another_takes_on_lasts_an_hour_at_most() {
 
 #[test]
 fn a_chain_from_a_token_of_an_older_release_keeps_its_time_of_issue() {
-    let session = |version| Who::Session {
+    let session = |version| CallerIdentity::Session {
         role: "app".into(),
         id: "role/app".into(),
         session: "one".into(),

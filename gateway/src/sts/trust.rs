@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use super::person::Person;
-use crate::auth::facts::{Context, claim_of};
+use super::federated_user::FederatedUser;
+use crate::auth::facts::{CallerContext, claim_of};
 use crate::call::named;
 use crate::policy::condition::fold;
-use crate::policy::keys::{ActionKey, Claim, GlobalKey, Key};
+use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{Caller, Decision, Facts, Policy, PolicySet, Question, evaluate};
+use crate::policy::{AccessQuery, Caller, ConditionFacts, Decision, Policy, PolicySet, evaluate};
 
 /// The action of a signed request.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
@@ -16,11 +16,11 @@ pub const ASSUME_ROLE: &str = "sts:AssumeRole";
 pub const ASSUME_WITH_TOKEN: &str = "sts:AssumeRoleWithWebIdentity";
 
 /// A request to assume a role.
-pub struct Assumption<'a> {
+pub struct RoleAssumption<'a> {
     /// The caller and the connection. The caller is anonymous if there is a `person`.
-    pub context: &'a Context<'a>,
+    pub context: &'a CallerContext<'a>,
     /// The web identity that asks.
-    pub person: Option<&'a Person>,
+    pub person: Option<&'a FederatedUser>,
     /// The name of the session to be.
     pub session_name: &'a str,
     /// The parameter `ExternalId`.
@@ -32,16 +32,16 @@ pub fn role_arn(role: &str) -> String {
     format!("arn:aws:iam::{ACCOUNT}:role/{role}")
 }
 
-impl Assumption<'_> {
+impl RoleAssumption<'_> {
     /// The action that is authorized.
     pub fn action(&self) -> &'static str {
         if self.person.is_some() { ASSUME_WITH_TOKEN } else { ASSUME_ROLE }
     }
 
     /// What the policies are asked about the role with this ARN.
-    pub fn question<'a>(&'a self, resource: &'a str) -> Question<'a> {
-        let caller = self.person.map_or(self.context.who.caller(), Person::caller);
-        Question { action: self.action(), resource, caller, facts: self }
+    pub fn question<'a>(&'a self, resource: &'a str) -> AccessQuery<'a> {
+        let caller = self.person.map_or(self.context.who.caller(), FederatedUser::caller);
+        AccessQuery { action: self.action(), resource, caller, facts: self }
     }
 
     /// The trust policy has to allow the caller. If it only names the account, the caller's own policies have to allow it as
@@ -62,30 +62,35 @@ impl Assumption<'_> {
     }
 }
 
-impl Facts for Assumption<'_> {
+impl ConditionFacts for RoleAssumption<'_> {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
         use GlobalKey as G;
-        let value = match (Key::parse(key)?, self.person) {
-            (Key::Action(known, _), _) if !known.applies_to(self.action()) => None,
-            (Key::Action(..), _) if self.context.given(key).is_some() => return self.context.given(key),
-            (Key::Action(ActionKey::ExternalId, _), _) => self.external_id.map(str::to_owned),
-            (Key::Action(ActionKey::RoleSessionName, _), _) => Some(self.session_name.to_owned()),
-            (Key::Claim(provider, Claim::Groups), Some(person)) if fold(&person.identity.provider) == provider => {
+        let value = match (ConditionKey::parse(key)?, self.person) {
+            (ConditionKey::Action(known, _), _) if !known.applies_to(self.action()) => None,
+            (ConditionKey::Action(..), _) if self.context.given(key).is_some() => return self.context.given(key),
+            (ConditionKey::Action(ActionKey::ExternalId, _), _) => self.external_id.map(str::to_owned),
+            (ConditionKey::Action(ActionKey::RoleSessionName, _), _) => Some(self.session_name.to_owned()),
+            (ConditionKey::Claim(provider, TokenClaim::Groups), Some(person))
+                if fold(&person.identity.provider) == provider =>
+            {
                 return Some(person.groups.iter().flatten().map(Cow::from).collect());
             }
-            (Key::Claim(provider, claim), Some(person)) => claim_of(&person.identity, provider, claim),
-            (Key::Global(G::FederatedProvider), Some(person)) => Caller::Federated(&person.identity.provider).arn(),
+            (ConditionKey::Claim(provider, claim), Some(person)) => claim_of(&person.identity, provider, claim),
+            (ConditionKey::Global(G::FederatedProvider), Some(person)) => {
+                Caller::Federated(&person.identity.provider).arn()
+            }
             // A web identity is not anonymous, and not a principal of the account yet.
-            (Key::Global(G::PrincipalAccount | G::PrincipalType | G::UserId), Some(_)) => None,
+            (ConditionKey::Global(G::PrincipalAccount | G::PrincipalType | G::UserId), Some(_)) => None,
             _ => return self.context.values(key),
         };
         value.map(|value| vec![value.into()])
     }
 
     fn is_unknown(&self, key: &str) -> bool {
-        let lacks_groups = |person: &Person| {
+        let lacks_groups = |person: &FederatedUser| {
             person.groups.is_none()
-                && Key::parse(key) == Some(Key::Claim(&fold(&person.identity.provider), Claim::Groups))
+                && ConditionKey::parse(key)
+                    == Some(ConditionKey::Claim(&fold(&person.identity.provider), TokenClaim::Groups))
         };
         self.person.is_some_and(lacks_groups) || self.context.is_unknown(key)
     }

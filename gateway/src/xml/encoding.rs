@@ -7,17 +7,17 @@ use quick_xml::events::Event;
 
 /// Why the text of a document cannot be told. Each message names the encoding, for that is what is to be changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum XmlEncodingError {
     /// It says so itself, or its first bytes do.
     #[error("The document is encoded in {0}, which is not supported: encode it in UTF-8")]
     Unsupported(String),
     /// It is said to be, or must be, and is not.
-    #[error("The document is not encoded in {0}, as it has to be where it declares no other encoding")]
+    #[error("The document is not encoded in {0}, which is required unless it declares another encoding")]
     Not(&'static str),
 }
 
 /// The text of an XML document, without a byte order mark.
-pub fn of_xml(document: &[u8]) -> Result<Cow<'_, str>, Unreadable> {
+pub fn of_xml(document: &[u8]) -> Result<Cow<'_, str>, XmlEncodingError> {
     match marked(document)? {
         Some(text) => Ok(text),
         None => match declared(document) {
@@ -28,16 +28,16 @@ pub fn of_xml(document: &[u8]) -> Result<Cow<'_, str>, Unreadable> {
 }
 
 /// The text of a JSON document: UTF-8, or what a byte order mark says.
-pub fn of_json(document: &[u8]) -> Result<Cow<'_, str>, Unreadable> {
+pub fn of_json(document: &[u8]) -> Result<Cow<'_, str>, XmlEncodingError> {
     marked(document)?.map_or_else(|| utf8(document), Ok)
 }
 
 /// The text of a document whose first bytes tell the encoding, whatever it declares.
-fn marked(document: &[u8]) -> Result<Option<Cow<'_, str>>, Unreadable> {
+fn marked(document: &[u8]) -> Result<Option<Cow<'_, str>>, XmlEncodingError> {
     let four = document.first_chunk::<4>();
     Ok(Some(match document {
         _ if matches!(four, Some([0, 0, 0xfe, 0xff] | [0xff, 0xfe, 0, 0] | [0, 0, 0, b'<'] | [b'<', 0, 0, 0])) => {
-            return Err(Unreadable::Unsupported("UTF-32".to_owned()));
+            return Err(XmlEncodingError::Unsupported("UTF-32".to_owned()));
         }
         [0xef, 0xbb, 0xbf, text @ ..] => utf8(text)?,
         [0xfe, 0xff, text @ ..] => utf16(text, u16::from_be_bytes)?,
@@ -60,30 +60,30 @@ fn declared(document: &[u8]) -> Option<String> {
     }
 }
 
-fn decoded<'a>(document: &'a [u8], name: &str) -> Result<Cow<'a, str>, Unreadable> {
+fn decoded<'a>(document: &'a [u8], name: &str) -> Result<Cow<'a, str>, XmlEncodingError> {
     match name.to_ascii_uppercase().as_str() {
         // In UTF-16 the declaration could not have been read: writers that make text first, and bytes of it later, leave it behind.
         "UTF-8" | "UTF8" | "UTF-16" | "UTF-16LE" | "UTF-16BE" | "UNICODE" => utf8(document),
         "US-ASCII" | "ASCII" if document.is_ascii() => utf8(document),
-        "US-ASCII" | "ASCII" => Err(Unreadable::Not("US-ASCII")),
+        "US-ASCII" | "ASCII" => Err(XmlEncodingError::Not("US-ASCII")),
         "ISO-8859-1" | "ISO8859-1" | "ISO_8859-1" | "LATIN1" | "LATIN-1" | "L1" => {
             Ok(document.iter().copied().map(char::from).collect::<String>().into())
         }
         "WINDOWS-1252" | "CP1252" | "CP-1252" => {
             Ok(document.iter().copied().map(windows_1252).collect::<String>().into())
         }
-        _ => Err(Unreadable::Unsupported(name.to_owned())),
+        _ => Err(XmlEncodingError::Unsupported(name.to_owned())),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Unreadable> {
-    std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| Unreadable::Not("UTF-8"))
+fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, XmlEncodingError> {
+    std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| XmlEncodingError::Not("UTF-8"))
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'static, str>, Unreadable> {
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'static, str>, XmlEncodingError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-    text.ok().filter(|_| rest.is_empty()).map(Cow::Owned).ok_or(Unreadable::Not("UTF-16"))
+    text.ok().filter(|_| rest.is_empty()).map(Cow::Owned).ok_or(XmlEncodingError::Not("UTF-16"))
 }
 
 /// As the WHATWG's encoding standard has it: what Microsoft left free are control characters.

@@ -18,14 +18,14 @@ use http::StatusCode;
 
 use self::schema::Schema;
 use crate::guard::malformed;
-use crate::guard::refusal::{Cause, Refusal};
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 
 /// What S3 says of a document that it cannot read.
 pub const MALFORMED: &str = "The XML you provided was not well-formed or did not validate against our published schema";
 
 /// The document of `operation` in the form that s3s reads, or why it is refused.
-pub fn plain(operation: Operation, document: &[u8]) -> Result<String, Refusal> {
+pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefusal> {
     match schema::of(operation) {
         Some(Schema::Xml(known)) => {
             let text = encoding::of_xml(document).map_err(|error| unreadable("MalformedXML", &error))?;
@@ -35,7 +35,7 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, Refusal> {
             let text = encoding::of_json(document).map_err(|error| unreadable("MalformedPolicy", &error))?;
             Ok(text.into_owned())
         }
-        None => Err(Refusal::not_implemented(Cause::Document).with("Operation", operation.name())),
+        None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
     }
 }
 
@@ -44,22 +44,23 @@ pub fn text(document: &[u8]) -> Cow<'_, str> {
     encoding::of_xml(document).unwrap_or_else(|_| String::from_utf8_lossy(document))
 }
 
-fn unreadable(code: &'static str, error: &encoding::Unreadable) -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, code, error.to_string(), Cause::Document)
+fn unreadable(code: &'static str, error: &encoding::XmlEncodingError) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, code, error.to_string(), RefusalCause::Document)
 }
 
-fn refused(text: &str, error: reading::Unreadable) -> Refusal {
+fn refused(text: &str, error: reading::XmlReadError) -> GuardRefusal {
     match error {
-        reading::Unreadable::Malformed => {
-            let refusal = Refusal::new(StatusCode::BAD_REQUEST, "MalformedXML", MALFORMED, Cause::Document);
+        reading::XmlReadError::Malformed => {
+            let refusal = GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", MALFORMED, RefusalCause::Document);
             match malformed::element(text.as_bytes()) {
                 Some(element) => refusal.with("Element", element),
                 None => refusal,
             }
         }
-        reading::Unreadable::Unknown(element) => {
+        reading::XmlReadError::Unknown(element) => {
             let message = "An element of the document you provided implies functionality that is not implemented.";
-            Refusal { message: message.into(), ..Refusal::not_implemented(Cause::Document) }.with("Element", element)
+            GuardRefusal { message: message.into(), ..GuardRefusal::not_implemented(RefusalCause::Document) }
+                .with("Element", element)
         }
     }
 }

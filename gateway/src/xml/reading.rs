@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use roxmltree::{Document, Node, NodeType, ParsingOptions};
 
-use super::schema::Element;
+use super::schema::SchemaElement;
 
 /// Elements and texts of one document: those of the longest list of parts, with a checksum each, are a third of it.
 const NODES_MAX: u32 = 500_000;
@@ -13,7 +13,7 @@ const INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 
 /// Why a document is not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unreadable {
+pub enum XmlReadError {
     /// It is not well-formed.
     Malformed,
     /// It has an element that nothing here reads; its path below the root.
@@ -21,14 +21,14 @@ pub enum Unreadable {
 }
 
 /// The same document for a reader that knows elements, text and the predefined entities, and no more.
-pub fn plain(text: &str, known: &'static [Element]) -> Result<String, Unreadable> {
+pub fn plain(text: &str, known: &'static [SchemaElement]) -> Result<String, XmlReadError> {
     let text = &*lines(text);
     // Without entities of its own a document type says nothing about the text.
     let options =
         ParsingOptions { allow_dtd: !text.contains("<!ENTITY"), nodes_limit: NODES_MAX, ..ParsingOptions::default() };
-    let document = Document::parse_with_options(text, options).map_err(|_| Unreadable::Malformed)?;
+    let document = Document::parse_with_options(text, options).map_err(|_| XmlReadError::Malformed)?;
     let root = document.root_element();
-    let mut writer = Writer { xml: String::with_capacity(text.len()), known, open: Vec::new() };
+    let mut writer = NormalizedXmlWriter { xml: String::with_capacity(text.len()), known, open: Vec::new() };
     let mut node = root;
     // Step by step rather than function by function: documents may be deeper than stacks.
     loop {
@@ -57,24 +57,23 @@ fn lines(text: &str) -> Cow<'_, str> {
 }
 
 /// The document that comes to be.
-struct Writer<'a> {
+struct NormalizedXmlWriter<'a> {
     xml: String,
     /// What may stand in the root.
-    known: &'static [Element],
+    known: &'static [SchemaElement],
     /// What may stand in each element that is open, and its name.
-    open: Vec<(&'static [Element], &'a str)>,
+    open: Vec<(&'static [SchemaElement], &'a str)>,
 }
 
-impl<'a> Writer<'a> {
-    fn enter(&mut self, node: &Node<'a, '_>) -> Result<(), Unreadable> {
+impl<'a> NormalizedXmlWriter<'a> {
+    fn enter(&mut self, node: &Node<'a, '_>) -> Result<(), XmlReadError> {
         match node.node_type() {
             NodeType::Element => {
                 let name = node.tag_name().name();
                 let within = match self.open.last() {
                     None => self.known,
-                    Some((these, _)) => {
-                        Element::within(these, name).ok_or_else(|| Unreadable::Unknown(path(&self.open, name)))?
-                    }
+                    Some((these, _)) => SchemaElement::within(these, name)
+                        .ok_or_else(|| XmlReadError::Unknown(path(&self.open, name)))?,
                 };
                 self.open.push((within, name));
                 start(&mut self.xml, node);
@@ -93,7 +92,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-fn path(open: &[(&[Element], &str)], last: &str) -> String {
+fn path(open: &[(&[SchemaElement], &str)], last: &str) -> String {
     let names = open.iter().skip(1).map(|(_, name)| *name).chain([last]);
     names.collect::<Vec<_>>().join("/")
 }

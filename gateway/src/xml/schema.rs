@@ -7,14 +7,14 @@ use crate::operation::Operation;
 
 /// An element, and those that may stand in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Element {
+pub struct SchemaElement {
     /// Its name, without a prefix.
     pub name: &'static str,
     /// What may stand in it.
-    pub within: &'static [Element],
+    pub within: &'static [SchemaElement],
 }
 
-impl Element {
+impl SchemaElement {
     /// What may stand in an element `name` that stands among `these`; `None`: it must not.
     pub fn within(these: &'static [Self], name: &str) -> Option<&'static [Self]> {
         let found = these.iter().find(|element| element.name == name || element.name == ANY)?;
@@ -26,7 +26,7 @@ impl Element {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Schema {
     /// A document with these elements below its root.
-    Xml(&'static [Element]),
+    Xml(&'static [SchemaElement]),
     /// A policy.
     Json,
 }
@@ -36,14 +36,14 @@ pub const ANY: &str = "ANY";
 
 macro_rules! elements {
     ($($name:ident $({ $($within:tt)* })?)*) => {
-        &[$(Element { name: stringify!($name), within: elements!($($($within)*)?) }),*]
+        &[$(SchemaElement { name: stringify!($name), within: elements!($($($within)*)?) }),*]
     };
 }
 
 macro_rules! documents {
     ($($operation:ident { $($elements:tt)* })*) => {
         /// The operations whose bodies are XML that is read, with the elements below the root.
-        pub const DOCUMENTS: &[(Operation, &[Element])] = &[$((Operation::$operation, elements!($($elements)*))),*];
+        pub const DOCUMENTS: &[(Operation, &[SchemaElement])] = &[$((Operation::$operation, elements!($($elements)*))),*];
     };
 }
 

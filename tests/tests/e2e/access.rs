@@ -267,7 +267,7 @@ tags = { team = "reports" }
         let refusal = found("PutObject", "refused").ok_or_else(|| Failure::new(text.clone()))?;
         must(refusal["who"] == "arn:aws:iam::000000000000:user/cara", refusal.to_string())?;
         must(refusal["source"] == "127.0.0.1" && refusal["resource"] == "/reports/q1", refusal.to_string())?;
-        must(refusal["why"].as_str().is_some_and(|why| why.contains("nothing allows it")), refusal.to_string())?;
+        must(refusal["why"].as_str().is_some_and(|why| why.contains("no policy allows")), refusal.to_string())?;
         must(refusal["request_id"].as_str() == refused.header("x-amz-request-id"), refusal.to_string())?;
         let keys: Vec<_> = lines.iter().filter(|line| line["what"] == "DeleteObjects").collect();
         must(keys.len() == 2 && keys.iter().all(|line| line["result"] == "refused"), text.clone())?;

@@ -87,7 +87,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         cluster.everywhere(&written).await?;
         // It leads something, or it follows: both end.
         order(cluster, 0, &["crash", "n2"]).await?;
-        assert!(cluster.node(1).log_tail(1000).contains("FAULT INJECTION: an order"), "nobody was told");
+        assert!(cluster.node(1).log_tail(1000).contains("FAULT INJECTION: executing"), "nobody was told");
         let before = everything(cluster, 1);
         for number in 10..20 {
             expect(&mut s3, put(number), StatusCode::OK).await?;
@@ -95,7 +95,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         let (mut to_crashed, mut refusals) = (raw(cluster, 1), 0);
         for call in [put(1), Call::object(Method::GET, "bkt", "d1/k"), Call::bucket(Method::GET, "bkt")] {
             let refused = expect(&mut to_crashed, call, StatusCode::SERVICE_UNAVAILABLE).await?;
-            assert!(refused.text().contains("crashed by order of the fault API"), "{}", refused.text());
+            assert!(refused.text().contains("injected through the fault API"), "{}", refused.text());
             refusals += 1;
         }
         fault::counted("–", "a node crashed by order", refusals, "requests refused by it")?;
@@ -106,7 +106,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
             let (well, crashed) = (&status["nodes"][0], &status["nodes"][1]);
             let reason = crashed["not_ready"].as_str().unwrap_or_default();
             let told = crashed["version"] == well["version"] && crashed["alive"] == true;
-            if told && reason.contains("crashed by order") { Ok(()) } else { Err(status.to_string()) }
+            if told && reason.contains("crashed through the fault") { Ok(()) } else { Err(status.to_string()) }
         };
         wait::until("the crashed node to be seen as such", Duration::from_secs(10), visible).await?;
         let shown = order(cluster, 2, &["status"]).await?;

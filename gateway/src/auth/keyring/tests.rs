@@ -6,9 +6,9 @@ use holdfast_wire::seam::OsRandom;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::auth::keys::Secret;
+use crate::auth::keys::SigningSecret;
 use crate::auth::records;
-use crate::auth::session::Claims;
+use crate::auth::session::SessionClaims;
 use crate::call::Provenance;
 
 struct At(AtomicU64);
@@ -43,7 +43,7 @@ impl Known {
 
 fn ring() -> (Arc<Keyring>, Arc<Known>, Arc<At>) {
     let (known, clock) = (Arc::new(Known::default()), Arc::new(At(AtomicU64::new(1000))));
-    let root = RootKey::new("AKROOT", Secret::new("root-secret")).unwrap();
+    let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
     let ring = Keyring::new(root, &ClusterSecret::new("secret"), clock.clone(), Some(known.clone()));
     (Arc::new(ring), known, clock)
 }
@@ -60,27 +60,28 @@ fn ann(enabled: bool) -> IdentityChange {
 
 #[test]
 fn keys_and_sessions_outlive_a_change_of_the_secret() {
-    let root = RootKey::new("AKROOT", Secret::new("root-secret")).unwrap();
+    let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
     let secret = |own: &str, other: Option<&str>| ClusterSecret::new(own).or(other);
-    let claims = Claims { role: "app".into(), session: "s".into(), expires_ms: u64::MAX, ..Claims::default() };
-    let before = Sessions::new(&secret("old", None));
+    let claims =
+        SessionClaims { role: "app".into(), session: "s".into(), expires_ms: u64::MAX, ..SessionClaims::default() };
+    let before = SessionIssuer::new(&secret("old", None));
     for step in [secret("old", Some("new")), secret("new", Some("old"))] {
-        let during = Sessions::new(&step);
+        let during = SessionIssuer::new(&step);
         let session = before.issue(&OsRandom, &claims);
         assert_eq!(during.secret(&session.access_key).expose(), session.secret.expose());
-        let known = Directory::new(&Identities::default(), &Seal::new(&step, KEYS), &root);
+        let known = IdentityDirectory::new(&Identities::default(), &Seal::new(&step, KEYS), &root);
         let refused = during.identify(&session.access_key, Some(&session.token), &known, 0).unwrap_err();
         assert_eq!(refused.code().as_str(), "AccessDenied", "the token is read; there is no such role");
         let IdentityChange::Key(_, Some(key)) = key(true, None) else { unreachable!() };
         assert!(Seal::new(&step, KEYS).open(b"AKANN", &key.sealed).is_err(), "a third secret is none of both");
     }
-    let after = Sessions::new(&secret("new", None));
+    let after = SessionIssuer::new(&secret("new", None));
     let session = before.issue(&OsRandom, &claims);
     assert_ne!(after.secret(&session.access_key).expose(), session.secret.expose());
 }
 
 async fn code(ring: &Arc<Keyring>, access_key: &str) -> String {
-    match Provider(ring.clone()).get_secret_key(access_key).await {
+    match SecretProvider(ring.clone()).get_secret_key(access_key).await {
         Ok(secret) => secret.expose().to_owned(),
         Err(error) => error.code().as_str().to_owned(),
     }
@@ -94,7 +95,7 @@ async fn keys_work_while_they_are_enabled_and_not_expired() {
     known.change(vec![ann(true), key(true, None)]);
     let began = Instant::now();
     assert_eq!(code(&ring, "AKANN").await, "ann-secret", "a new key works at once, whoever was asked about before");
-    assert!(began.elapsed() <= ASK_AGAIN);
+    assert!(began.elapsed() <= RETRY_DELAY);
     let who = ring.identify("AKANN", None).await.unwrap();
     assert_eq!((who.owner().as_deref(), who.is_root()), (Some("ann"), false));
     assert_eq!(ring.identify("AKANN", Some("token")).await.unwrap_err().code(), &S3ErrorCode::InvalidToken);
@@ -154,8 +155,12 @@ async fn sessions_need_their_own_token_and_their_role() {
     let role = holdfast_wire::identity::Role { trust: trust.into(), policies: BTreeSet::new(), session_max_s: 3600 };
     known.change(vec![IdentityChange::Role("r".into(), Some(role))]);
     ring.refresh().await;
-    let claims =
-        |session: &str| Claims { role: "r".into(), session: session.into(), expires_ms: 5000, ..Claims::default() };
+    let claims = |session: &str| SessionClaims {
+        role: "r".into(),
+        session: session.into(),
+        expires_ms: 5000,
+        ..SessionClaims::default()
+    };
     let (one, two) =
         (ring.sessions().issue(&OsRandom, &claims("one")), ring.sessions().issue(&OsRandom, &claims("two")));
     assert_eq!(code(&ring, &one.access_key).await, one.secret.expose());
@@ -193,7 +198,8 @@ async fn a_session_ends_for_good_with_its_role_its_user_or_an_earlier_role_of_it
         let issue = || {
             let (user, roles) = (Some("ann".to_owned()), vec!["first".to_owned()]);
             let provenance = Provenance { version: ring.directory().version, user, roles, ..Provenance::default() };
-            let claims = Claims { role: "last".into(), expires_ms: 5000, provenance, ..Claims::default() };
+            let claims =
+                SessionClaims { role: "last".into(), expires_ms: 5000, provenance, ..SessionClaims::default() };
             ring.sessions().issue(&OsRandom, &claims)
         };
         let old = issue();
@@ -232,8 +238,9 @@ async fn a_session_of_the_cluster_before_a_restore_has_ended() {
     known.change(vec![role("r")]);
     ring.refresh().await;
     let provenance = Provenance { cluster: Some(ClusterId(1)), ..ring.directory().provenance(0, None) };
-    let old = ring
-        .sessions()
-        .issue(&OsRandom, &Claims { role: "r".into(), expires_ms: 5000, provenance, ..Claims::default() });
+    let old = ring.sessions().issue(
+        &OsRandom,
+        &SessionClaims { role: "r".into(), expires_ms: 5000, provenance, ..SessionClaims::default() },
+    );
     assert!(ring.identify(&old.access_key, Some(&old.token)).await.is_err());
 }

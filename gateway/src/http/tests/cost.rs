@@ -8,7 +8,7 @@ use hyper_util::rt::TokioIo;
 use s3s::service::S3ServiceBuilder;
 
 use super::*;
-use crate::auth::Provider;
+use crate::auth::SecretProvider;
 
 const REQUESTS: u32 = 5_000;
 
@@ -50,7 +50,7 @@ async fn cost_of_the_outer_layer() {
     let root = config(Limits::default()).root;
     let keyring = Arc::new(Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None));
     let mut bare = S3ServiceBuilder::new(Bare);
-    bare.set_auth(Provider(keyring));
+    bare.set_auth(SecretProvider(keyring));
     let bare = bare.build();
     let guarded =
         Gateway::start(config(Limits::default()), Seams::real(), Bare, None, Arc::new(|| Ok(())), Arc::default());
@@ -60,7 +60,7 @@ async fn cost_of_the_outer_layer() {
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
-        let executor = Owned { tasks: TaskTracker::new(), turns: Turns::default() };
+        let executor = TrackedExecutor { tasks: TaskTracker::new(), turns: Scheduler::default() };
         let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
             let bare = bare.clone();
             async move { bare.call(request.map(s3s::Body::from)).await }

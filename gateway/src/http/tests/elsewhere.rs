@@ -15,8 +15,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::cache::Cache;
-use crate::remote::{Common, Everywhere, Reach, Remotes, known};
+use crate::cache::BodyCache;
+use crate::remote::{AllBuckets, RemoteNets, RemoteRegistry, RemoteShared, registry};
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
 
@@ -107,7 +107,7 @@ async fn serve(mut stream: Box<dyn holdfast_wire::seam::Connection>, script: Scr
 
 struct Loopback;
 
-impl Reach for Loopback {
+impl RemoteNets for Loopback {
     fn plain(&self) -> Arc<dyn Net> {
         Seams::real().net
     }
@@ -120,7 +120,7 @@ impl Reach for Loopback {
 struct Known(elsewhere::Remotes);
 
 #[async_trait::async_trait]
-impl known::Source for Known {
+impl registry::RemotesSource for Known {
     async fn newer(&self, known: u64) -> Result<Option<elsewhere::Remotes>, RouteError> {
         Ok((self.0.version > known).then(|| self.0.clone()))
     }
@@ -142,17 +142,17 @@ impl Stand {
         let (region, access_key) = ("us-east-1".to_owned(), "THEIRKEY".to_owned());
         let remote = Remote { endpoint, region, access_key, sealed, settings: Default::default() };
         let known = Known(elsewhere::Remotes { version: 1, stores: [("old".to_owned(), remote)].into() });
-        let common = Common::new(Arc::new(Loopback), seams.clock.clone(), seams.turns.clone(), Limits::default());
+        let common = RemoteShared::new(Arc::new(Loopback), seams.clock.clone(), seams.turns.clone(), Limits::default());
         let common = common.with_patience(Duration::from_millis(500));
-        let remotes = Arc::new(Remotes::new(Arc::new(known), &secret, Arc::new(common)));
+        let remotes = Arc::new(RemoteRegistry::new(Arc::new(known), &secret, Arc::new(common)));
         let replica = Replica::default();
         replica.away("old/theirs");
         let local: Arc<dyn Service> = Arc::new(replica.clone());
         let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
-        let buckets: Arc<dyn Buckets> = Arc::new(Everywhere { router: router.clone(), remotes: remotes.clone() });
+        let buckets: Arc<dyn BucketSource> = Arc::new(AllBuckets { router: router.clone(), remotes: remotes.clone() });
         let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
-        let cache = Cache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
+        let cache = BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
         let s3 = s3.with_remotes(remotes).with_cache(Some(Arc::new(cache)));
         let gateway =
             Gateway::start(config(Limits::default()), seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());

@@ -14,7 +14,7 @@ use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
 use tokio::sync::Semaphore;
 
-use crate::auth::{Buckets, Lookup, Record, Unreadable};
+use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::Call;
 use crate::s3::ResponseDocument;
 
@@ -103,12 +103,12 @@ impl Fake {
 }
 
 #[async_trait::async_trait]
-impl Buckets for Fake {
-    async fn find(&self, name: &str) -> Lookup {
+impl BucketSource for Fake {
+    async fn find(&self, name: &str) -> BucketLookup {
         match name {
-            "unknown" => Lookup::Unknown,
-            "bucket" => Lookup::Found(self.0.bucket.lock().clone()),
-            _ => Lookup::Missing,
+            "unknown" => BucketLookup::Unknown,
+            "bucket" => BucketLookup::Found(self.0.bucket.lock().clone()),
+            _ => BucketLookup::Missing,
         }
     }
 
@@ -117,11 +117,16 @@ impl Buckets for Fake {
         _bucket: &bucket::Bucket,
         key: &str,
         _version: Option<&str>,
-    ) -> Result<Option<Record>, Unreadable> {
-        Ok(Some(Record { tags: vec![("key".to_owned(), key.to_owned())], ..Record::default() }))
+    ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable> {
+        Ok(Some(ObjectAccessRecord { tags: vec![("key".to_owned(), key.to_owned())], ..ObjectAccessRecord::default() }))
     }
 
-    async fn upload(&self, _bucket: &bucket::Bucket, _key: &str, _id: &str) -> Result<Option<Upload>, Unreadable> {
+    async fn upload(
+        &self,
+        _bucket: &bucket::Bucket,
+        _key: &str,
+        _id: &str,
+    ) -> Result<Option<Upload>, RecordUnavailable> {
         Ok(None)
     }
 }

@@ -18,7 +18,7 @@ use holdfast_wire::seam::OsRandom;
 use holdfast_wire::service::Service;
 
 use super::*;
-use crate::auth::session::{Claims, SessionKey};
+use crate::auth::session::{SessionClaims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
@@ -67,7 +67,7 @@ impl Stand {
             IdentityChange::Role("role".to_owned(), Some(role)),
         ];
         let known = Identities { version: 1, ..Identities::default().change(changes).unwrap() };
-        let root = RootKey::new(ACCESS_KEY, Secret::new(SECRET_KEY)).unwrap();
+        let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
         let keyring = Keyring::new(root, &ClusterSecret::new(""), seams.clock.clone(), Some(Arc::new(Known(known))));
         let keyring = Arc::new(keyring);
         keyring.refresh().await;
@@ -77,7 +77,7 @@ impl Stand {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let buckets = router.clone();
         let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
-        let buckets: Arc<dyn Buckets> = Arc::new(buckets);
+        let buckets: Arc<dyn BucketSource> = Arc::new(buckets);
         let config = GatewayConfig { keyring: Some(keyring.clone()), ..config(Limits::default()) };
         let gateway = Gateway::start(config, seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
         Self { gateway: gateway.await.unwrap(), replica, keyring, tried: Default::default() }
@@ -95,7 +95,7 @@ impl Stand {
     }
 
     fn session(&self, expires_ms: u64) -> SessionKey {
-        let claims = Claims { role: "role".into(), session: "s".into(), expires_ms, ..Claims::default() };
+        let claims = SessionClaims { role: "role".into(), session: "s".into(), expires_ms, ..SessionClaims::default() };
         self.keyring.sessions().issue(&OsRandom, &claims)
     }
 

@@ -9,20 +9,20 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 
 use super::*;
-use crate::auth::Signer;
-use crate::auth::sign::With;
+use crate::auth::KeyringSigner;
+use crate::auth::sign::SigningIdentity;
 
 /// Signs and sends on what is for a bucket; refuses everything else unread.
-struct Door(Signer);
+struct Door(KeyringSigner);
 
-impl Front for Arc<Door> {
-    fn answer(&self, way: Way, request: Asked<Incoming>) -> BoxFuture<'static, http::Response<Answer>> {
+impl Frontend for Arc<Door> {
+    fn answer(&self, way: S3Channel, request: Asked<Incoming>) -> BoxFuture<'static, http::Response<FrontendBody>> {
         let door = self.clone();
         async move {
             let (mut parts, body) = request.into_parts();
             if parts.uri.path().starts_with("/bucket/") {
                 parts.headers.remove("cookie");
-                door.0.sign(&mut parts, With { access_key: ACCESS_KEY, token: None }).await.unwrap();
+                door.0.sign(&mut parts, SigningIdentity { access_key: ACCESS_KEY, token: None }).await.unwrap();
                 return way.s3(Asked::from_parts(parts, Some(body))).await;
             }
             let refused = Full::new(bytes::Bytes::from_static(b"no")).map_err(|never| match never {}).boxed_unsync();
@@ -39,9 +39,9 @@ async fn open(limits: Limits) -> (Harness, String) {
     let harness = Harness::start(limits).await;
     let listener = Seams::real().net.listen("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let root = RootKey::new(ACCESS_KEY, Secret::new(SECRET_KEY)).unwrap();
+    let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
     let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
-    let signer = Signer::new(Arc::new(keyring), "us-east-1".to_owned());
+    let signer = KeyringSigner::new(Arc::new(keyring), "us-east-1".to_owned());
     harness.gateway.open(listener, false, Arc::new(Arc::new(Door(signer))));
     (harness, address)
 }

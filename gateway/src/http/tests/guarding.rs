@@ -196,7 +196,7 @@ async fn too_many_requests_are_told_to_slow_down() {
     let second = harness.signed("GET", "/bucket/held", "").await;
     assert_eq!((second.status, second.code().as_str()), (503, "SlowDown"));
     assert_eq!(second.header("retry-after"), Some("1"));
-    assert_eq!(harness.metrics.refusals(Cause::InFlight), 1);
+    assert_eq!(harness.metrics.refusals(RefusalCause::InFlight), 1);
     // Health is told all the same.
     assert_eq!(harness.send(&harness.request("GET", READY_PATH)).await.status, 200);
     harness.fake.release();
@@ -217,7 +217,7 @@ async fn too_many_bytes_are_told_to_slow_down() {
     until("the first upload is under way", || harness.fake.calls() == 1).await;
     let second = harness.signed("PUT", "/bucket/other", &body).await;
     assert_eq!((second.status, second.code().as_str()), (503, "SlowDown"));
-    assert_eq!(harness.metrics.refusals(Cause::InFlightBytes), 1);
+    assert_eq!(harness.metrics.refusals(RefusalCause::InFlightBytes), 1);
     first.write(body.as_bytes()).await;
     assert_eq!(first.response(false).await.unwrap().status, 200);
 }

@@ -14,8 +14,8 @@ use holdfast_wire::seam::OsRandom;
 
 use super::*;
 use crate::auth::directory::KEYS;
-use crate::auth::required::{Required, required};
-use crate::auth::session::{Claims, SessionKey};
+use crate::auth::required::{RequiredAction, required};
+use crate::auth::session::{SessionClaims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
 use crate::call::{Intent, ObjectName, Params};
 use crate::operation::Operation;
@@ -185,7 +185,7 @@ fn statements(all: &[String]) -> String {
     format!(r#"{{"Version":"2012-10-17","Statement":[{}]}}"#, all.join(","))
 }
 
-fn statement(effect: &str, required: &Required<'_>, principal: &str) -> String {
+fn statement(effect: &str, required: &RequiredAction<'_>, principal: &str) -> String {
     let resource = if required.place.bucket.is_empty() { "*".to_owned() } else { required.place.arn() };
     format!(r#"{{"Effect":"{effect}"{principal},"Action":"{}","Resource":"{resource}"}}"#, required.action)
 }
@@ -236,7 +236,7 @@ impl Case {
         cases
     }
 
-    fn required(&self) -> Vec<Required<'_>> {
+    fn required(&self) -> Vec<RequiredAction<'_>> {
         required(self.operation, &self.intent, None).unwrap()
     }
 
@@ -305,7 +305,7 @@ async fn every_operation_in_every_way() {
     users.0.push(IdentityChange::Role("role".into(), Some(role)));
     let known = Identities { version: 1, ..Identities::default().change(users.0).unwrap() };
     let seams = Seams::real();
-    let root = RootKey::new(ACCESS_KEY, Secret::new(SECRET_KEY)).unwrap();
+    let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
     let keyring = Keyring::new(root, &ClusterSecret::new(""), seams.clock.clone(), Some(Arc::new(Known(known))));
     let keyring = Arc::new(keyring);
     keyring.refresh().await;
@@ -315,8 +315,13 @@ async fn every_operation_in_every_way() {
     harness.fake.put("key", "bytes");
     let matrix = Matrix { harness, failures: RefCell::default() };
     let session = |policy: Option<String>| -> SessionKey {
-        let claims =
-            Claims { role: "role".into(), session: "s".into(), policy, expires_ms: u64::MAX, ..Claims::default() };
+        let claims = SessionClaims {
+            role: "role".into(),
+            session: "s".into(),
+            policy,
+            expires_ms: u64::MAX,
+            ..SessionClaims::default()
+        };
         keyring.sessions().issue(&OsRandom, &claims)
     };
 

@@ -26,7 +26,7 @@ use holdfast_wire::seam::Seams;
 use self::client::{Connection, Request, Response};
 use self::fake::Fake;
 use super::*;
-use crate::auth::Secret;
+use crate::auth::SigningSecret;
 
 const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
 const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
@@ -87,7 +87,7 @@ impl Harness {
 }
 
 fn config(limits: Limits) -> GatewayConfig {
-    let root = RootKey::new(ACCESS_KEY, Secret::new(SECRET_KEY)).unwrap();
+    let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
     GatewayConfig { limits, domains: vec!["s3.test".to_owned()], ..GatewayConfig::new("127.0.0.1:0", root) }
 }
 

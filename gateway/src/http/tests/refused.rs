@@ -1,7 +1,7 @@
 //! What is never carried out is refused before its body is read.
 
 use super::*;
-use crate::operation::{Fate, Operation};
+use crate::operation::{Operation, OperationSupport};
 
 /// How each refused operation is asked for. In targets that are signed, names without values have their `=`.
 fn refused() -> Vec<(&'static str, &'static str, &'static str)> {
@@ -41,7 +41,7 @@ fn refused() -> Vec<(&'static str, &'static str, &'static str)> {
 async fn what_is_never_carried_out_is_a_501_whatever_its_body() {
     let harness = Harness::plain().await;
     let all = refused();
-    let refused = Operation::ALL.iter().filter(|operation| operation.row().fate == Fate::Refused);
+    let refused = Operation::ALL.iter().filter(|operation| operation.row().fate == OperationSupport::Refused);
     let mut refused: Vec<_> = refused.map(|operation| operation.name()).collect();
     refused.sort_unstable();
     assert_eq!(all.iter().map(|(operation, ..)| *operation).collect::<Vec<_>>(), refused);

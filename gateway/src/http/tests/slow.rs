@@ -21,13 +21,13 @@ async fn a_head_that_drips_is_cut() {
     let mut connection = harness.connect().await;
     connection.write(b"GET /bucket/key HTTP/1.1\r\n").await;
     for _ in 0..1000 {
-        if connection.try_write(b"x").await.is_err() || harness.metrics.refusals(Cause::SlowHead) > 0 {
+        if connection.try_write(b"x").await.is_err() || harness.metrics.refusals(RefusalCause::SlowHead) > 0 {
             break;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     connection.closed().await;
-    until("it is counted", || harness.metrics.refusals(Cause::SlowHead) == 1).await;
+    until("it is counted", || harness.metrics.refusals(RefusalCause::SlowHead) == 1).await;
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn a_connection_without_requests_is_closed() {
     assert_eq!(once.response(false).await.unwrap().status, 200);
     once.closed().await;
     until("both are gone", || harness.metrics.connections() == 0).await;
-    assert_eq!(harness.metrics.refusals(Cause::SlowHead), 0);
+    assert_eq!(harness.metrics.refusals(RefusalCause::SlowHead), 0);
 }
 
 #[tokio::test]
@@ -53,7 +53,7 @@ async fn a_body_that_stands_still_is_cut_and_told_so() {
     let answer = connection.response(false).await.unwrap();
     assert_eq!((answer.status, answer.code().as_str()), (400, "RequestTimeout"));
     assert_eq!(answer.header("connection"), Some("close"));
-    assert_eq!(harness.metrics.refusals(Cause::SlowBody), 1);
+    assert_eq!(harness.metrics.refusals(RefusalCause::SlowBody), 1);
     assert_eq!(harness.fake.object("key"), None);
 }
 
@@ -64,7 +64,7 @@ async fn a_body_that_drips_is_cut_too() {
     let mut connection = harness.connect().await;
     connection.write(&request.head()).await;
     for _ in 0..1000 {
-        if connection.try_write(b"x").await.is_err() || harness.metrics.refusals(Cause::SlowBody) > 0 {
+        if connection.try_write(b"x").await.is_err() || harness.metrics.refusals(RefusalCause::SlowBody) > 0 {
             break;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -105,7 +105,7 @@ async fn a_client_that_does_not_read_is_cut() {
     harness.fake.put("large", vec![7; 64 << 20]);
     let mut connection = harness.connect().await;
     connection.write(&harness.request("GET", "/bucket/large").sign().bytes()).await;
-    until("it is cut", || harness.metrics.refusals(Cause::SlowRead) == 1).await;
+    until("it is cut", || harness.metrics.refusals(RefusalCause::SlowRead) == 1).await;
     until("its place is given back", || harness.metrics.in_flight() == 0 && harness.metrics.connections() == 0).await;
     assert!(connection.response(false).await.is_none_or(|answer| answer.body.len() < 64 << 20));
     assert_eq!(harness.send(&harness.request("GET", READY_PATH)).await.status, 200);
@@ -143,7 +143,8 @@ async fn a_stalled_upload_makes_room_for_a_retried_request() {
     until("it has begun", || harness.fake.calls() == 1).await;
     tokio::time::sleep(Duration::from_millis(400)).await;
     assert_eq!(harness.signed("PUT", "/bucket/other", "x").await.status, 503);
-    until("it has given way", || harness.metrics.refusals(Cause::Shed) == 1 && harness.metrics.in_flight() == 0).await;
+    until("it has given way", || harness.metrics.refusals(RefusalCause::Shed) == 1 && harness.metrics.in_flight() == 0)
+        .await;
     assert_eq!(harness.signed("PUT", "/bucket/other", "x").await.status, 200);
     assert_eq!(harness.fake.object("key"), None);
 }
@@ -159,7 +160,7 @@ async fn paused_downloads_are_kept_as_far_as_memory_allows() {
         connection.write(&harness.request("GET", "/bucket/large").sign().bytes()).await;
         paused.push(connection);
     }
-    until("two have given way", || harness.metrics.refusals(Cause::Shed) == 2).await;
+    until("two have given way", || harness.metrics.refusals(RefusalCause::Shed) == 2).await;
     let mut finished = 0;
     for connection in &mut paused {
         finished += usize::from(connection.response(false).await.is_some_and(|answer| answer.body.len() == SIZE));

@@ -49,7 +49,7 @@ fn roles_are_taken_on_by_whom_the_provider_vouches_for() {
     let lets = |principal: &str, asking: &str| {
         let policy = trust(principal, assume).unwrap();
         let caller = Caller::Federated(asking);
-        let question = Question { action: "sts:AssumeRoleWithWebIdentity", resource: "r", caller, facts: &none };
+        let question = AccessQuery { action: "sts:AssumeRoleWithWebIdentity", resource: "r", caller, facts: &none };
         evaluate(&question, &PolicySet { bucket: Some(&policy), ..Default::default() }).is_allowed()
     };
     let provider = r#"{"Federated":"arn:aws:iam::000000000000:oidc-provider/idp.example/realm"}"#;
@@ -71,7 +71,7 @@ fn roles_are_taken_on_by_whom_the_provider_vouches_for() {
         let error = trust(principal, rest).expect_err(principal);
         assert_eq!(error.at, at, "{principal} {rest}: {error}");
         let empty = principal.ends_with(r#":""}"#);
-        assert_eq!(matches!(&error.problem, Problem::Principal(name) if name.is_empty()), empty, "{error}");
+        assert_eq!(matches!(&error.problem, PolicyProblem::Principal(name) if name.is_empty()), empty, "{error}");
     }
 }
 
@@ -134,7 +134,7 @@ fn misspelt_actions_are_refused_with_the_right_name_and_stored_ones_count_as_eve
         ("s3:GetJobTagging", None),
         ("sqs:GetObjct", None),
     ] {
-        let refused = Policy::parse_new(&policy(action), Kind::Identity, "").err();
+        let refused = Policy::parse_new(&policy(action), PolicyKind::Identity, "").err();
         assert_eq!(refused.is_some(), meant.is_some(), "{action}: {refused:?}");
         if let (Some(error), Some(meant)) = (refused, meant) {
             let expected = format!(

@@ -2,20 +2,20 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::body::{Block, Body};
+use super::body::{Block, CacheableBody};
 
 /// A body that passes, perhaps from its middle.
-pub struct Cutter {
-    body: Body,
+pub struct BlockSplitter {
+    body: CacheableBody,
     /// The next byte's place.
     at: u64,
     /// What came of the block under way, if it is wanted and came from its beginning.
     block: Option<BytesMut>,
 }
 
-impl Cutter {
+impl BlockSplitter {
     /// Of `body`, from its byte `first` on.
-    pub fn new(body: Body, first: u64) -> Self {
+    pub fn new(body: CacheableBody, first: u64) -> Self {
         Self { body, at: first, block: None }
     }
 
@@ -60,7 +60,7 @@ mod tests {
             let all: Vec<u8> = (0..len).map(|at| (at / 13 % 251) as u8).collect();
             let first = (len as f64 * first) as u64;
             let last = first + ((len - first) as f64 * last) as u64;
-            let (mut cutter, mut blocks) = (Cutter::new(body("a", len), first), Vec::new());
+            let (mut cutter, mut blocks) = (BlockSplitter::new(body("a", len), first), Vec::new());
             for bytes in all[first as usize..last as usize].chunks(cut) {
                 cutter.take(bytes, |block| block.number != 1, |block, bytes| blocks.push((block, bytes)));
             }

@@ -3,8 +3,8 @@
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::auth::session::{Claims, SessionKey};
-use crate::call::Who;
+use crate::auth::session::{SessionClaims, SessionKey};
+use crate::call::CallerIdentity;
 use crate::guard::error_xml::element;
 use crate::policy::Caller;
 use crate::policy::principal::ACCOUNT;
@@ -12,20 +12,20 @@ use crate::policy::principal::ACCOUNT;
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 
 /// What is answered.
-pub enum Answer {
+pub enum StsResponse {
     /// A key for a role.
     Role {
         /// The action.
         action: &'static str,
         /// Whose key, until when.
-        claims: Box<Claims>,
+        claims: Box<SessionClaims>,
         /// The key.
         key: SessionKey,
         /// Subject and audience of a web identity.
         subject: Option<(String, String)>,
     },
     /// Who asks.
-    Caller(Who),
+    Caller(CallerIdentity),
 }
 
 fn document(action: &str, request_id: &str, fill: impl FnOnce(&mut String)) -> String {
@@ -36,12 +36,12 @@ fn document(action: &str, request_id: &str, fill: impl FnOnce(&mut String)) -> S
     xml + &format!("</ResponseMetadata></{action}Response>")
 }
 
-impl Answer {
+impl StsResponse {
     /// As XML.
     pub fn xml(&self, request_id: &str) -> String {
         match self {
             Self::Role { action, claims, key, subject } => document(action, request_id, |xml| {
-                let Claims { role, session, expires_ms, .. } = &**claims;
+                let SessionClaims { role, session, expires_ms, .. } = &**claims;
                 xml.push_str("<AssumedRoleUser>");
                 element(xml, "AssumedRoleId", &format!("{role}:{session}"));
                 let caller = Caller::Role { role, session };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::pulse::{Pulse, Wait};
+use super::activity::{ClientWait, ConnectionActivity};
 
 /// After a search that found nobody, the next is put off for this long: refusals come in floods.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,50 +26,50 @@ pub enum Shortage {
 }
 
 impl Shortage {
-    fn is_eased_by(self, wait: Wait) -> bool {
+    fn is_eased_by(self, wait: ClientWait) -> bool {
         match self {
             Self::Connections => true,
-            Self::Requests => wait != Wait::Request,
-            Self::UploadMemory => wait == Wait::Upload,
-            Self::DownloadMemory => wait == Wait::Download,
+            Self::Requests => wait != ClientWait::Request,
+            Self::UploadMemory => wait == ClientWait::Upload,
+            Self::DownloadMemory => wait == ClientWait::Download,
         }
     }
 }
 
 /// All open connections.
-pub struct Crowd {
+pub struct ConnectionRegistry {
     shed_after: Duration,
-    state: Mutex<State>,
+    state: Mutex<RegistryState>,
 }
 
 #[derive(Default)]
-struct State {
+struct RegistryState {
     next_id: u64,
-    pulses: HashMap<u64, Arc<Pulse>>,
+    pulses: HashMap<u64, Arc<ConnectionActivity>>,
     not_before: HashMap<Shortage, Instant>,
 }
 
 /// Keeps a connection in the crowd until it is dropped.
-pub struct Member<'a>(&'a Crowd, u64);
+pub struct ConnectionRegistration<'a>(&'a ConnectionRegistry, u64);
 
-impl Drop for Member<'_> {
+impl Drop for ConnectionRegistration<'_> {
     fn drop(&mut self) {
         self.0.state.lock().pulses.remove(&self.1);
     }
 }
 
-impl Crowd {
+impl ConnectionRegistry {
     /// A connection can be shed once it has waited `shed_after` for its client.
     pub fn new(shed_after: Duration) -> Self {
         Self { shed_after, state: Mutex::default() }
     }
 
-    pub fn join(&self, pulse: Arc<Pulse>) -> Member<'_> {
+    pub fn join(&self, pulse: Arc<ConnectionActivity>) -> ConnectionRegistration<'_> {
         let mut state = self.state.lock();
         state.next_id += 1;
         let id = state.next_id;
         state.pulses.insert(id, pulse);
-        Member(self, id)
+        ConnectionRegistration(self, id)
     }
 
     /// Closes the idlest connection that eases `shortage`. Returns whether there was one.
@@ -88,7 +88,7 @@ impl Crowd {
         if state.not_before.get(&shortage).is_some_and(|at| now < *at) {
             return false;
         }
-        let candidate = |(id, pulse): (&u64, &Arc<Pulse>)| {
+        let candidate = |(id, pulse): (&u64, &Arc<ConnectionActivity>)| {
             let (wait, since) = pulse.waiting()?;
             (shortage.is_eased_by(wait) && now.duration_since(since) >= self.shed_after).then_some((since, *id))
         };

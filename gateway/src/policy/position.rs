@@ -4,20 +4,20 @@ use std::fmt;
 
 /// A place in a text; both count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct TextPosition {
     /// Its line.
     pub line: usize,
     /// Its character in that line.
     pub character: usize,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for TextPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}, character {}", self.line, self.character)
     }
 }
 
-impl Place {
+impl TextPosition {
     /// The place of the byte at `offset`; of the end, if there is none.
     pub fn of(text: &str, offset: usize) -> Self {
         let before = &text[..text.floor_char_boundary(offset)];
@@ -124,11 +124,15 @@ mod tests {
             ("Statement[1].Effect", None, 3, 5),
             ("Statement[7].Effect", None, 2, 16),
         ] {
-            assert_eq!(Place::of_element(document, path, value), Place { line, character }, "{path} {value:?}");
+            assert_eq!(
+                TextPosition::of_element(document, path, value),
+                TextPosition { line, character },
+                "{path} {value:?}"
+            );
         }
         let single = r#"{"Statement": {"Action": "x"}}"#;
-        assert_eq!(Place::of_element(single, "Statement[0].Action", None).character, 26);
-        assert_eq!(Place::of("a\nöb", 99), Place { line: 2, character: 3 });
-        assert_eq!(Place::of("ö", 1), Place { line: 1, character: 1 }, "within a character");
+        assert_eq!(TextPosition::of_element(single, "Statement[0].Action", None).character, 26);
+        assert_eq!(TextPosition::of("a\nöb", 99), TextPosition { line: 2, character: 3 });
+        assert_eq!(TextPosition::of("ö", 1), TextPosition { line: 1, character: 1 }, "within a character");
     }
 }

@@ -2,7 +2,7 @@
 
 /// What an action is required on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum On {
+pub enum RequirementTarget {
     /// The account.
     Account,
     /// The bucket of the path.
@@ -15,7 +15,7 @@ pub enum On {
 
 /// When an action is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
+pub enum RequirementCondition {
     /// Always.
     Always,
     /// When no version is named.
@@ -45,11 +45,11 @@ pub enum When {
 
 /// One requirement.
 #[derive(Clone, Copy, Debug)]
-pub struct Need {
+pub struct Requirement {
     /// The action: `s3:GetObject`.
     pub action: &'static str,
     /// On what.
-    pub on: On,
+    pub on: RequirementTarget,
     /// When.
-    pub when: When,
+    pub when: RequirementCondition,
 }

@@ -7,18 +7,18 @@ use holdfast_wire::seam::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::Shared;
-use crate::guard::refusal::{Cause, Refusal};
+use super::GatewayShared;
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// How many are turned away politely at once; any more are just closed.
-pub const AT_ONCE: usize = 64;
+pub const CONCURRENCY: usize = 64;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads what the client sent first (a reset would overtake the answer), answers, waits for it to hang up.
-pub async fn turn_away(shared: Arc<Shared>, mut stream: Box<dyn Connection>, _place: OwnedSemaphorePermit) {
+pub async fn turn_away(shared: Arc<GatewayShared>, mut stream: Box<dyn Connection>, _place: OwnedSemaphorePermit) {
     let id = shared.ids.next();
-    let body = Refusal::slow_down(Cause::Connections).xml("/", id.as_str(), shared.ids.host());
+    let body = GuardRefusal::slow_down(RefusalCause::Connections).xml("/", id.as_str(), shared.ids.host());
     let head = format!(
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/xml\r\ncontent-length: {}\r\nretry-after: 1\r\n\
          x-amz-request-id: {id}\r\nx-amz-id-2: {}\r\nconnection: close\r\n\r\n",
@@ -40,6 +40,6 @@ pub async fn turn_away(shared: Arc<Shared>, mut stream: Box<dyn Connection>, _pl
         biased;
         () = shared.stop.cancelled() => {}
         // Whatever becomes of it, the connection ends here.
-        _ = tokio::time::timeout(PATIENCE, answer) => {}
+        _ = tokio::time::timeout(TIMEOUT, answer) => {}
     }
 }

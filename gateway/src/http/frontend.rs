@@ -7,45 +7,45 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use holdfast_wire::seam::turns;
+use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderValue, Request, Response, Version, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Incoming;
 
-use super::pulse::{Active, Pulse};
-use super::{Shared, exchange};
-use crate::call::Origin;
+use super::activity::{ActiveRequest, ConnectionActivity};
+use super::{GatewayShared, exchange};
+use crate::call::ClientOrigin;
 
 /// The body of an answer.
-pub type Answer = UnsyncBoxBody<Bytes, s3s::StdError>;
+pub type FrontendBody = UnsyncBoxBody<Bytes, s3s::StdError>;
 
 /// Answers requests of a listener.
-pub trait Front: Send + Sync + 'static {
+pub trait Frontend: Send + Sync + 'static {
     /// Answers one request.
-    fn answer(&self, way: Way, request: Request<Incoming>) -> BoxFuture<'static, Response<Answer>>;
+    fn answer(&self, way: S3Channel, request: Request<Incoming>) -> BoxFuture<'static, Response<FrontendBody>>;
 }
 
 /// The way from one connection to S3.
 #[derive(Clone)]
-pub struct Way {
-    shared: Arc<Shared>,
-    pulse: Arc<Pulse>,
+pub struct S3Channel {
+    shared: Arc<GatewayShared>,
+    pulse: Arc<ConnectionActivity>,
 }
 
-impl Way {
-    pub(super) fn new(shared: Arc<Shared>, pulse: Arc<Pulse>) -> Self {
+impl S3Channel {
+    pub(super) fn new(shared: Arc<GatewayShared>, pulse: Arc<ConnectionActivity>) -> Self {
         Self { shared, pulse }
     }
 
     /// Where a request with these headers comes from.
-    pub fn origin(&self, headers: &HeaderMap) -> Origin {
-        Origin::of(self.pulse.peer.ip(), self.pulse.secure, headers, &self.shared.trusted_proxies)
+    pub fn origin(&self, headers: &HeaderMap) -> ClientOrigin {
+        ClientOrigin::of(self.pulse.peer.ip(), self.pulse.secure, headers, &self.shared.trusted_proxies)
     }
 
     /// Answers a request as if it had come to the S3 port: guard, signature, policies, limits and audit log apply.
-    pub fn s3(&self, request: Request<Option<Incoming>>) -> BoxFuture<'static, Response<Answer>> {
+    pub fn s3(&self, request: Request<Option<Incoming>>) -> BoxFuture<'static, Response<FrontendBody>> {
         let answering = exchange::answer(self.shared.clone(), self.pulse.clone(), request);
         Box::pin(async move {
             let Ok(response) = answering.await;
@@ -54,7 +54,7 @@ impl Way {
     }
 
     /// Lets the answer arrive although nobody reads the request's body.
-    pub fn leave_unread(&self, version: Version, response: &mut Response<Answer>) {
+    pub fn leave_unread(&self, version: Version, response: &mut Response<FrontendBody>) {
         if version <= Version::HTTP_11 {
             self.pulse.leave_unread();
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -64,23 +64,23 @@ impl Way {
 
 /// Answers one request; the connection counts as used until the answer has gone out.
 pub async fn answer(
-    front: Arc<dyn Front>,
-    way: Way,
+    front: Arc<dyn Frontend>,
+    way: S3Channel,
     request: Request<Incoming>,
-) -> Result<Response<Watched>, Infallible> {
-    turns::light();
+) -> Result<Response<WatchedBody>, Infallible> {
+    scheduler::light();
     let active = way.pulse.begin();
     let response = front.answer(way, request).await;
-    Ok(response.map(|body| Watched { body, _active: active }))
+    Ok(response.map(|body| WatchedBody { body, _active: active }))
 }
 
 /// A body that says when it is over.
-pub struct Watched {
-    body: Answer,
-    _active: Active,
+pub struct WatchedBody {
+    body: FrontendBody,
+    _active: ActiveRequest,
 }
 
-impl Body for Watched {
+impl Body for WatchedBody {
     type Data = Bytes;
     type Error = s3s::StdError;
 

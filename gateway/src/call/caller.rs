@@ -11,19 +11,19 @@ use crate::policy::{Caller, Policy};
 pub const ANONYMOUS: &str = "65a011a29cdf8ec533ec3d1ccaae921c";
 
 /// A policy with its name, compiled.
-pub type Named = (String, Arc<Policy>);
+pub type NamedPolicy = (String, Arc<Policy>);
 
 /// Policies as a decision takes them.
-pub fn named(all: &[Named]) -> Vec<(&str, &Policy)> {
+pub fn named(all: &[NamedPolicy]) -> Vec<(&str, &Policy)> {
     all.iter().map(|(name, policy)| (name.as_str(), &**policy)).collect()
 }
 
 /// Several of them.
-pub type Policies = Arc<Vec<Named>>;
+pub type Policies = Arc<Vec<NamedPolicy>>;
 
 /// Somebody who asks.
 #[derive(Clone, Debug)]
-pub enum Who {
+pub enum CallerIdentity {
     /// Nobody that we know.
     Anonymous,
     /// The root key, which may do everything.
@@ -98,7 +98,7 @@ pub struct Federation {
     pub audience: Option<String>,
 }
 
-impl Who {
+impl CallerIdentity {
     /// For the evaluator.
     pub fn caller(&self) -> Caller<'_> {
         match self {
@@ -143,7 +143,7 @@ impl Who {
     }
 
     /// What speaks for and against it: its policies, and the policy that limits its key or session.
-    pub fn policies(&self) -> (&[Named], &[Named]) {
+    pub fn policies(&self) -> (&[NamedPolicy], &[NamedPolicy]) {
         match self {
             Self::Anonymous | Self::Root { .. } => (&[], &[]),
             Self::User { policies, limits, .. } | Self::Session { policies, limits, .. } => (policies, limits),

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::jwt::Identity;
-use super::trust::{ASSUME_WITH_TOKEN, Assumption, role_arn};
-use crate::auth::facts::Context;
+use super::jwt::TokenIdentity;
+use super::trust::{ASSUME_WITH_TOKEN, RoleAssumption, role_arn};
+use crate::auth::facts::CallerContext;
 use crate::call::Federation;
-use crate::policy::condition::{Condition, Demand, Test, fold};
+use crate::policy::condition::{Condition, ConditionCheck, ValueTest, fold};
 use crate::policy::document::Scope;
 use crate::policy::principal::Principals;
 use crate::policy::{Caller, Effect, Policy, Statement};
@@ -21,7 +21,7 @@ pub const PROXY: &str = "oauth-proxy";
 
 /// Somebody who is vouched for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
+pub struct FederatedUser {
     /// The provider, the subject and the audience.
     pub identity: Federation,
     /// What people know them by. Neither unique nor to be trusted.
@@ -30,7 +30,7 @@ pub struct Person {
     pub groups: Option<Vec<String>>,
 }
 
-impl Person {
+impl FederatedUser {
     /// The proxy's user.
     pub fn of_proxy(user: String) -> Self {
         let identity = Federation { provider: PROXY.to_owned(), subject: user.clone(), audience: None };
@@ -38,7 +38,7 @@ impl Person {
     }
 
     /// The subject of a verified token of `provider`.
-    pub fn of_token(provider: &str, token: Identity) -> Self {
+    pub fn of_token(provider: &str, token: TokenIdentity) -> Self {
         let name = token.text("preferred_username").or(token.text("email")).unwrap_or(&token.subject).to_owned();
         let groups = token.groups();
         let identity =
@@ -47,9 +47,9 @@ impl Person {
     }
 
     /// Whether they may sign in to the console with a role that has this trust policy.
-    pub fn fits(&self, role: &str, trust: &Policy, context: &Context<'_>) -> bool {
+    pub fn fits(&self, role: &str, trust: &Policy, context: &CallerContext<'_>) -> bool {
         let (session_name, resource) = (self.session_name(), role_arn(role));
-        let assumption = Assumption { context, person: Some(self), session_name: &session_name, external_id: None };
+        let assumption = RoleAssumption { context, person: Some(self), session_name: &session_name, external_id: None };
         let question = assumption.question(&resource);
         let meant = |statement: &Statement| statement.effect == Effect::Allow && self.is_meant_by(statement);
         assumption.decide(role, trust).is_allowed()
@@ -83,10 +83,10 @@ impl Person {
             let proxy = Principals::Federated(PROXY.to_owned());
             return matches!(&statement.principals, Some(Scope::Only(listed)) if listed.contains(&proxy));
         }
-        let written_out = |test: &Test| matches!(test, Test::Text { pattern, .. } if pattern.is_fixed());
+        let written_out = |test: &ValueTest| matches!(test, ValueTest::Text { pattern, .. } if pattern.is_fixed());
         statement.conditions.iter().any(|Condition { key, demand, .. }| {
             *key == fold(&self.key("aud"))
-                && matches!(demand, Demand::Match { negated: false, tests, .. } if tests.iter().all(written_out))
+                && matches!(demand, ConditionCheck::Match { negated: false, tests, .. } if tests.iter().all(written_out))
         })
     }
 

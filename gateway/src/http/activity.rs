@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::guard::refusal::Cause;
+use crate::guard::refusal::RefusalCause;
 use crate::limits::Limits;
 
 /// How long a new connection is waited for when the process stops: its first request is on the way, and a client that is cut off
@@ -19,7 +19,7 @@ use crate::limits::Limits;
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
 
 /// What is known of a connection's life.
-pub struct Pulse {
+pub struct ConnectionActivity {
     /// The other end.
     pub peer: SocketAddr,
     /// Whether it speaks TLS.
@@ -45,7 +45,7 @@ pub struct Pulse {
 
 /// What a connection needs from its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wait {
+pub enum ClientWait {
     /// The next request.
     Request,
     /// More bytes of a request body.
@@ -54,7 +54,7 @@ pub enum Wait {
     Download,
 }
 
-impl Pulse {
+impl ConnectionActivity {
     pub fn new(peer: SocketAddr, secure: bool) -> Self {
         Self {
             peer,
@@ -78,11 +78,11 @@ impl Pulse {
     }
 
     /// A request begins; it ends when the guard is dropped.
-    pub fn begin(self: &Arc<Self>) -> Active {
+    pub fn begin(self: &Arc<Self>) -> ActiveRequest {
         self.used.store(true, Ordering::Relaxed);
         self.active.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
-        Active(self.clone())
+        ActiveRequest(self.clone())
     }
 
     /// An answer goes out although the client is still sending: the connection will be read on for a while after it is closed.
@@ -113,13 +113,13 @@ impl Pulse {
     }
 
     /// What the connection needs from its client, and since when. `None` while the gateway is at work.
-    pub fn waiting(&self) -> Option<(Wait, Instant)> {
+    pub fn waiting(&self) -> Option<(ClientWait, Instant)> {
         let wait = if self.write_blocked.load(Ordering::Relaxed) {
-            Wait::Download
+            ClientWait::Download
         } else if self.active.load(Ordering::Relaxed) == 0 {
-            Wait::Request
+            ClientWait::Request
         } else {
-            self.awaits_body.load(Ordering::Relaxed).then_some(Wait::Upload)?
+            self.awaits_body.load(Ordering::Relaxed).then_some(ClientWait::Upload)?
         };
         Some((wait, self.opened + Duration::from_millis(self.moved.load(Ordering::Relaxed))))
     }
@@ -146,9 +146,9 @@ impl Pulse {
 }
 
 /// A request under way.
-pub struct Active(Arc<Pulse>);
+pub struct ActiveRequest(Arc<ConnectionActivity>);
 
-impl Drop for Active {
+impl Drop for ActiveRequest {
     fn drop(&mut self) {
         self.0.idle_since.store(self.0.now(), Ordering::Relaxed);
         self.0.active.fetch_sub(1, Ordering::Relaxed);
@@ -157,24 +157,24 @@ impl Drop for Active {
 
 /// What to do with a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum ConnectionAction {
     Keep,
     /// Its client has paused a download, which is kept if there is room.
     Paused,
     /// Nobody uses it.
     Close,
     /// Its client is too slow.
-    Cut(Cause),
+    Cut(RefusalCause),
 }
 
 /// Judges a connection once per tick.
-pub struct Judge {
+pub struct ConnectionWatchdog {
     pub tick: Duration,
     written: u64,
     slow_for: Duration,
 }
 
-impl Judge {
+impl ConnectionWatchdog {
     pub fn new(limits: &Limits) -> Self {
         let shortest =
             limits.header_timeout.min(limits.idle_timeout).min(limits.download_timeout).min(limits.shed_after);
@@ -182,7 +182,7 @@ impl Judge {
         Self { tick, written: 0, slow_for: Duration::ZERO }
     }
 
-    pub fn judge(&mut self, pulse: &Pulse, limits: &Limits) -> Next {
+    pub fn judge(&mut self, pulse: &ConnectionActivity, limits: &Limits) -> ConnectionAction {
         let written = pulse.written.load(Ordering::Relaxed);
         let floor = (limits.min_body_rate as f64 * self.tick.as_secs_f64()) as u64;
         let blocked = pulse.write_blocked.load(Ordering::Relaxed);
@@ -194,19 +194,21 @@ impl Judge {
         self.written = written;
         self.slow_for = if slow { self.slow_for + self.tick } else { Duration::ZERO };
         if self.slow_for >= limits.download_timeout {
-            return Next::Cut(Cause::SlowRead);
+            return ConnectionAction::Cut(RefusalCause::SlowRead);
         }
         if self.slow_for >= limits.shed_after {
-            return Next::Paused;
+            return ConnectionAction::Paused;
         }
         if pulse.active.load(Ordering::Relaxed) > 0 {
-            return Next::Keep;
+            return ConnectionAction::Keep;
         }
         let since = |moment: u64| Duration::from_millis(pulse.now().saturating_sub(moment));
         match pulse.head_since.load(Ordering::Relaxed) {
-            head if head > 0 && since(head - 1) >= limits.header_timeout => Next::Cut(Cause::SlowHead),
-            _ if since(pulse.idle_since.load(Ordering::Relaxed)) >= limits.idle_timeout => Next::Close,
-            _ => Next::Keep,
+            head if head > 0 && since(head - 1) >= limits.header_timeout => {
+                ConnectionAction::Cut(RefusalCause::SlowHead)
+            }
+            _ if since(pulse.idle_since.load(Ordering::Relaxed)) >= limits.idle_timeout => ConnectionAction::Close,
+            _ => ConnectionAction::Keep,
         }
     }
 }
