@@ -1,20 +1,20 @@
-//! Which requests are written to the log when they end.
+//! The access log setting: which requests are logged when they complete.
 
-/// The choice. A line has the request's id, method, path, operation, status, bytes and time; neither the query (it may
-/// hold a signature) nor headers.
+/// The access log level. A line has the request's ID, method, path, operation, status, size and duration. The query
+/// (which may contain a signature) and the headers are never logged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AccessLog {
-    /// None (at level debug all of them still are).
+    /// No requests, except at log level debug, which logs all of them.
     Off,
-    /// Those answered with 500 and above.
+    /// Requests with a status of 500 or above.
     #[default]
     Failures,
-    /// All.
+    /// Every request.
     All,
 }
 
 impl AccessLog {
-    /// Whether a request with this status is written.
+    /// Whether a request with this status is logged.
     pub fn takes(self, status: http::StatusCode) -> bool {
         match self {
             Self::Off => false,
@@ -36,7 +36,7 @@ impl std::str::FromStr for AccessLog {
     }
 }
 
-/// Text that names no choice.
+/// The error for text that is not an access log level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected off, failures or all")]
 pub struct ParseAccessLogError;

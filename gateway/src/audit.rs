@@ -1,5 +1,5 @@
-//! What the audit log is told: every refusal (of a bulk delete that of each key), every change of a bucket or its configuration, every delete that goes past
-//! a retention. Who, what, on what, with what result, from where, by which request.
+//! Audit records. The audit log receives every denial (one for each key of a bulk delete), every change to a bucket or
+//! its configuration, and every delete that bypasses a retention.
 
 use std::net::IpAddr;
 
@@ -10,58 +10,54 @@ use crate::call::CallNotes;
 use crate::operation::Operation;
 use crate::policy::{Decision, StatementSource};
 
-/// One line of the log.
+/// One line of the audit log.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditRecord<'a> {
     /// Unix milliseconds.
     pub time_ms: u64,
     /// `s3`, `sts` or `admin`.
     pub interface: &'static str,
-    /// The caller's ARN, or what is known of it.
+    /// The caller's ARN, as far as it is known.
     pub who: &'a str,
-    /// The key that signed.
+    /// The access key that signed the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_key: Option<&'a str>,
-    /// What was asked for.
+    /// The requested operation.
     pub what: &'a str,
-    /// On what.
     pub resource: &'a str,
     /// `done`, `refused` or `failed`.
     pub result: &'static str,
-    /// The status of the answer.
+    /// The HTTP status of the response.
     pub status: u16,
-    /// The code of S3's error.
+    /// The S3 error code.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<&'a str>,
-    /// Why it was refused.
+    /// The reason for a denial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    /// The right that was missing.
+    /// The missing permission.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needed: Option<RequiredPermission<'a>>,
     /// The client's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<IpAddr>,
-    /// The request.
     pub request_id: &'a str,
 }
 
-/// A right, as policies name it.
+/// A permission, as policies name it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct RequiredPermission<'a> {
-    /// The action.
     pub action: &'a str,
     /// The resource's ARN.
     pub resource: &'a str,
 }
 
-/// Where records go. Must not block for long.
+/// The destination of audit records. Must not block for long.
 pub trait AuditSink: Send + Sync + 'static {
-    /// Takes a record.
     fn record(&self, record: &AuditRecord<'_>);
 }
 
-/// A sink, or none.
+/// An optional audit sink.
 #[derive(Clone, Default)]
 pub struct Auditor(pub Option<std::sync::Arc<dyn AuditSink>>);
 
@@ -71,7 +67,7 @@ impl std::fmt::Debug for Auditor {
     }
 }
 
-/// Whether the answer to a request of S3 belongs into the log.
+/// Whether an S3 request with this outcome belongs in the audit log.
 pub fn concerns(operation: Operation, bypasses: bool, status: StatusCode) -> bool {
     use Operation as Op;
     let refused = matches!(status, StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED);
@@ -84,13 +80,13 @@ pub fn concerns(operation: Operation, bypasses: bool, status: StatusCode) -> boo
             | Op::PutBucketConfiguration
             | Op::DeleteBucketConfiguration
     );
-    // Whatever asks to go past a retention, and whatever sets or lifts one.
+    // Any request that bypasses, sets or lifts a retention.
     let locked = bypasses || operation == Op::PutObjectConfiguration;
     let administrative = administrative || operation == Op::SecurityToken;
     operation != Op::Health && (refused || administrative || locked)
 }
 
-/// The result that a status stands for.
+/// The audit result for an HTTP status.
 pub fn result(status: StatusCode) -> &'static str {
     match status {
         StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => "refused",
@@ -99,13 +95,13 @@ pub fn result(status: StatusCode) -> &'static str {
     }
 }
 
-/// The right that was missing.
+/// The permission that the caller lacked.
 pub fn needed(notes: &CallNotes) -> Option<RequiredPermission<'_>> {
     let refused = notes.refused.as_ref().filter(|refused| !refused.action.is_empty())?;
     Some(RequiredPermission { action: &refused.action, resource: &refused.resource })
 }
 
-/// Why the access check refused, for operators.
+/// The reason why the access check denied the request, for operators.
 pub fn why(notes: &CallNotes) -> Option<String> {
     let refused = notes.refused.as_ref()?;
     let reason = match &refused.decision {
@@ -117,7 +113,7 @@ pub fn why(notes: &CallNotes) -> Option<String> {
     Some(format!("{} on {}: {reason}", refused.action, refused.resource))
 }
 
-/// A statement, in words.
+/// Describes the source of a decision, such as a policy statement.
 pub fn place(source: &StatementSource) -> String {
     let named = |statement: &usize, sid: &Option<String>| match sid {
         Some(sid) => format!("statement {statement} ({sid})"),

@@ -1,15 +1,15 @@
-//! Bodies on their way in: bytes pass once, hashed as they pass; nothing is stored unless all of it is as the client
-//! said.
+//! Request bodies. Bytes are hashed in a single pass, and nothing is stored unless the whole body matches what the
+//! client declared.
 //!
 //! ```text
 //! client ──chunk──▶ Intake ──chunk──▶ router (streamed to a replica) or one buffer (small bodies)
 //!                     └──chunk──▶ hashing: MD5 and one checksum
 //! ```
 //!
-//! The stream that the router sees ends only after length, MD5, checksum and trailers were judged; when they do not
-//! hold it ends with [`CallError::Aborted`], and no replica keeps what it received. Floor: no copies for streamed
-//! bodies, one for small ones that arrive in several chunks; each byte is hashed by MD5 and one checksum: on a task of
-//! its own where the body is long and a thread is free.
+//! The stream that the router sees ends only after the length, MD5, checksum and trailers have been verified. If they
+//! do not match, it ends with [`CallError::Aborted`] and no replica keeps what it received. Cost: streamed bodies are
+//! not copied, and small ones that arrive in several chunks are copied once. Each byte is hashed with MD5 and one
+//! checksum, on a separate task if the body is long and a thread is free.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -32,16 +32,17 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::checksum::ChecksumHasher;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 
-/// Pieces on their way to the hashing task. With the one that is hashed, the one that came last and the one behind it in the
-/// connection they are what a body pins: no more than [`Limits::body_window`](crate::limits::Limits::body_window).
+/// The number of chunks queued for the hashing task. Together with the chunk being hashed, the latest chunk and the
+/// next one in the connection, they make up the memory that a body pins: at most
+/// [`Limits::body_window`](crate::limits::Limits::body_window).
 const HASH_QUEUE: usize = 1;
-/// A body of no more than this is hashed where it arrives: the router sends none of it before it has all.
+/// Bodies up to this size are hashed inline, because the router sends nothing until it has the whole body.
 const INLINE_HASH_MAX: u64 = 1 << 20;
 
-/// Why a body was not taken in. Nothing is stored.
+/// The reason why a body was rejected. Nothing is stored.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum IntakeError {
-    /// It is shorter or longer than announced, or the client left.
+    /// The body is shorter or longer than declared, or the client disconnected.
     #[error("You did not provide the number of bytes specified by the Content-Length HTTP header")]
     Incomplete,
     /// More bytes than an object or part may have.
@@ -56,7 +57,7 @@ pub enum IntakeError {
     /// A chunk's or trailer's signature is wrong.
     #[error("The request signature we calculated does not match the signature you provided.")]
     Signature,
-    /// Not what the client said in headers or trailers.
+    /// The body does not match a checksum in the headers or trailers.
     #[error(transparent)]
     Mismatch(#[from] ChecksumMismatch),
     /// The source of a copy could not be read to its end.
@@ -65,7 +66,7 @@ pub enum IntakeError {
 }
 
 impl IntakeError {
-    /// Of an error in the client's body, by its type.
+    /// Classifies an error in the client's body by its type.
     pub fn of_stream(error: &(dyn StdError + 'static)) -> Self {
         let mut next = Some(error);
         while let Some(error) = next {
@@ -103,21 +104,21 @@ impl IntakeError {
     }
 }
 
-/// What is known of a body that was taken in.
+/// The length and digests of a body that was received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedBody {
-    /// Bytes.
+    /// The length in bytes.
     pub len: u64,
     /// MD5 in hex.
     pub etag: String,
-    /// Of the claim's algorithm.
+    /// Computed with the claim's algorithm.
     pub checksum: Checksum,
 }
 
-/// Hashes what passes.
+/// Hashes a body incrementally.
 struct Digests {
     md5: ChecksumHasher,
-    /// `None` when it is MD5 too.
+    /// `None` if the checksum algorithm is also MD5.
     checksum: Option<ChecksumHasher>,
 }
 
@@ -134,7 +135,7 @@ impl Digests {
         }
     }
 
-    /// MD5 and checksum.
+    /// Returns the MD5 and the checksum.
     fn finish(self) -> (Vec<u8>, Vec<u8>) {
         let md5 = self.md5.finish();
         let value = self.checksum.map_or_else(|| md5.clone(), ChecksumHasher::finish);
@@ -166,7 +167,7 @@ impl Hashing {
     async fn update(&mut self, chunk: &Bytes) {
         match self {
             Self::Here(digests) => digests.update(chunk),
-            // Fails only when the task is gone, which the end notices.
+            // Fails only if the task has ended, which is detected at the end of the body.
             Self::Beside(chunks, _) => drop(chunks.send(chunk.clone()).await),
         }
     }
@@ -182,20 +183,20 @@ impl Hashing {
     }
 }
 
-/// A body and what is to hold of it.
+/// An incoming body and the properties that it must have.
 pub struct Intake {
     /// The bytes; errors are those of [`IntakeError::of_stream`].
     pub bytes: BoxStream<'static, Result<Bytes, IntakeError>>,
-    /// Bytes that will come.
+    /// The declared length in bytes.
     pub len: u64,
-    /// What the client says.
+    /// The checksums that the client declared.
     pub claim: ChecksumClaim,
-    /// Where trailers appear once the body was read.
+    /// Holds the trailers once the body has been read.
     pub trailers: Option<TrailingHeaders>,
 }
 
 impl Intake {
-    /// Of a client's body.
+    /// Wraps a client's request body.
     pub fn of_client<S, E>(body: S, len: u64, claim: ChecksumClaim, trailers: Option<TrailingHeaders>) -> Self
     where
         S: Stream<Item = Result<Bytes, E>> + Send + 'static,
@@ -209,7 +210,7 @@ impl Intake {
         }
     }
 
-    /// Of an object being copied.
+    /// Wraps the source object of a copy.
     pub fn of_source(body: BoxStream<'static, Result<Bytes, CallError>>, len: u64, claim: ChecksumClaim) -> Self {
         let bytes = body.map(|chunk| chunk.map_err(IntakeError::Source)).boxed();
         Self { bytes, len, claim, trailers: None }
@@ -224,7 +225,7 @@ impl Intake {
         Ok(ReceivedBody { len, etag: hex::encode(md5), checksum })
     }
 
-    /// The whole body in one buffer; for small ones.
+    /// Reads the whole body into one buffer. Only for small bodies.
     pub async fn collect(mut self) -> Result<(Bytes, ReceivedBody), IntakeError> {
         let mut digests = Digests::new(self.claim.algorithm());
         let mut first = Bytes::new();
@@ -251,7 +252,8 @@ impl Intake {
         Ok((if all.is_empty() { first } else { all.freeze() }, received))
     }
 
-    /// The body as a stream for the router, and where the outcome of its verification appears when that stream has ended.
+    /// Returns the body as a stream for the router, and a handle that holds the result of the verification once the
+    /// stream has ended.
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
         let hashing = Hashing::new(Digests::new(self.claim.algorithm()), self.len);
@@ -261,12 +263,12 @@ impl Intake {
     }
 }
 
-/// The verification of a streamed body: whether it was as the client said.
+/// The result of verifying a streamed body against what the client declared.
 #[derive(Clone)]
 pub struct Verification(Arc<Mutex<Option<Result<ReceivedBody, IntakeError>>>>);
 
 impl Verification {
-    /// What was received, once it is known to be sound.
+    /// The length and digests, once the body is known to be valid.
     pub fn peek(&self) -> Option<ReceivedBody> {
         self.0.lock().as_ref().and_then(|outcome| outcome.as_ref().ok()).cloned()
     }
@@ -277,7 +279,7 @@ impl Verification {
     }
 }
 
-/// A body that is passing through.
+/// The state of a body that is being streamed.
 struct VerifyingStream {
     intake: Intake,
     passed: u64,

@@ -1,40 +1,41 @@
-//! Leaves a store alone that keeps failing, so that whoever asks learns that at once and it can recover. Pure but for the lock.
+//! A circuit breaker: requests to a store that keeps failing are rejected immediately, so that the store can recover.
+//! Pure except for the lock.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Failures in a row after which it rests.
+/// The number of consecutive failures after which the breaker opens.
 const FAILURES: u32 = 5;
-/// The first rest; each further one is twice as long.
+/// The first cooldown. Each further one is twice as long.
 const FIRST: Duration = Duration::from_secs(1);
-/// The longest.
+/// The maximum cooldown.
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// How a store has been doing.
+/// The circuit breaker of one store.
 #[derive(Debug, Default)]
 pub struct CircuitBreaker(Mutex<BreakerState>);
 
 #[derive(Debug, Default)]
 struct BreakerState {
-    /// In a row.
+    /// The number of consecutive failures.
     failures: u32,
-    /// It is left alone until then; afterwards one request tries.
+    /// The breaker is open until this time; afterwards one request probes the store.
     rests: Option<(Instant, Duration)>,
     trying: bool,
 }
 
-/// Leave to ask. Dropped without a word, as when a client leaves, it says nothing of the store.
+/// Permission to send one request. If it is dropped without a result, as when a client disconnects, it does not count.
 #[derive(Debug)]
 pub struct BreakerPermit<'a> {
     breaker: &'a CircuitBreaker,
-    /// Whether it is the one that tries after a rest.
+    /// Whether this request is the probe after a cooldown.
     tries: bool,
 }
 
 impl CircuitBreaker {
-    /// Whether the store may be asked now.
+    /// Returns an attempt unless the breaker is open.
     pub fn attempt(&self, now: Instant) -> Option<BreakerPermit<'_>> {
         let mut state = self.0.lock();
         let tries = match state.rests {
@@ -48,13 +49,13 @@ impl CircuitBreaker {
 }
 
 impl BreakerPermit<'_> {
-    /// The store answered as one that works.
+    /// Records a success.
     pub fn worked(&self) {
         let mut state = self.breaker.0.lock();
         (state.failures, state.rests) = (0, None);
     }
 
-    /// It did not.
+    /// Records a failure.
     pub fn failed(&self, now: Instant) {
         let mut state = self.breaker.0.lock();
         state.failures += 1;
@@ -64,7 +65,7 @@ impl BreakerPermit<'_> {
                 Some((now + rest, rest))
             }
             None if state.failures >= FAILURES => Some((now + FIRST, FIRST)),
-            // What was under way when the rest began says nothing new.
+            // Requests that were in flight when the breaker opened add no information.
             rests => rests,
         };
     }

@@ -1,4 +1,4 @@
-//! Facts into S3's errors: the one place where HTTP statuses and error codes are chosen.
+//! Maps internal errors to S3 errors. This is the only place where HTTP statuses and error codes are chosen.
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
@@ -27,7 +27,7 @@ impl From<BadArgument> for S3Error {
     }
 }
 
-/// A refusal to repeat the request a little later: 503 `SlowDown` with `Retry-After`.
+/// 503 `SlowDown` with `Retry-After`, which asks the client to retry shortly.
 pub fn slow_down() -> S3Error {
     with_headers(s3_error!(SlowDown, "Please try again."), [(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_S))])
 }
@@ -39,7 +39,7 @@ pub fn custom(code: &'static str, status: StatusCode, message: impl Into<std::bo
     error
 }
 
-/// Setting headers replaces all of an error's headers: this keeps the content type.
+/// Adds headers to an error. Setting headers replaces all existing ones, so this preserves the content type.
 fn with_headers(mut error: S3Error, headers: impl IntoIterator<Item = (HeaderName, HeaderValue)>) -> S3Error {
     let mut all: HeaderMap = headers.into_iter().collect();
     all.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
@@ -47,7 +47,7 @@ fn with_headers(mut error: S3Error, headers: impl IntoIterator<Item = (HeaderNam
     error
 }
 
-/// What a client is told of a request that the cluster did not carry out.
+/// The S3 error for a request that the cluster did not carry out.
 pub fn of_route(error: RouteError) -> S3Error {
     match error {
         RouteError::NoSuchBucket => s3_error!(NoSuchBucket),
@@ -139,7 +139,7 @@ fn of_read(reason: NotRead) -> S3Error {
     }
 }
 
-/// A delete marker: 404 where it stands for the object, 405 where the client names it.
+/// The error for a delete marker: 404 if it is the current version, 405 if the client requested it by version ID.
 fn of_marker(summary: &Summary, named: bool) -> S3Error {
     let error = match named {
         true => s3_error!(MethodNotAllowed, "The specified method is not allowed against this resource."),

@@ -1,4 +1,4 @@
-//! Small documents over HTTP: an identity provider's keys and tokens, how busy another cluster is.
+//! Fetches small documents over HTTP, such as an identity provider's keys and tokens, or the load of another cluster.
 
 use std::sync::Arc;
 
@@ -9,27 +9,27 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 
-/// The largest document, bytes.
+/// The maximum document size in bytes.
 const DOCUMENT_MAX: usize = 256 << 10;
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// What is posted.
+/// A form to post.
 pub struct PostedForm {
-    /// Its fields, encoded.
+    /// The URL-encoded fields.
     pub body: String,
-    /// The header of that name.
+    /// The value of the `Authorization` header.
     pub authorization: Option<String>,
 }
 
-/// What a URL gives. `net` says how it is reached, if its scheme is https or not.
+/// Fetches a URL. `net` provides the network, given whether the scheme is https.
 ///
 /// # Errors
-/// Why there is no document, in words.
+/// Returns a message that describes the failure.
 pub async fn get(url: &str, net: impl FnOnce(bool) -> Result<Arc<dyn Net>, String>) -> Result<Bytes, String> {
     ask(url, None, net).await
 }
 
-/// The same; with a form, what it answers to that.
+/// Like [`get`], but posts `form` if there is one.
 pub async fn ask(
     url: &str,
     form: Option<PostedForm>,
@@ -68,7 +68,7 @@ pub async fn ask(
         let body = Limited::new(response.into_body(), DOCUMENT_MAX).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         if status != StatusCode::OK {
-            // What was wrong with a form: RFC 6749, section 5.2.
+            // The error response to a form: RFC 6749, section 5.2.
             let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
             return Err(format!(
                 "the server returned {status}: {}",

@@ -1,28 +1,28 @@
-//! Headers of this service's own, and dates as headers have them.
+//! Holdfast's own headers, and HTTP dates.
 
 use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 
-/// Request header that picks when a write is answered.
+/// Request header that selects when a write is acknowledged.
 pub const ACK: &str = "x-holdfast-ack";
-/// Request header that picks how fresh a read is.
+/// Request header that selects the consistency of a read.
 pub const READ: &str = "x-holdfast-read";
-/// Request header with the newest version that the client has seen; response header with the version of the answer.
+/// In a request, the newest version that the client has seen. In a response, the version of the result.
 pub const SEQ: &str = "x-holdfast-seq";
-/// Request header of CreateBucket: what of a key the placement hash sees.
+/// Request header of CreateBucket that selects which part of a key is hashed for placement.
 pub const PLACEMENT: &str = "x-holdfast-placement";
 
 /// RFC 9110 §5.6.7.
 const HTTP_DATE: &[BorrowedFormatItem<'_>] =
     format_description!("[weekday repr:short], [day] [month repr:short] [year] [hour]:[minute]:[second] GMT");
 
-/// A moment as HTTP writes it.
+/// Formats a time as an HTTP date.
 pub fn http_date(unix_ms: u64) -> String {
     moment(unix_ms).format(HTTP_DATE).unwrap_or_default()
 }
 
-/// The same, in whole seconds.
+/// Converts Unix milliseconds to a time in whole seconds.
 pub fn moment(unix_ms: u64) -> OffsetDateTime {
     i64::try_from(unix_ms / 1000)
         .ok()

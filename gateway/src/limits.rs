@@ -1,4 +1,4 @@
-//! How much a gateway takes on at once, and the gate that counts it.
+//! A gateway's concurrency limits, and the admission control that enforces them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,38 +6,38 @@ use std::time::Duration;
 
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// What one gateway takes on. The defaults fit a process of 1 GiB, with a replica in it.
+/// The limits of one gateway. The defaults suit a process with 1 GiB of memory that also runs a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections open at once; a further one replaces the idlest, or gets a 503 if all are in use.
+    /// The maximum number of open connections. A further one replaces the idlest, or gets a 503 if all are in use.
     pub max_connections: usize,
-    /// Requests under way at once, over all connections; further ones get 503 `SlowDown`.
+    /// The maximum number of requests in flight across all connections. Further ones get 503 `SlowDown`.
     pub max_in_flight: u64,
-    /// Bytes that the bodies of requests under way may pin, where one request counts at most `body_window`.
+    /// The maximum number of bytes that bodies in flight may pin. One request counts for at most `body_window`.
     pub max_in_flight_bytes: u64,
-    /// What one streamed body may hold in memory, in bytes.
+    /// The memory that one streamed body may use, in bytes.
     pub body_window: u64,
-    /// The header lines of a request, in bytes.
+    /// The maximum size of a request's headers, in bytes.
     pub max_header_bytes: usize,
-    /// Path and query of a request, in bytes.
+    /// The maximum size of a request's path and query, in bytes.
     pub max_uri_bytes: usize,
-    /// A request's document (XML), in bytes.
+    /// The maximum size of an XML request body, in bytes.
     pub max_document_bytes: u64,
-    /// How long a request's head may take once its first byte has come.
+    /// The timeout for a request's head, from its first byte.
     pub header_timeout: Duration,
-    /// How long a connection may stay without a request.
+    /// How long a connection may stay idle.
     pub idle_timeout: Duration,
-    /// The window over which the rate of an upload is measured. One that stands still is cut off after one to two windows.
+    /// The window over which the rate of an upload is measured. A stalled upload is aborted after one to two windows.
     pub upload_timeout: Duration,
     /// The same for a download from a remote store.
     pub remote_timeout: Duration,
     /// How long a client may pause a download.
     pub download_timeout: Duration,
-    /// A client that has moved no byte for this long gives way to others when connections or memory run short.
+    /// A client that has transferred nothing for this long may be disconnected when connections or memory run short.
     pub shed_after: Duration,
-    /// The least rate at which a body must be sent or read, in bytes per second of waiting for the client.
+    /// The minimum rate at which a body must be sent or read, in bytes per second of waiting for the client.
     pub min_body_rate: u64,
-    /// How long requests under way may take to finish when the gateway stops.
+    /// How long requests in flight may take to finish when the gateway stops.
     pub drain_timeout: Duration,
 }
 
@@ -63,7 +63,7 @@ impl Default for Limits {
     }
 }
 
-/// File descriptors that are left to the log, the index, peers and the admin API.
+/// File descriptors that are reserved for the log, the index, peers and the admin API.
 const RESERVED_FILES: u64 = 512;
 /// What a request may need besides its connection: both ends of a connection to a replica, a blob, and two followers.
 const FILES_PER_REQUEST: u64 = 5;
@@ -83,7 +83,7 @@ impl Limits {
     }
 }
 
-/// Counts what is under way and refuses what is too much. Lock-free; never over its limits.
+/// Counts the requests in flight and rejects those over the limits. It is lock-free and never exceeds its limits.
 #[derive(Debug)]
 pub struct AdmissionGate {
     max_requests: u64,
@@ -94,7 +94,6 @@ pub struct AdmissionGate {
 }
 
 impl AdmissionGate {
-    /// An empty gate.
     pub fn new(limits: &Limits) -> Self {
         Self {
             max_requests: limits.max_in_flight,
@@ -105,8 +104,9 @@ impl AdmissionGate {
         }
     }
 
-    /// Lets in a request with a body of `length` bytes (`None`: unknown), until the permit is dropped. Bodies as long as
-    /// a window or longer leave a quarter of all bytes to the others: however many of them crawl, small ones get in.
+    /// Admits a request with a body of `length` bytes (`None` if unknown) until the permit is dropped. Bodies of a
+    /// window or more leave a quarter of the byte budget free, so that small requests are admitted however many large
+    /// ones are slow.
     pub fn admit(self: &Arc<Self>, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
         let bytes = length.unwrap_or(u64::MAX).min(self.window);
         let limit = if bytes < self.window { self.max_bytes } else { self.max_bytes / 4 * 3 };
@@ -120,18 +120,18 @@ impl AdmissionGate {
         Ok(AdmissionPermit { gate: self.clone(), bytes })
     }
 
-    /// Requests under way.
+    /// The number of requests in flight.
     pub fn requests(&self) -> u64 {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Bytes that their bodies may pin.
+    /// The number of bytes that their bodies may pin.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 }
 
-/// Adds `amount` unless `limit` would be passed.
+/// Adds `amount` unless that would exceed `limit`.
 fn take(counter: &AtomicU64, amount: u64, limit: u64) -> bool {
     let before = counter.fetch_add(amount, Ordering::Relaxed);
     let fits = before.saturating_add(amount) <= limit;
@@ -141,7 +141,7 @@ fn take(counter: &AtomicU64, amount: u64, limit: u64) -> bool {
     fits
 }
 
-/// A request's place; given back when dropped.
+/// A request's share of the limits, which is released on drop.
 #[derive(Debug)]
 pub struct AdmissionPermit {
     gate: Arc<AdmissionGate>,

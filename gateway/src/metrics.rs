@@ -1,7 +1,7 @@
-//! What a gateway counts, and its rendering as Prometheus text.
+//! Gateway metrics, and their rendering in the Prometheus text format.
 //!
-//! A plain struct of atomics, made by whoever starts the process and passed down. Every label comes from a bounded
-//! set. Counting costs a handful of relaxed additions a request.
+//! They are a plain struct of atomics that is created at startup and passed down. Every label comes from a bounded set.
+//! Counting costs a few relaxed additions per request.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,11 +16,11 @@ use crate::trace::RequestTap;
 
 const OPERATIONS: usize = Operation::ALL.len();
 const CAUSES: usize = RefusalCause::ALL.len();
-/// Status codes that are counted one by one; all others share a counter.
+/// The status codes that have their own counter. All others share one.
 const CODES: [u16; 22] =
     [200, 204, 206, 301, 304, 307, 400, 401, 403, 404, 405, 408, 409, 411, 412, 413, 416, 429, 500, 501, 503, 507];
 
-/// What is counted of one operation.
+/// The metrics of one operation.
 #[derive(Debug, Default)]
 struct OperationCounters {
     codes: [AtomicU64; CODES.len() + 1],
@@ -59,17 +59,18 @@ impl Default for GatewayMetrics {
 }
 
 impl GatewayMetrics {
-    /// A request begins.
+    /// Records the start of a request.
     pub fn begun(&self) {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A response is about to be sent.
+    /// Records that a response is about to be sent.
     pub fn answered(&self, operation: Operation, took: Duration) {
         self.operations[operation as usize].first_byte.record(took);
     }
 
-    /// A request ended, its response's last byte included. `whole`: the response was sent to its end.
+    /// Records the end of a request, after its last response byte. `whole` says whether the response was sent
+    /// completely.
     pub fn ended(&self, operation: Operation, status: StatusCode, took: Duration, sent: u64, whole: bool) {
         let counted = &self.operations[operation as usize];
         let code = CODES.binary_search(&status.as_u16()).unwrap_or(CODES.len());
@@ -80,43 +81,43 @@ impl GatewayMetrics {
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Where each request is told when it ends.
+    /// The tap to which completed requests are published.
     pub fn tap(&self) -> &RequestTap {
         &self.tap
     }
 
-    /// Something was refused.
+    /// Counts a rejection.
     pub fn refused(&self, cause: RefusalCause) {
         self.refused[cause as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Bytes of request bodies came in.
+    /// Counts received request body bytes.
     pub fn received(&self, bytes: u64) {
         self.received.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// A connection was opened.
+    /// Counts an opened connection.
     pub fn opened(&self) {
         self.accepted.fetch_add(1, Ordering::Relaxed);
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A connection was closed.
+    /// Counts a closed connection.
     pub fn closed(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// How often something was refused for this cause.
+    /// The number of rejections with this cause.
     pub fn refusals(&self, cause: RefusalCause) -> u64 {
         read(&self.refused[cause as usize])
     }
 
-    /// Connections open now.
+    /// The number of open connections.
     pub fn connections(&self) -> u64 {
         read(&self.connections)
     }
 
-    /// Requests under way now.
+    /// The number of requests in flight.
     pub fn in_flight(&self) -> u64 {
         read(&self.in_flight)
     }
@@ -126,7 +127,7 @@ fn read(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
 }
 
-/// The counters as Prometheus text. Operations that were never asked for are left out.
+/// Renders the metrics in the Prometheus text format. Operations that were never requested are omitted.
 pub fn render(metrics: &GatewayMetrics) -> String {
     let mut text = String::with_capacity(8 * 1024);
     let asked = || Operation::ALL.iter().zip(&metrics.operations).filter(|(_, counted)| counted.total() > 0);

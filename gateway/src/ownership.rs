@@ -1,5 +1,4 @@
-//! Who owns what is written into a bucket, and with that whether access control lists count there: a bucket's ownership
-//! controls, and its own list.
+//! A bucket's ownership controls and its ACL. The controls determine who owns new objects and whether ACLs are enabled.
 
 use std::str::FromStr;
 
@@ -7,21 +6,21 @@ use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 
-/// S3's setting "object ownership".
+/// S3's Object Ownership setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Ownership {
-    /// `BucketOwnerEnforced`: the bucket's owner owns everything in it, and lists count for nothing.
+    /// `BucketOwnerEnforced`: the bucket owner owns every object, and ACLs are disabled.
     #[default]
     Enforced,
-    /// `BucketOwnerPreferred`: whoever writes an object owns it, unless it is given away with `bucket-owner-full-control`.
+    /// `BucketOwnerPreferred`: the writer owns an object, unless it is written with `bucket-owner-full-control`.
     Preferred,
-    /// `ObjectWriter`: whoever writes an object owns it.
+    /// `ObjectWriter`: the writer owns an object.
     Writer,
 }
 
 impl Ownership {
-    /// What holds for a bucket. One whose controls were deleted, or that is older than they are, and has a list is one where lists count. What
-    /// cannot be read lets no list count.
+    /// The effective setting of a bucket. If its controls were deleted or it predates them, ACLs are enabled if it has
+    /// an ACL. Controls that cannot be parsed disable ACLs.
     pub fn of(bucket: &Bucket) -> Self {
         match bucket.document(Document::OwnershipControls) {
             Some(text) => text.parse().unwrap_or_default(),
@@ -30,12 +29,12 @@ impl Ownership {
         }
     }
 
-    /// Whether lists count.
+    /// Whether ACLs are enabled.
     pub fn lists_count(self) -> bool {
         self != Self::Enforced
     }
 
-    /// Who owns what `writer` wrote into the bucket of `owner`.
+    /// The owner of an object that `writer` wrote to a bucket of `owner`.
     pub fn shown<'a>(self, writer: &'a str, owner: &'a str) -> &'a str {
         if self.lists_count() { writer } else { owner }
     }
@@ -49,7 +48,8 @@ impl Ownership {
         }
     }
 
-    /// The documents that a new bucket gets: `controls` is what its maker asked for, `otherwise` what holds without.
+    /// The configuration documents of a new bucket. `controls` is the setting that its creator requested, and
+    /// `otherwise` is the default.
     pub fn documents(controls: Option<Self>, otherwise: Self, list: &Acl) -> Vec<(Document, String)> {
         let holds = controls.unwrap_or(otherwise);
         let list = holds.lists_count().then(|| (Document::Acl, document(list)));
@@ -68,12 +68,12 @@ impl FromStr for Ownership {
     }
 }
 
-/// Text that is no object ownership.
+/// The error for text that is not an Object Ownership setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter")]
 pub struct UnknownOwnership;
 
-/// A bucket's own list. What cannot be read grants nobody anything.
+/// A bucket's ACL. One that cannot be parsed grants nothing.
 pub fn list_of(bucket: &Bucket) -> Acl {
     match bucket.document(Document::Acl) {
         None => Acl::private(&bucket.owner),
@@ -81,7 +81,7 @@ pub fn list_of(bucket: &Bucket) -> Acl {
     }
 }
 
-/// A list as a bucket keeps it.
+/// Serializes an ACL for storing with a bucket.
 pub fn document(list: &Acl) -> String {
     serde_json::to_string(list).expect("names and permissions are always serializable")
 }

@@ -1,4 +1,4 @@
-//! Public access block and ownership controls: how buckets keep them, and what they forbid.
+//! The Block Public Access settings: how buckets store them, and what they forbid.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -9,23 +9,23 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 #[expect(clippy::struct_excessive_bools, reason = "S3's own four settings")]
 pub struct PublicAccess {
-    /// `BlockPublicAcls`: a list that grants anything to groups is not accepted.
+    /// `BlockPublicAcls`: ACLs that grant anything to groups are rejected.
     pub block_public_acls: bool,
-    /// `IgnorePublicAcls`: what lists grant to groups counts for nothing.
+    /// `IgnorePublicAcls`: ACL grants to groups are ignored.
     pub ignore_public_acls: bool,
-    /// `BlockPublicPolicy`: a public policy is not accepted.
+    /// `BlockPublicPolicy`: public policies are rejected.
     pub block_public_policy: bool,
-    /// `RestrictPublicBuckets`: a public policy lets in nobody anonymous.
+    /// `RestrictPublicBuckets`: a public policy grants no anonymous access.
     pub restrict_public_buckets: bool,
 }
 
 impl PublicAccess {
-    /// A bucket's, if one is set.
+    /// The bucket's settings, if it has any.
     pub fn set(bucket: &Bucket) -> Option<Self> {
         serde_json::from_str(bucket.document(Document::PublicAccessBlock)?).ok()
     }
 
-    /// What holds for a bucket. What cannot be read forbids all.
+    /// The effective settings of a bucket. Settings that cannot be parsed block everything.
     pub fn of(bucket: &Bucket) -> Self {
         match bucket.document(Document::PublicAccessBlock) {
             None => Self::default(),
@@ -38,7 +38,7 @@ impl PublicAccess {
         }
     }
 
-    /// As a bucket keeps it.
+    /// Serializes the settings for storing with a bucket.
     pub fn document(&self) -> String {
         serde_json::to_string(self).expect("four booleans are always serializable")
     }

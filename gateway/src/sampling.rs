@@ -1,4 +1,5 @@
-//! Which requests are traced, and under which ids: the client's, if it sends a `traceparent` (W3C Trace Context).
+//! Trace sampling, and the choice of trace IDs. The client's IDs are used if it sends a `traceparent` (W3C Trace
+//! Context).
 
 use holdfast_wire::context::Trace;
 use http::HeaderMap;
@@ -6,14 +7,15 @@ use http::HeaderMap;
 /// Which requests are traced. By default none.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Sampling {
-    /// The part of those without a parent, 0 to 1.
+    /// The fraction of requests without a parent that are traced, from 0 to 1.
     pub ratio: f64,
-    /// Whether the parent decides where there is one; otherwise the ratio counts for all.
+    /// Whether a parent's sampling decision is followed. Otherwise the ratio applies to all requests.
     pub by_parent: bool,
 }
 
 impl Sampling {
-    /// The request's own span and its parent's (0: none), if it is traced. `seed` and `number` make its ids.
+    /// The request's span and its parent span (0 if none), if the request is traced. The IDs are derived from `seed`
+    /// and `number`.
     pub fn trace(&self, headers: &HeaderMap, seed: u64, number: u64) -> Option<(Trace, u64)> {
         if self.ratio <= 0.0 && !self.by_parent {
             return None;
@@ -22,7 +24,7 @@ impl Sampling {
         let id = parent.map_or((u128::from(seed) << 64 | u128::from(number)).max(1), |(trace, _)| trace.id);
         let sampled = match parent {
             Some((_, sampled)) if self.by_parent => sampled,
-            // By the id alone, so that all who see it decide alike.
+            // Depends only on the trace ID, so that every service makes the same decision.
             _ => (id as u64 >> 8) as f64 / ((1_u64 << 56) as f64) < self.ratio,
         };
         let above = parent.map_or(0, |(trace, _)| trace.span);
@@ -30,7 +32,7 @@ impl Sampling {
     }
 }
 
-/// `00-TRACE-SPAN-FLAGS`: the place, and whether it is sampled. Later versions may have more behind.
+/// Parses `00-TRACE-SPAN-FLAGS` into the trace context and the sampled flag. Later versions may append fields.
 fn parse(text: &str) -> Option<(Trace, bool)> {
     let mut parts = text.trim().split('-');
     let hex = |part: Option<&str>, len: usize| -> Option<u128> {

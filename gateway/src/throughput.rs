@@ -1,4 +1,4 @@
-//! How fast a body comes.
+//! Enforces a minimum transfer rate for bodies.
 
 use std::pin::Pin;
 use std::task::Context;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep};
 
-/// Measures the other side's pace over windows, counting only the time in which we wait for it.
+/// Measures the peer's transfer rate over windows, counting only the time spent waiting for the peer.
 pub struct ThroughputMeter {
     window: Duration,
     rate: u64,
@@ -17,12 +17,12 @@ pub struct ThroughputMeter {
 }
 
 impl ThroughputMeter {
-    /// At least `rate` bytes per second of waiting, judged at the end of each `window`.
+    /// Requires at least `rate` bytes per second of waiting, checked at the end of each `window`.
     pub fn new(window: Duration, rate: u64) -> Self {
         Self { window, rate, timer: None, waiting_since: None, waited: Duration::ZERO, bytes: 0 }
     }
 
-    /// Bytes came.
+    /// Records received bytes.
     pub fn moved(&mut self, bytes: u64) {
         if let Some(since) = self.waiting_since.take() {
             self.waited += since.elapsed();
@@ -30,7 +30,8 @@ impl ThroughputMeter {
         self.bytes += bytes;
     }
 
-    /// Called when there is nothing to read; judges at the end of each window, and wakes the task for it.
+    /// Called when there is nothing to read. Checks the rate at the end of each window, and schedules a wakeup for
+    /// that.
     pub fn is_too_slow(&mut self, cx: &mut Context<'_>) -> bool {
         let since = *self.waiting_since.get_or_insert_with(Instant::now);
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.window)));

@@ -1,4 +1,4 @@
-//! Requests as they end, for those who look on: nothing is made while nobody does.
+//! Live request tracing. Completed requests are published to subscribers, and cost nothing while there are none.
 
 use std::sync::Arc;
 
@@ -7,33 +7,30 @@ use tokio::sync::broadcast;
 
 use crate::operation::Operation;
 
-/// Requests that one who looks on may be behind; older ones are skipped.
+/// The number of requests that a subscriber may lag behind. Older ones are skipped.
 const BACKLOG_MAX: usize = 4096;
 
 /// A request that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinishedRequest {
-    /// Its id, as the client got it in `x-amz-request-id`.
+    /// The request ID, as returned in `x-amz-request-id`.
     pub id: String,
-    /// The method.
     pub method: Method,
-    /// The path; neither the query (it may hold a signature) nor headers.
+    /// The path. The query (which may contain a signature) and the headers are not included.
     pub path: String,
-    /// What was asked for.
     pub operation: Operation,
-    /// What was answered.
     pub status: StatusCode,
-    /// Bytes of the response's body that went out.
+    /// The number of response body bytes that were sent.
     pub sent: u64,
-    /// Microseconds from the request's head to the response's.
+    /// Microseconds from the request headers to the response headers.
     pub first_byte_micros: u64,
-    /// Microseconds from the request's head to the end.
+    /// Microseconds from the request headers to the end of the response.
     pub micros: u64,
-    /// Whether the response went out to its end.
+    /// Whether the response was sent completely.
     pub whole: bool,
 }
 
-/// Where requests are told and heard.
+/// The channel on which completed requests are published.
 #[derive(Debug)]
 pub struct RequestTap(broadcast::Sender<Arc<FinishedRequest>>);
 
@@ -44,15 +41,15 @@ impl Default for RequestTap {
 }
 
 impl RequestTap {
-    /// Tells of a request, if somebody looks on.
+    /// Publishes a request if there is a subscriber.
     pub fn tell(&self, ended: impl FnOnce() -> FinishedRequest) {
         if self.0.receiver_count() > 0 {
-            // Nobody may be left by now.
+            // The last subscriber may have left in the meantime.
             let _ = self.0.send(Arc::new(ended()));
         }
     }
 
-    /// Looks on from now on.
+    /// Subscribes to requests that complete from now on.
     pub fn look_on(&self) -> broadcast::Receiver<Arc<FinishedRequest>> {
         self.0.subscribe()
     }

@@ -1,9 +1,10 @@
-//! The access check of S3 requests: who asks, and may they do all that the parsed request [requires](super::required)?
+//! The access check for S3 requests: identifies the caller and checks all the permissions that the parsed request
+//! [requires](super::required).
 //!
 //! ```text
-//!  signature ─▶ admit: who ─▶ s3s parses the input ─▶ Intent ─▶ authorize ─▶ Permit ─▶ handler or remote store ─▶ redact
+//!  signature ─▶ admit ─▶ s3s parses the input ─▶ Intent ─▶ authorize ─▶ Permit ─▶ handler or remote store ─▶ redact
 //! ```
-//! Only [`AccessChecker::authorize`] makes a [`AccessPermit`], and no operation runs without one.
+//! Only [`AccessChecker::authorize`] creates an [`AccessPermit`], and no operation runs without one.
 
 use std::sync::Arc;
 
@@ -45,7 +46,6 @@ pub struct AccessPermit {
 }
 
 impl AccessPermit {
-    /// What was authorized.
     pub fn intent(&self) -> &Intent {
         &self.intent
     }
@@ -75,13 +75,13 @@ const GUARDED_HEADERS: [(&str, &str); 4] = [
 ];
 
 impl AccessChecker {
-    /// `buckets`: whom to ask about buckets; without it there are none, and only the root key may do anything.
+    /// Without `buckets` no bucket can be looked up, and only the root key has access.
     pub fn new(keyring: Arc<Keyring>, buckets: Option<Arc<dyn BucketSource>>, region: String) -> Self {
         Self { keyring, buckets, authorizer: Arc::default(), region: region.into() }
     }
 
-    /// Identifies the caller of a request whose signature by `access_key` is valid. Refuses it early, before its document is
-    /// read, if the path alone decides.
+    /// Identifies the caller of a request whose signature by `access_key` is valid. Refuses it early, before its
+    /// document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
         let (operation, who) = (call.operation, self.identify(call, access_key).await?);
         let refused = operation.row().fate == OperationSupport::Refused;
@@ -89,7 +89,7 @@ impl AccessChecker {
             let intent = Intent { target: ObjectName::new(bucket, key), ..Intent::default() };
             Box::pin(self.check(call, &intent)).await?;
         }
-        // s3s would first ask for a body that is not there, or find fault with one that is.
+        // Otherwise s3s would first complain about a missing or malformed body.
         if refused {
             return Err(s3_error!(NotImplemented, "{} is not implemented", operation.name()));
         }
@@ -160,7 +160,8 @@ impl AccessChecker {
             || self.may_list(&context, place, RequirementReason::Implied).await?)
     }
 
-    /// Whose request it is. That of a form was found out when it was read: s3s gets it without its signature.
+    /// Identifies the caller. A form upload was identified when the form was read, because s3s gets it without its
+    /// signature.
     async fn identify<'a>(&self, call: &'a Call, access_key: Option<&str>) -> S3Result<&'a CallerIdentity> {
         let SignedHead { headers, uri, .. } = &call.head;
         let who = match access_key.filter(|_| call.operation != Operation::PostObject) {
@@ -222,10 +223,11 @@ impl AccessChecker {
         self.may(context, &list, &Params::default().with(ActionKey::Prefix, Some(place.key))).await
     }
 
-    /// Fails unless the caller may do all that `intent` requires. Returns the object on whose ACL or tags that depended.
+    /// Fails unless the caller may do all that `intent` requires. Returns the object on whose ACL or tags that
+    /// depended.
     async fn check(&self, call: &Call, intent: &Intent) -> S3Result<Option<DecisionSubject>> {
         let (context, target) = (self.context(call)?, ResourceRef::from(&intent.target));
-        // Creating a bucket is no question of the policy of a bucket with that name.
+        // The policy of an existing bucket with the same name does not apply to creating a bucket.
         let own = match call.operation {
             Operation::CreateBucket => None,
             _ => self.bucket(context.who, target.bucket).await?,
@@ -234,7 +236,7 @@ impl AccessChecker {
             refuse(call, &RequiredAction::new("", target), Decision::NotAllowed);
             return Err(denied("This access key is not authorized to perform this operation"));
         };
-        // The bytes of the response or of the copy come from here.
+        // The object that supplies the bytes of the response or the copy.
         let read = intent.source.as_ref().map_or(target, ResourceRef::from);
         let mut basis = None;
         for required in &all {
@@ -262,7 +264,8 @@ impl AccessChecker {
         Ok(basis)
     }
 
-    /// Checks a part, or the completion of an upload, [with the parameters of the upload](upload). `None` if it stays refused.
+    /// Checks a part, or the completion of an upload, [with the parameters of the upload](upload). `None` if it stays
+    /// refused.
     async fn check_as_created(&self, call: &Call, intent: &Intent) -> S3Result<Option<Option<DecisionSubject>>> {
         let bucket = self.bucket(self.context(call)?.who, &intent.target.bucket).await?;
         let (Some(buckets), Some(bucket), Some(id)) = (&self.buckets, bucket, &intent.upload) else { return Ok(None) };
@@ -284,7 +287,7 @@ impl AccessChecker {
         Ok(None)
     }
 
-    /// Decides which of all buckets ListBuckets shows to a caller.
+    /// Decides which buckets ListBuckets shows to a caller.
     fn shows(&self) -> Box<ListPermission> {
         let access = self.clone();
         Box::new(move |call, bucket| {
@@ -318,7 +321,7 @@ fn is_denial(error: &S3Error) -> bool {
     *error.code() == S3ErrorCode::AccessDenied
 }
 
-/// What the caller is told: what it may know of its own policies, nothing of the bucket's.
+/// The denial message. It may describe the caller's own policies, but reveals nothing about the bucket's.
 fn explain(who: &CallerIdentity, required: &RequiredAction<'_>, decision: &Decision) -> String {
     let why = match (decision, who) {
         (_, CallerIdentity::Anonymous) => return "Access Denied".to_owned(),
@@ -352,7 +355,7 @@ pub(crate) fn token(headers: &HeaderMap, uri: &Uri) -> Option<String> {
     in_header.or_else(|| parameter(uri, "X-Amz-Security-Token"))
 }
 
-/// Whether the signature was made for another service than S3.
+/// Whether the signature is scoped to a service other than S3.
 fn signed_for_another(headers: &HeaderMap, uri: &Uri) -> bool {
     let in_header = headers.get("authorization").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let Some(text) = in_header.or_else(|| parameter(uri, "X-Amz-Credential")) else { return false };

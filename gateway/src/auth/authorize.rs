@@ -1,4 +1,4 @@
-//! Whether somebody may do something: brings together who asks, what is required, and whose policies speak about it.
+//! Authorization decisions: combines the caller, the required permissions and the policies that apply.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -23,23 +23,20 @@ use crate::policy::keys::ActionKey;
 use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate, public};
 use crate::public_access::PublicAccess;
 
-/// What is known of a bucket's existence.
+/// The result of looking up a bucket.
 pub enum BucketLookup {
-    /// It is there.
     Found(Arc<Bucket>),
-    /// It is not.
     Missing,
-    /// That cannot be said now.
+    /// The lookup failed, so the bucket may or may not exist.
     Unknown,
 }
 
-/// Buckets, as far as access to them is concerned.
+/// Looks up the buckets, objects and uploads that authorization depends on.
 #[async_trait::async_trait]
 pub trait BucketSource: Send + Sync + 'static {
-    /// The bucket.
     async fn find(&self, name: &str) -> BucketLookup;
 
-    /// An object, or the version named; `None`: there is none.
+    /// The current object or the given version; `None` if it does not exist.
     async fn record(
         &self,
         bucket: &Bucket,
@@ -51,21 +48,19 @@ pub trait BucketSource: Send + Sync + 'static {
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable>;
 }
 
-/// An object as far as access to it is concerned.
+/// The attributes of an object that authorization depends on.
 #[derive(Clone, Debug, Default)]
 pub struct ObjectAccessRecord {
-    /// What tells it from the one that replaces it.
+    /// Distinguishes the object from one that replaces it.
     pub basis: ObjectFingerprint,
-    /// Who owns it.
     pub owner: String,
-    /// Its access control list; `None`: the owner's full control.
+    /// The object's ACL; `None` means that the owner has full control.
     pub acl: Option<Acl>,
-    /// Its tags.
     pub tags: Tags,
 }
 
 impl ObjectAccessRecord {
-    /// What a shard has answered; `None`: there is no such object.
+    /// Converts a shard's response; `None` if the object does not exist.
     pub fn of(answer: Result<Object, RouteError>) -> Result<Option<Self>, RecordUnavailable> {
         match answer {
             Ok(Object { summary, detail }) => Ok(Some(Self {
@@ -81,7 +76,7 @@ impl ObjectAccessRecord {
     }
 }
 
-/// It cannot be read now.
+/// The error for a record that cannot be read at the moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordUnavailable;
 
@@ -102,11 +97,11 @@ impl BucketSource for Router {
         key: &str,
         version: Option<&str>,
     ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable> {
-        // It may not be here, which says nothing of its tags.
+        // The object may exist only in the remote store, so its tags are unknown.
         if RemoteBucket::needed_by(bucket).is_some() {
             return Err(RecordUnavailable);
         }
-        // What can be no version and no key names nothing.
+        // An invalid version ID or key cannot name an object.
         let Ok(version) = version.map(str::parse).transpose() else { return Ok(None) };
         let Ok(key) = ObjectKey::try_from(key.to_owned()) else { return Ok(None) };
         let get = GetObject {
@@ -134,20 +129,20 @@ impl BucketSource for Router {
 /// A bucket's policy, compiled.
 struct CompiledBucketPolicy {
     revision: u64,
-    /// `Err`: there is one that cannot be read. Nobody but the root key is let in.
+    /// `Err` if the stored policy cannot be parsed; then only the root key has access.
     policy: Result<Option<Arc<Policy>>, ()>,
     restricted: bool,
-    /// The bucket's access control list, where lists count, and whether groups do.
+    /// The bucket's ACL if ACLs are enabled, and whether grants to groups apply.
     list: Option<(Acl, bool)>,
 }
 
-/// Decides, with a memory of compiled bucket policies.
+/// Makes authorization decisions, and caches compiled bucket policies.
 #[derive(Default)]
 pub struct Authorizer {
     compiled: Mutex<HashMap<BucketId, Arc<CompiledBucketPolicy>>>,
 }
 
-/// Buckets whose compiled policies are remembered.
+/// The maximum number of buckets whose compiled policies are cached.
 const CACHE_CAPACITY: usize = 4096;
 
 impl Authorizer {
@@ -178,8 +173,8 @@ impl Authorizer {
         compiled
     }
 
-    /// Decides whether `who` may do one thing; where that depended on an object's access control list or its tags, says of
-    /// which object.
+    /// Decides whether `who` may perform one action. If that depended on an object's ACL or tags, also returns which
+    /// object.
     pub async fn decide(
         &self,
         buckets: Option<&dyn BucketSource>,
@@ -207,7 +202,7 @@ impl Authorizer {
         let of = |record: &Option<ObjectAccessRecord>| {
             Some(DecisionSubject(record.as_ref().map(|record| record.basis.clone())))
         };
-        // Who is refused for an object's tags may not learn whether there is one.
+        // A caller who is denied because of an object's tags must not learn whether the object exists.
         let by_tags = |decision: &Decision| seen.as_ref().filter(|_| decision.is_allowed()).and_then(of);
         let old_tags = seen.as_ref().and_then(|record| record.as_ref()).map(|record| &record.tags);
         let facts = RequestFacts { context, required, params, old_tags, bucket };
@@ -245,7 +240,7 @@ impl Authorizer {
             let basis = by_tags(&decision);
             return Ok((decision, basis));
         }
-        // What policies say needs no look at the object.
+        // If the policies decide on their own, the object need not be read.
         let by_policies = weigh(AclVerdict::default());
         if by_policies != Decision::NotAllowed {
             let basis = by_tags(&by_policies);

@@ -1,5 +1,5 @@
-//! The identities as a gateway uses them: secrets opened, policies compiled, groups resolved. An immutable value, made anew
-//! from every new copy of root's.
+//! The identities in the form that a gateway uses: secrets decrypted, policies compiled and groups resolved. The value
+//! is immutable, and is rebuilt whenever the root group has a new version.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,41 +14,37 @@ use super::records;
 use crate::call::{CallerIdentity, Federation, Policies, Provenance};
 use crate::policy::Policy;
 
-/// What keys are [sealed](holdfast_wire::seal) for.
+/// The purpose for which secret keys are [encrypted](holdfast_wire::seal).
 pub const KEYS: &str = "access keys";
 
-/// A SHA-256.
+/// A SHA-256 hash.
 pub type Fingerprint = [u8; 32];
 
-/// A key that works as long as it is neither disabled nor expired.
+/// An access key, which is valid unless it is disabled or expired.
 pub struct DirectoryKey {
-    /// Its secret half.
     pub secret: SigningSecret,
-    /// Whether it and its user are enabled.
+    /// Whether both the key and its user are enabled.
     pub enabled: bool,
-    /// When it stops working, Unix milliseconds.
+    /// The expiry time in Unix milliseconds.
     pub expires_ms: Option<u64>,
-    /// The hash of its secret as root keeps it: another one as soon as that is sealed anew.
+    /// The hash of the encrypted secret as the root group stores it. It changes when the secret is re-encrypted.
     pub mark: Fingerprint,
-    /// The caller of requests that it signs.
+    /// The caller of requests that are signed with this key.
     pub who: CallerIdentity,
 }
 
-/// A user.
 pub struct DirectoryUser {
-    /// Whether its keys and sessions work.
+    /// Whether the user's keys and sessions are valid.
     pub enabled: bool,
     /// See [`records::removed_at`].
     removed_at: Option<u64>,
 }
 
-/// A role.
 pub struct DirectoryRole {
-    /// Who may take it on.
+    /// The trust policy, which says who may assume the role.
     pub trust: Policy,
-    /// Its policies.
     pub policies: Policies,
-    /// The longest session, seconds.
+    /// The maximum session duration in seconds.
     pub session_max_s: u32,
     /// See [`records::owner_id`].
     pub id: Arc<str>,
@@ -56,14 +52,14 @@ pub struct DirectoryRole {
     removed_at: Option<u64>,
 }
 
-/// Everybody whom the cluster knows.
+/// All users, roles and access keys of the cluster.
 #[derive(Default)]
 pub struct IdentityDirectory {
-    /// Root's version of it.
+    /// The version of the identities in the root group.
     pub version: u64,
     /// The cluster whose identities these are.
     pub cluster: Option<ClusterId>,
-    /// Keys by their public halves.
+    /// Keys by access key ID.
     pub keys: HashMap<String, DirectoryKey>,
     /// Users by name.
     pub users: HashMap<String, DirectoryUser>,
@@ -78,13 +74,13 @@ pub struct PolicyCompiler<'a> {
 }
 
 impl<'a> PolicyCompiler<'a> {
-    /// For the users, keys and roles of `identities`.
+    /// Creates a compiler for the users, keys and roles of `identities`.
     pub fn new(identities: &'a Identities) -> Self {
         Self { identities, compiled: HashMap::new() }
     }
 
-    /// The caller behind an access key, whether or not the key is enabled. `None` if the key does not exist or one of its
-    /// policies cannot be read: without that policy, which may deny, the key is not let in at all.
+    /// The caller behind an access key, whether or not the key is enabled. `None` if the key does not exist or one of
+    /// its policies cannot be parsed: that policy may contain a denial, so the key gets no access at all.
     pub fn user(&mut self, access_key: &str) -> Option<CallerIdentity> {
         let identities = self.identities;
         let name = &identities.keys.get(access_key)?.user;
@@ -139,12 +135,12 @@ fn read(name: &str, text: &str) -> Option<Arc<Policy>> {
 }
 
 impl IdentityDirectory {
-    /// Compiles `identities`. What cannot be used (a secret of another cluster's, a policy of a newer version) is left
-    /// out and logged: its owner is then not let in, and nobody is let in for it.
+    /// Compiles `identities`. Anything unusable (a secret of another cluster, a policy of a newer release) is logged
+    /// and skipped. Its owner then has no access, and nobody gains access in its place.
     pub fn new(identities: &Identities, seal: &Seal, root: &RootKey) -> Self {
         let mut users = HashMap::with_capacity(identities.users.len());
         for (name, user) in &identities.users {
-            // Whoever had the name of the root key would own what root owns.
+            // A user with the name of the root key would own everything that root owns.
             if root.is(name) {
                 tracing::error!(
                     user = name,
@@ -182,8 +178,8 @@ impl IdentityDirectory {
         Provenance { issued_ms, version: self.version, cluster: self.cluster, federation, ..Provenance::default() }
     }
 
-    /// The role of a session, unless the session has ended: that role, a role through which it was assumed or the user who
-    /// began the chain was removed since, even if the name is in use again, or that user is disabled.
+    /// The role of a session, unless the session has ended: that role, a role through which it was assumed or the user
+    /// who began the chain was removed since, even if the name is in use again, or that user is disabled.
     pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<&DirectoryRole> {
         let is_same = |removed_at: Option<u64>| removed_at.is_none_or(|version| version < provenance.version);
         let lasting = |name: &str| self.roles.get(name).filter(|role| is_same(role.removed_at));

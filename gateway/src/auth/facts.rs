@@ -1,4 +1,5 @@
-//! The values of condition keys. S3, STS, the console and `explain` all take them from here, and only when a policy asks.
+//! The values of condition keys. S3, STS, the console and `explain` all get them from this module, and only when a
+//! policy refers to them.
 
 use std::borrow::Cow;
 
@@ -121,7 +122,7 @@ impl<'a> CallerContext<'a> {
     }
 }
 
-/// Where the signature of a request is. The guard has refused requests with more than one.
+/// The location of a request's signature. The guard has rejected requests with more than one.
 #[derive(Clone, Copy)]
 enum SignatureLocation<'a> {
     Header(Option<&'a Call>),
@@ -246,7 +247,7 @@ impl ConditionFacts for RequestFacts<'_> {
             ConditionKey::Action(key, _) if self.params.checked_at_creation && upload::is_set_at_creation(key) => {
                 Some(!denies)
             }
-            // A migrated version also has the id that its source gave it, and the denial may name the other one.
+            // A migrated version also has the ID that its source gave it, and a denial may name either ID.
             ConditionKey::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
             _ => self.context.presume(condition, denies),
         }

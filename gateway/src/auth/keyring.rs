@@ -1,8 +1,9 @@
-//! Whose key is it? The gateway's copy of root's identities, refreshed all the time.
+//! Looks up access keys in the gateway's cached copy of the identities, which is refreshed continuously.
 //!
-//! A copy is confirmed at root every half second, and once more (at most ten times a second) when a key is not in it. What
-//! is revoked stops working within a second while root answers; a copy that could not be confirmed for [`STALE_AFTER`]
-//! lets only the root key in, and answers everybody else 503. So that is the longest that a revoked key can work.
+//! The copy is checked against the root group every half second, and also (at most ten times a second) when a key is
+//! not found in it. A revoked key stops working within a second while the root group is reachable. If the copy could
+//! not be refreshed for [`STALE_AFTER`], only the root key has access and everybody else gets a 503. That is therefore
+//! the longest time for which a revoked key can work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,22 +28,22 @@ use super::session::{SessionClaims, SessionIssuer};
 use crate::call::CallerIdentity;
 use crate::error::slow_down;
 
-/// Between two confirmations of the copy.
+/// The interval at which the copy is refreshed.
 pub const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
-/// A copy that is older than this lets only the root key in.
+/// If the copy is older than this, only the root key has access.
 pub const STALE_AFTER: Duration = Duration::from_secs(15);
-/// Between two questions about keys that are not in the copy.
+/// The minimum interval between refreshes that are triggered by unknown keys.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// How long such a question may hold up a request.
+/// The longest time for which such a refresh may delay a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where identities come from.
+/// The source of identities.
 #[async_trait::async_trait]
 pub trait IdentitySource: Send + Sync + 'static {
     /// The identities, if there are newer ones than `known`.
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError>;
 
-    /// The cluster that they belong to.
+    /// The cluster that the identities belong to.
     fn cluster(&self) -> Option<ClusterId> {
         None
     }
@@ -64,7 +65,7 @@ impl IdentitySource for Router {
     }
 }
 
-/// Everybody's keys.
+/// The access keys of all identities.
 pub struct Keyring {
     root: RootKey,
     seal: Seal,
@@ -83,12 +84,12 @@ impl std::fmt::Debug for Keyring {
     }
 }
 
-/// Why a key is not let in.
+/// The reason why a key is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyLookupError {
-    /// Unknown, disabled or expired: all the same to whoever tries.
+    /// Unknown, disabled or expired. The caller cannot tell which.
     Invalid,
-    /// The copy is too old to say.
+    /// The cached identities are too old to decide.
     Stale,
 }
 
@@ -105,7 +106,8 @@ impl From<KeyLookupError> for S3Error {
 }
 
 impl Keyring {
-    /// The root key, and whoever `source` knows; secrets are opened with the cluster's.
+    /// Creates a keyring with the root key and the identities from `source`, whose secrets are decrypted with the
+    /// cluster secret.
     pub fn new(
         root: RootKey,
         secret: &ClusterSecret,
@@ -132,12 +134,12 @@ impl Keyring {
         }
     }
 
-    /// Asks root once whether there is anything newer.
+    /// Queries the root group once for newer identities.
     pub async fn refresh(&self) {
         self.confirm(Instant::now()).await;
     }
 
-    /// Asks root whether there is anything newer, unless somebody has since `moment`.
+    /// Queries the root group for newer identities, unless that has been done since `moment`.
     async fn confirm(&self, moment: Instant) {
         let Some(source) = &self.source else { return };
         let _one_at_a_time = self.refreshing.lock().await;
@@ -165,17 +167,16 @@ impl Keyring {
         }
     }
 
-    /// The copy as it is.
+    /// The current copy, however old it is.
     pub fn directory(&self) -> Arc<IdentityDirectory> {
         self.directory.load_full()
     }
 
-    /// The root key.
     pub fn root(&self) -> &RootKey {
         &self.root
     }
 
-    /// The keys of sessions.
+    /// Issues and verifies session keys.
     pub fn sessions(&self) -> &SessionIssuer {
         &self.sessions
     }
@@ -189,10 +190,10 @@ impl Keyring {
         self.confirmed.lock().map(|confirmed| confirmed.elapsed())
     }
 
-    /// The copy, if it is fresh enough, with `access_key` in it, if root knows it.
+    /// The copy, if it is fresh enough. It contains `access_key` if the root group knows that key.
     async fn copy_for(&self, access_key: &str) -> Result<Arc<IdentityDirectory>, KeyLookupError> {
-        // What does not work is asked about whether it is known or not: the time tells strangers nothing of which it is, and a
-        // key that was enabled a moment ago works, too.
+        // Any invalid key triggers a refresh, whether it is known or not. The timing then does not reveal which keys
+        // exist, and a key that was just enabled works too.
         let works = |directory: &IdentityDirectory| {
             directory.keys.get(access_key).is_some_and(|key| self.works(key.enabled, key.expires_ms))
         };
@@ -201,11 +202,12 @@ impl Keyring {
         let missing = !works(&directory) && !self.sessions.is_one(access_key);
         if missing || age.is_none_or(|age| age > STALE_AFTER) {
             let asking = async {
-                // A key that was made a moment ago is waited for; strangers' keys cost root no more questions than this.
+                // Wait, so that a key that was just created works, while unknown keys cannot raise the load on the root
+                // group.
                 sleep(RETRY_DELAY.saturating_sub(age.unwrap_or(RETRY_DELAY))).await;
                 self.confirm(arrived).await;
             };
-            // Elapsed or refreshed: what is there then is looked at.
+            // Whether the refresh finishes or times out, the current copy is used.
             let _ = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
             directory = self.directory();
         }
@@ -216,7 +218,7 @@ impl Keyring {
         }
     }
 
-    /// Who a verified access key is. `token`: the session token that came with it.
+    /// Identifies the owner of a verified access key. `token` is the session token that was sent with it.
     pub async fn identify(&self, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
         if self.root.is(access_key) {
             no_token(token)?;
@@ -226,7 +228,7 @@ impl Keyring {
         if self.sessions.is_one(access_key) {
             let identified = self.sessions.identify(access_key, token, &directory, self.now_ms());
             let is_newer = |claims: SessionClaims| claims.provenance.version > directory.version;
-            // The session may be of a role or user that another gateway has learned of first.
+            // The session may belong to a role or user that another gateway learned about first.
             if identified.is_err()
                 && token.and_then(|token| self.sessions.claims(access_key, token)).is_some_and(is_newer)
             {
@@ -240,22 +242,22 @@ impl Keyring {
         Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
     }
 
-    /// Whether `secret` is that of a key that works. An unknown key and a wrong secret look alike.
+    /// Whether `secret` belongs to a valid key. An unknown key and a wrong secret are indistinguishable.
     pub async fn knows(self: &Arc<Self>, access_key: &str, secret: &str) -> S3Result<bool> {
         match SecretProvider(self.clone()).get_secret_key(access_key).await {
-            // Hashes are compared: that takes no time that depends on where the two differ.
+            // Compare hashes, so that the time taken does not depend on where the secrets differ.
             Ok(known) => Ok(Sha256::digest(known.expose()) == Sha256::digest(secret)),
             Err(error) if *error.code() == S3ErrorCode::InvalidAccessKeyId => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// What changes when a user's key is sealed anew; the root key and sessions have no such thing.
+    /// A value that changes when a user's key is re-encrypted. `None` for the root key and for sessions.
     pub fn mark(&self, access_key: &str) -> Option<Fingerprint> {
         self.directory.load().keys.get(access_key).map(|key| key.mark)
     }
 
-    /// When a user's key stops working, Unix milliseconds.
+    /// The expiry time of a user's key in Unix milliseconds.
     pub fn expires_ms(&self, access_key: &str) -> Option<u64> {
         self.directory.load().keys.get(access_key)?.expires_ms
     }
@@ -272,7 +274,7 @@ fn no_token(token: Option<&str>) -> S3Result<()> {
     }
 }
 
-/// Hands a key's secret to the signature check.
+/// Provides a key's secret to the signature check.
 #[derive(Clone, Debug)]
 pub struct SecretProvider(pub Arc<Keyring>);
 

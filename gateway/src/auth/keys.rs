@@ -9,17 +9,17 @@ use s3s::auth::SecretKey;
 pub struct SigningSecret(SecretKey);
 
 impl SigningSecret {
-    /// Takes a secret.
+    /// Wraps a secret.
     pub fn new(text: impl Into<Box<str>>) -> Self {
         Self(SecretKey::from(text.into()))
     }
 
-    /// The secret as the signature check takes it.
+    /// The secret in the form that the signature check takes.
     pub fn key(&self) -> SecretKey {
         self.0.clone()
     }
 
-    /// The secret itself, for whoever must compute with it or store it.
+    /// The plaintext secret, for code that must compute with it or store it.
     pub fn expose(&self) -> &str {
         self.0.expose()
     }
@@ -31,10 +31,10 @@ impl fmt::Debug for SigningSecret {
     }
 }
 
-/// Why a key is refused at start-up.
+/// The reason why the root key is rejected at startup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// The access key cannot stand in a credential scope.
+    /// The access key is not valid in a credential scope.
     #[error("the root access key must be 3 to 128 characters long and contain no space, comma, equals sign or slash")]
     AccessKey,
     /// The secret is too short to resist guessing.
@@ -42,7 +42,7 @@ pub enum KeyError {
     SecretKey,
 }
 
-/// The key that may do everything.
+/// The root key, which has every permission.
 #[derive(Clone, Debug)]
 pub struct RootKey {
     access_key: String,
@@ -50,7 +50,7 @@ pub struct RootKey {
 }
 
 impl RootKey {
-    /// Checks and takes a key pair.
+    /// Validates a key pair.
     pub fn new(access_key: impl Into<String>, secret_key: SigningSecret) -> Result<Self, KeyError> {
         let access_key = access_key.into();
         let legal = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b',' | b'=' | b'/' | b';');
@@ -63,17 +63,17 @@ impl RootKey {
         Ok(Self { access_key, secret_key })
     }
 
-    /// The public half.
+    /// The access key ID.
     pub fn access_key(&self) -> &str {
         &self.access_key
     }
 
-    /// The secret half.
+    /// The secret access key.
     pub fn secret_key(&self) -> &SigningSecret {
         &self.secret_key
     }
 
-    /// Whether `access_key` is this one, in a time that depends on its length alone.
+    /// Whether `access_key` is the root key. The time taken depends only on its length.
     pub fn is(&self, access_key: &str) -> bool {
         same(self.access_key.as_bytes(), access_key.as_bytes())
     }

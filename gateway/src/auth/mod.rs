@@ -1,7 +1,7 @@
-//! Who asks, and what they may do.
+//! Authentication and authorization.
 //!
-//! [`keyring`] knows whose a key is, [`required`] what a request requires, [`access`] brings both to the
-//! [policies](crate::policy).
+//! [`keyring`] identifies the owner of a key, [`required`] lists the permissions that a request needs, and [`access`]
+//! evaluates both against the [policies](crate::policy).
 
 pub mod access;
 pub mod authorize;

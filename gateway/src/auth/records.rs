@@ -1,13 +1,14 @@
-//! Facts about identities for which format 2 has no field: the policy of an access key, the removal of a user or role, and
-//! the findings of `holdfast policy check` that an operator has accepted.
+//! Facts about identities for which format 2 has no field: the policy of an access key, the removal of a user or role,
+//! and the findings of `holdfast policy check` that an operator has accepted.
 //!
 //! ```text
 //! holdfast,key,ACCESS-KEY     the key's policy
 //! holdfast,removed,NAME       Id: the version of the identities at the last removal of the user NAME, or of role/NAME
 //! holdfast,accepted           Id: fingerprints of findings, separated by spaces
 //! ```
-//! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically with the
-//! identities, and need no new data format: older releases replicate them as policies that are attached to nobody.
+//! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically
+//! with the identities, and need no new data format: older releases replicate them as policies that are attached to
+//! nobody.
 
 use holdfast_wire::identity::{Identities, IdentityChange};
 use serde_json::{Value, json};
@@ -31,15 +32,15 @@ pub fn key_of(name: &str) -> Option<&str> {
     name.strip_prefix(KEY)
 }
 
-/// The change that sets or removes the policy of an access key, unless there is nothing to change. The secret must be sealed
-/// for the matching [context](seal_context) in the same step.
+/// The change that sets or removes the policy of an access key, unless there is nothing to change. The secret must be
+/// sealed for the matching [context](seal_context) in the same step.
 pub fn set_key_policy(identities: &Identities, access_key: &str, policy: Option<&str>) -> Option<IdentityChange> {
     let change = || IdentityChange::Policy(format!("{KEY}{access_key}"), policy.map(str::to_owned));
     (key_policy(identities, access_key) != policy).then(change)
 }
 
-/// What the secret of an access key is sealed for. A key with a policy has a context of its own, so it cannot be opened, and
-/// does not work, in an older release that would ignore the policy, or if the policy is lost.
+/// The context with which the secret of an access key is encrypted. A key with a policy has its own context, so it
+/// cannot be decrypted, and does not work, in an older release that would ignore the policy, or if the policy is lost.
 pub fn seal_context(access_key: &str, has_policy: bool) -> Vec<u8> {
     if has_policy { format!("{KEY}{access_key}") } else { access_key.to_owned() }.into_bytes()
 }
@@ -54,7 +55,7 @@ pub fn mark_removed(identities: &Identities, name: &str) -> IdentityChange {
     note(format!("{REMOVED}{name}"), &identities.version.to_string())
 }
 
-/// The last version of the identities that had the previous holder of `name`.
+/// The last version of the identities that contained the previous holder of `name`.
 pub fn removed_at(identities: &Identities, name: &str) -> Option<u64> {
     read_note(identities, &format!("{REMOVED}{name}"))?.parse().ok()
 }
@@ -65,8 +66,8 @@ pub fn any_removed_since(identities: &Identities, version: u64) -> bool {
     names.any(|name| removed_at(identities, name).is_some_and(|removed| removed >= version))
 }
 
-/// The canonical id under which a user or `role/ROLE` owns buckets and objects and appears in ACLs. It is the name, followed
-/// by `;` and a number if the name was used before.
+/// The canonical id under which a user or `role/ROLE` owns buckets and objects and appears in ACLs. It is the name,
+/// followed by `;` and a number if the name was used before.
 pub fn owner_id(identities: &Identities, name: &str) -> String {
     removed_at(identities, name).map_or_else(|| name.to_owned(), |version| format!("{name};{version}"))
 }

@@ -1,4 +1,4 @@
-//! What a request has to be allowed: the rights of its [operation](crate::operation), on what it names.
+//! The permissions that a request needs: those of its [operation](crate::operation), on the resources that it names.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -11,16 +11,15 @@ use crate::policy::keys::ActionKey;
 /// An object or a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResourceRef<'a> {
-    /// The bucket.
     pub bucket: &'a str,
-    /// The object's key; empty: the bucket itself.
+    /// The object key; empty for the bucket itself.
     pub key: &'a str,
-    /// The version, where one is named.
+    /// The version ID, if the request names one.
     pub version: Option<&'a str>,
 }
 
 impl ResourceRef<'_> {
-    /// Its ARN; that of no bucket is what `*` and `arn:aws:s3:::*` match.
+    /// The resource's ARN. Without a bucket it is one that `*` and `arn:aws:s3:::*` match.
     pub fn arn(&self) -> String {
         match self.key {
             "" => format!("arn:aws:s3:::{}", self.bucket),
@@ -40,7 +39,6 @@ impl<'a> From<&'a ObjectName> for ResourceRef<'a> {
 pub struct RequiredAction<'a> {
     /// The action, such as `s3:GetObject`.
     pub action: &'a str,
-    /// The resource.
     pub place: ResourceRef<'a>,
     /// Why the request needs it.
     pub reason: RequirementReason,
@@ -51,10 +49,11 @@ pub struct RequiredAction<'a> {
 pub enum RequirementReason {
     /// The request performs the action.
     Direct,
-    /// Another action implies it: tagging by an upload, reading by a conditional write, or the tag count or 404 of a read.
-    /// `holdfast:ImpliedAction` is true, which lets a policy waive the requirement as MinIO does.
+    /// Another action implies it: tagging by an upload, reading by a conditional write, or the tag count or 404 of a
+    /// read. `holdfast:ImpliedAction` is true, which lets a policy waive the requirement as MinIO does.
     Implied,
-    /// An object that is being written gets an ACL. Its future owner may set that, so the right to write counts as ownership.
+    /// An object that is being written gets an ACL. Its future owner may set that, so the right to write counts as
+    /// ownership.
     NewAcl,
 }
 
@@ -65,7 +64,7 @@ impl<'a> RequiredAction<'a> {
     }
 }
 
-/// All that has to be allowed for `operation` in the target's `bucket`; `None` if only the root key may perform it.
+/// All the permissions that `operation` needs in the target's `bucket`; `None` if only the root key may perform it.
 pub fn required<'a>(
     operation: Operation,
     intent: &'a Intent,

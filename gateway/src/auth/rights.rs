@@ -1,4 +1,4 @@
-//! What somebody may do, for whoever wants to know it before a request is made.
+//! Permission queries for callers that need to know what is allowed before they make a request.
 
 use std::sync::Arc;
 
@@ -13,23 +13,20 @@ use crate::call::{CallerIdentity, ClientOrigin, Params, named};
 use crate::policy::keys::ActionKey;
 use crate::policy::{AccessQuery, Decision, PolicySet, evaluate};
 
-/// Reading about the cluster: nodes, users, policies.
+/// The permission to read the cluster's state: nodes, users and policies.
 pub const ADMIN_READ: &str = "admin:Read";
-/// Changing what [`ADMIN_READ`] shows, and so getting any other right.
+/// The permission to change what [`ADMIN_READ`] shows, and therefore to obtain any other permission.
 pub const ADMIN_WRITE: &str = "admin:Write";
 
-/// Somebody who asks, and how.
+/// A caller and the context of its request.
 #[derive(Clone, Copy)]
 pub struct Requester<'a> {
-    /// Who.
     pub who: &'a CallerIdentity,
-    /// From where.
     pub origin: ClientOrigin,
-    /// What else the request says.
     pub headers: &'a HeaderMap,
 }
 
-/// Answers by the same policies as a request of S3 meets.
+/// Answers permission queries with the same policies that apply to S3 requests.
 pub struct Rights {
     keyring: Arc<Keyring>,
     buckets: Arc<dyn BucketSource>,
@@ -38,13 +35,13 @@ pub struct Rights {
 }
 
 impl Rights {
-    /// Of whom `keyring` knows, in `buckets`.
+    /// Creates the checker for the identities in `keyring` and the given `buckets`.
     pub fn new(keyring: Arc<Keyring>, buckets: Arc<dyn BucketSource>, region: String) -> Self {
         Self { keyring, buckets, authorizer: Authorizer::default(), region }
     }
 
-    /// Whether somebody may do `action` there; `prefix`: which keys are to be listed. In a bucket that is not there nobody may do
-    /// anything.
+    /// Whether the caller may perform `action` on the resource. `prefix` is the prefix of a listing. Nothing is allowed
+    /// in a bucket that does not exist.
     pub async fn may(
         &self,
         asker: Requester<'_>,
@@ -66,12 +63,12 @@ impl Rights {
         Ok(deciding.await?.0.is_allowed())
     }
 
-    /// Whether somebody may list the bucket, or a prefix in it.
+    /// Whether the caller may list the bucket, or a prefix in it.
     pub async fn may_list_something(&self, asker: Requester<'_>, bucket: &Bucket) -> bool {
         asker.who.is_root() || self.authorizer.may_list_something(&self.context(asker), bucket).await
     }
 
-    /// Whether somebody may do `action`, one of the two about the cluster itself.
+    /// Whether the caller may perform `action`, which is one of the two admin actions.
     pub fn may_administer(&self, asker: Requester<'_>, action: &'static str) -> bool {
         asker.who.is_root() || decide_without_bucket(&self.context(asker), action, "*").is_allowed()
     }

@@ -1,12 +1,13 @@
-//! Keys of sessions: nothing is stored. The secret half is derived from the public half, and everything else (whose session
-//! it is, what it is limited to, until when) travels sealed in the session token, which only this cluster can make.
+//! Stateless session credentials. The secret key is derived from the access key ID. Everything else (the role, the
+//! session policy, the expiry) is encrypted in the session token, which only this cluster can create.
 //!
 //! ```text
 //! access key   "ASIA", 13 characters of base 32 (65 random bits), and 3 that tell under which secret it was made
 //! secret       base64 of HMAC-SHA256 under a derived key over the access key, 40 characters
 //! token        base64url of the sealed claims and provenance (postcard), with the access key as context
 //! ```
-//! Roles are looked up at each use: when one is changed, its sessions change at once, and when it is removed, they end for good.
+//! Roles are looked up on every use: changing a role affects its sessions immediately, and removing it ends them
+//! permanently.
 
 use std::sync::Arc;
 
@@ -27,19 +28,18 @@ use crate::call::{CallerIdentity, Provenance};
 use crate::error::custom;
 use crate::policy::Policy;
 
-/// What the public halves of session keys begin with.
+/// The prefix of the access key IDs of sessions.
 pub const PREFIX: &str = crate::guard::credentials::SESSION_PREFIX;
 
-/// What a token says.
+/// The contents of a session token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionClaims {
-    /// The role.
     pub role: String,
-    /// What the session calls itself.
+    /// The session name.
     pub session: String,
-    /// What it is limited to: IAM's JSON.
+    /// The session policy as IAM JSON.
     pub policy: Option<String>,
-    /// Until when, Unix milliseconds.
+    /// The expiry time in Unix milliseconds.
     pub expires_ms: u64,
     /// Follows the claims in the token, where older releases do not look.
     #[serde(skip)]
@@ -49,25 +49,23 @@ pub struct SessionClaims {
 /// The longest session that a role can allow.
 pub const SESSION_MAX_MS: u64 = 12 * 3_600_000;
 
-/// Whether `access_key` has the form of a session's key. No other key may.
+/// Whether `access_key` has the format of a session key. No other key may have that format.
 pub fn is_session_key(access_key: &str) -> bool {
     access_key.len() == 20 && access_key.starts_with(PREFIX)
 }
 
-/// A session's key.
+/// Temporary credentials for a session.
 pub struct SessionKey {
-    /// Public half.
     pub access_key: String,
-    /// Secret half.
     pub secret: SigningSecret,
-    /// Token.
     pub token: String,
 }
 
-/// Makes and reads session keys.
+/// Issues and verifies session keys.
 pub struct SessionIssuer {
     seal: Seal,
-    /// Keys that secret halves are derived under: of the cluster's secret and, while that is changed, of the other one.
+    /// The keys from which secret keys are derived: one for the cluster secret and, during a rotation, one for the
+    /// other secret.
     secrets: Vec<[u8; 32]>,
 }
 
@@ -84,36 +82,36 @@ fn hmac(key: &[u8], text: &str) -> [u8; 32] {
     mac.finalize().into_bytes().into()
 }
 
-/// The end of an access key that begins with `start`, if it is made under `key`.
+/// The suffix of an access key that begins with `start` and is issued under `key`.
 fn mark(key: &[u8], start: &str) -> String {
     letters(&hmac(key, start)[..3])
 }
 
 impl SessionIssuer {
-    /// Under the cluster's secret.
+    /// Derives the keys from the cluster secret.
     pub fn new(secret: &ClusterSecret) -> Self {
         Self { seal: Seal::new(secret, "session tokens"), secrets: secret.derive("session secrets").collect() }
     }
 
-    /// Whether `access_key` is a session's.
+    /// Whether `access_key` belongs to a session.
     pub fn is_one(&self, access_key: &str) -> bool {
         is_session_key(access_key)
     }
 
-    /// The secret half of a session's key.
+    /// Derives the secret key of a session.
     pub fn secret(&self, access_key: &str) -> SigningSecret {
         let made_under = |key: &&[u8; 32]| {
             let at = PREFIX.len() + RANDOM;
             access_key.split_at_checked(at).is_some_and(|(start, end)| end == mark(*key, start))
         };
-        // Keys of before there were marks are the first one's.
+        // Keys that were issued before suffixes were introduced use the first secret.
         let key = self.secrets.iter().find(made_under).unwrap_or(&self.secrets[0]);
         let mut text = STANDARD.encode(hmac(key, access_key));
         text.truncate(40);
         SigningSecret::new(text)
     }
 
-    /// A new key for what `claims` say.
+    /// Issues new credentials for `claims`.
     pub fn issue(&self, random: &dyn Random, claims: &SessionClaims) -> SessionKey {
         let mut bytes = [0; RANDOM];
         random.fill(&mut bytes);
@@ -124,20 +122,20 @@ impl SessionIssuer {
         SessionKey { secret: self.secret(&access_key), access_key, token }
     }
 
-    /// What the token says that came with a key.
+    /// Decrypts the token that was sent with `access_key`.
     pub fn claims(&self, access_key: &str, token: &str) -> Option<SessionClaims> {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         let plain = self.seal.open(access_key.as_bytes(), &sealed).ok()?;
         let (claims, rest): (SessionClaims, _) = postcard::take_from_bytes(&plain).ok()?;
         let provenance = match rest {
-            // An older release issued it. The earliest possible time lets no revocation miss it.
+            // An older release issued the token. Assume the earliest possible time, so that no revocation misses it.
             [] => Provenance { issued_ms: claims.expires_ms.saturating_sub(SESSION_MAX_MS), ..Provenance::default() },
             _ => postcard::from_bytes(rest).ok()?,
         };
         Some(SessionClaims { provenance, ..claims })
     }
 
-    /// Whose session a verified key is.
+    /// Identifies the session that a verified key belongs to.
     pub fn identify(
         &self,
         access_key: &str,

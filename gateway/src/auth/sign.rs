@@ -1,5 +1,4 @@
-//! Signs with the keys that the gateway knows: requests that begin inside the process, and links to give away (AWS Signature
-//! Version 4).
+//! Signs in-process requests and presigned URLs with the keys that the gateway knows (AWS Signature Version 4).
 
 use std::sync::Arc;
 
@@ -15,12 +14,12 @@ use time::macros::format_description;
 use super::keyring::{Keyring, SecretProvider};
 use crate::guard::query;
 
-/// What stands in a URL as it is.
+/// The percent-encoding set, which leaves only unreserved characters unencoded.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const PLAIN_PATH: &AsciiSet = &PLAIN.remove(b'/');
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
-/// `/bucket/key` as it stands in a URL; no key: the bucket itself.
+/// The URL-encoded path `/bucket/key`, or that of the bucket if there is no key.
 pub fn path(bucket: &str, key: &str) -> String {
     match key {
         "" => format!("/{}", utf8_percent_encode(bucket, PLAIN)),
@@ -28,7 +27,7 @@ pub fn path(bucket: &str, key: &str) -> String {
     }
 }
 
-/// Parameters as they stand in a URL.
+/// URL-encodes query parameters.
 pub fn parameters<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let pairs = pairs.into_iter();
     let pairs = pairs
@@ -36,23 +35,21 @@ pub fn parameters<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> St
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// Signs with anybody's key.
+/// Signs with any key in the keyring.
 pub struct KeyringSigner {
     keyring: Arc<Keyring>,
     region: String,
 }
 
-/// A key by its public half, with the token that belongs to it where it is a session's.
+/// An access key ID, with its session token if it belongs to a session.
 #[derive(Clone, Copy, Debug)]
 pub struct SigningIdentity<'a> {
-    /// The public half.
     pub access_key: &'a str,
-    /// The session's token.
     pub token: Option<&'a str>,
 }
 
 impl KeyringSigner {
-    /// With the keys of `keyring`, for `region`.
+    /// Creates a signer for `region` that uses the keys of `keyring`.
     pub fn new(keyring: Arc<Keyring>, region: String) -> Self {
         Self { keyring, region }
     }
@@ -76,7 +73,7 @@ impl KeyringSigner {
         format!("{}/{}/s3/aws4_request", date.fmt_date(), self.region)
     }
 
-    /// Signs a request, which has a `Host` already. Its body is not covered: it does not leave the process.
+    /// Signs a request that already has a `Host` header. The body is not signed, because it does not leave the process.
     pub async fn sign(&self, parts: &mut Parts, with: SigningIdentity<'_>) -> S3Result<()> {
         let date = self.now();
         let set = [
@@ -116,7 +113,8 @@ impl KeyringSigner {
         Ok(())
     }
 
-    /// A link that lets anybody read an object for so many seconds; `endpoint`: where S3 is, without a path.
+    /// A presigned URL that lets anybody read an object for the given number of seconds. `endpoint` is the S3 URL
+    /// without a path.
     pub async fn link(
         &self,
         endpoint: &str,

@@ -1,8 +1,9 @@
 //! The parameters with which the parts of a multipart upload are authorized.
 //!
-//! Encryption, storage class, ACL, tags and lock are sent once, in CreateMultipartUpload. A policy that demands one of them
-//! would refuse every part, so a part is also allowed if a request that creates this very upload would be. The upload records
-//! its effect but not its spelling: no ACL and `private` are the same, for example. Each equivalent spelling is tried.
+//! Encryption, storage class, ACL, tags and lock are sent once, in CreateMultipartUpload. A policy that demands one of
+//! them would refuse every part, so a part is also allowed if a request that creates this very upload would be. The
+//! upload records its effect but not its spelling: no ACL and `private` are the same, for example. Each equivalent
+//! spelling is tried.
 
 use holdfast_wire::acl::{Acl, Grantee, Permission};
 use holdfast_wire::bucket::Bucket;

@@ -1,4 +1,4 @@
-//! What a cached byte belongs to: bodies, and the blocks that they are kept in. Pure.
+//! Cache keys: object bodies, and the blocks in which they are cached. Pure.
 
 use std::ops::Range;
 
@@ -7,34 +7,32 @@ use holdfast_wire::object::Piece;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-/// Bytes of a block. A body's last one may be shorter.
+/// The block size in bytes. The last block of a body may be shorter.
 pub const BLOCK: u64 = 1 << 20;
 
-/// All that tells one body from any other: under the same identity there are always the same bytes.
+/// Identifies a body uniquely: the same identity always means the same bytes.
 #[derive(Serialize)]
 pub enum BodyIdentity<'a> {
-    /// Of a version in this cluster, as its record has it.
+    /// A version in this cluster, as described by its record.
     Here {
-        /// Numbers of writes begin anew in another one.
+        /// Write sequence numbers are unique only within a cluster.
         cluster: ClusterId,
-        /// The write that made the version.
+        /// The write that created the version.
         seq: Seq,
-        /// Its entity tag.
         etag: &'a str,
-        /// Where its bytes are.
+        /// The locations of the bytes.
         pieces: &'a [Piece],
     },
-    /// Of an object in another store, as the head of its answer has it.
+    /// An object in a remote store, as described by the response headers.
     There {
-        /// The store.
         endpoint: &'a str,
-        /// Bucket and key there.
+        /// The remote bucket and key.
         path: &'a str,
-        /// Its version, if it has one.
+        /// The version ID, if there is one.
         version: Option<&'a [u8]>,
-        /// Its entity tag, a strong one.
+        /// A strong ETag.
         etag: &'a [u8],
-        /// When it was made.
+        /// The last-modified time.
         modified: Option<&'a [u8]>,
     },
 }
@@ -43,27 +41,26 @@ pub enum BodyIdentity<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CacheableBody {
     id: [u8; 32],
-    /// How many.
+    /// The length in bytes.
     pub len: u64,
 }
 
-/// A run of a body's bytes that is kept or lost as a whole.
+/// A range of a body's bytes that is cached or evicted as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Block {
-    /// Of this body.
     pub body: CacheableBody,
-    /// From 0.
+    /// The index within the body, from 0.
     pub number: u64,
 }
 
 impl CacheableBody {
-    /// The body with this identity and so many bytes.
+    /// Creates the body with this identity and a length of `len` bytes.
     pub fn new(identity: &BodyIdentity<'_>, len: u64) -> Self {
         let encoded = postcard::to_stdvec(&(identity, len)).expect("plain data is always serializable");
         Self { id: Sha256::digest(encoded).into(), len }
     }
 
-    /// A name that no other body has.
+    /// An ID that is unique to this body.
     pub fn id(&self) -> &[u8; 32] {
         &self.id
     }
@@ -75,7 +72,7 @@ impl CacheableBody {
 }
 
 impl Block {
-    /// Where it lies within the body.
+    /// The block's byte range within the body.
     pub fn range(&self) -> Range<u64> {
         let begin = self.number * BLOCK;
         begin..(begin + BLOCK).min(self.body.len)
@@ -86,7 +83,7 @@ impl Block {
 pub mod tests {
     use super::*;
 
-    /// A body of its own for each name.
+    /// A distinct body for each name.
     pub fn body(name: &str, len: u64) -> CacheableBody {
         let identity = BodyIdentity::There { endpoint: "e", path: name, version: None, etag: b"\"t\"", modified: None };
         CacheableBody::new(&identity, len)

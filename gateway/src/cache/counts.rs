@@ -1,4 +1,4 @@
-//! What a tier counts, since the process started.
+//! Cache tier counters since the process started.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,20 +7,20 @@ use bytes::Bytes;
 /// The counters of one tier.
 #[derive(Debug, Default)]
 pub struct TierCounters {
-    /// Blocks that it had.
+    /// Blocks that were found.
     pub hits: AtomicU64,
-    /// Blocks that it was asked for in vain.
+    /// Blocks that were requested and not found.
     pub misses: AtomicU64,
-    /// Bytes of those that it had.
+    /// Bytes of the blocks that were found.
     pub bytes: AtomicU64,
-    /// Blocks that were damaged or forged, and so not believed.
+    /// Blocks that were discarded because they were corrupt or forged.
     pub unopened: AtomicU64,
-    /// Questions without an answer, or without one in time.
+    /// Lookups that failed or timed out.
     pub failures: AtomicU64,
 }
 
 impl TierCounters {
-    /// Counts what came of a question for a block, and gives it.
+    /// Counts the result of a lookup and returns it.
     pub(super) fn looked(&self, found: Option<Bytes>) -> Option<Bytes> {
         match &found {
             Some(bytes) => {

@@ -1,13 +1,14 @@
-//! Large bodies near their readers: in memory, and in [tiers](tier) beyond it.
+//! A read cache for large bodies, in memory and in external [tiers](tier).
 //!
 //! ```text
-//!  client ─▶ handler ─▶ record, as strongly as ever ─▶ is it of the body that is here? ─ yes ─▶ blocks ═▶ client
-//!                                                                 │ no                      │ one is lost
-//!                                                                 ▼                         ▼
-//!                                                    all bytes, as without a cache    the rest, of this very version
+//!  client ─▶ handler ─▶ read the record as usual ─▶ is its body cached? ─ yes ─▶ blocks ═▶ client
+//!                                                           │ no                   │ a block is missing
+//!                                                           ▼                      ▼
+//!                                               read it from the origin    read the rest of the same version
 //! ```
-//! What an object is now, its shard or its store says at every request: only bytes come from here, and only those of the [`BodyIdentity`] that was said.
-//! So nothing has to be invalidated, nothing expires, and a tier that forgets, hangs or lies costs time.
+//! Every request still reads the object's current metadata from its shard or remote store. The cache supplies only
+//! bytes, and only those of the [`BodyIdentity`] in that metadata. So nothing has to be invalidated, nothing expires,
+//! and a tier that loses data, hangs or returns wrong data only adds latency.
 
 mod body;
 mod counts;
@@ -37,37 +38,37 @@ pub use self::body::{BLOCK, Block, BodyIdentity, CacheableBody};
 pub use self::counts::TierCounters;
 pub use self::serving::FetchRemainder;
 
-/// Without a seed: simulated gateways do the same in every run.
+/// Unseeded, so that simulated gateways behave the same in every run.
 type UnseededHasher = BuildHasherDefault<DefaultHasher>;
 type CacheTable<K, V, W = UnitWeighter> = sync::Cache<K, V, W, UnseededHasher>;
 
-/// What the memory tier is called.
+/// The name of the memory tier.
 const MEMORY: &str = "memory";
-/// What a block in memory takes up besides its bytes.
+/// The memory that a cached block uses in addition to its bytes.
 const OVERHEAD: u64 = 256;
-/// Places and blocks that are remembered without their bytes: some 10 MB.
+/// The number of object keys and blocks that are tracked without their bytes: about 10 MB.
 const TRACKED_MAX: usize = 1 << 16;
 
-/// Where clients look for a body: a bucket, a key, perhaps a version. Two places may be taken for one; that costs time.
+/// A hash of the bucket, key and optional version that clients request. A collision only adds latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CacheKey(u64);
 
-/// The body that was read last at a place.
+/// The body that was last read under a cache key.
 #[derive(Clone, Copy, Debug)]
 struct LastReadBody {
     body: CacheableBody,
-    /// The object's bytes: fewer than the body's where it is encrypted.
+    /// The object's size, which is smaller than the body's if the object is encrypted.
     size: u64,
 }
 
-/// A block that is here, of the body that was read last at a place.
+/// A cached block of the body that was last read under a cache key.
 pub struct CacheHit {
     block: Block,
     bytes: Bytes,
 }
 
 impl CacheHit {
-    /// Of which body it is.
+    /// The body that the block belongs to.
     pub fn body(&self) -> CacheableBody {
         self.block.body
     }
@@ -85,9 +86,9 @@ impl Weighter<Block, Bytes> for BlockWeighter {
 /// The cache of one gateway.
 pub struct BodyCache {
     memory: Option<(CacheTable<Block, Bytes, BlockWeighter>, TierCounters)>,
-    /// The nearest first.
+    /// Ordered from nearest to farthest.
     tiers: Vec<GuardedTier>,
-    /// Blocks that somebody wanted lately, and whether the tiers beyond memory are to have them.
+    /// Recently requested blocks, and whether they should be stored in the external tiers.
     wanted: CacheTable<Block, bool>,
     last: CacheTable<CacheKey, LastReadBody>,
 }
@@ -107,8 +108,9 @@ fn table<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
 }
 
 impl BodyCache {
-    /// With so many bytes of memory, if any, and with tiers beyond it, the nearest first. What leaves the process is sealed under the cluster's secret;
-    /// without one nobody can read it after a restart. Runs tasks, so it is made within a runtime.
+    /// Creates a cache with an optional memory budget in bytes and with external tiers, the nearest first. Data that
+    /// leaves the process is encrypted with the cluster secret; without one it is unreadable after a restart. Spawns
+    /// tasks, so it must be called within a runtime.
     pub fn new(
         memory: Option<u64>,
         tiers: Vec<Arc<dyn Tier>>,
@@ -125,37 +127,38 @@ impl BodyCache {
         }
     }
 
-    /// What each tier has counted, by its name.
+    /// The counters of each tier, by tier name.
     pub fn counts(&self) -> Vec<(&'static str, &TierCounters)> {
         let memory = self.memory.iter().map(|(_, counts)| (MEMORY, counts));
         memory.chain(self.tiers.iter().map(|tier| (tier.label(), tier.counts()))).collect()
     }
 
-    /// The place that `what` names.
+    /// The cache key for `what`.
     pub fn place(&self, what: &impl Hash) -> CacheKey {
         CacheKey(UnseededHasher::default().hash_one(what))
     }
 
-    /// The block with which an answer about `range` would begin, if the object at this place is still the one that was read last. Nobody knows that yet.
+    /// The first block of a response for `range`, assuming that the object is still the one that was last read. The
+    /// caller has yet to verify that.
     pub async fn look(&self, place: CacheKey, range: RangeSpec) -> Option<CacheHit> {
         let LastReadBody { body, size } = self.last.get(&place)?;
         let first = match range {
             RangeSpec::All => 0,
             RangeSpec::FromTo { first, .. } | RangeSpec::From(first) => first,
             RangeSpec::Suffix(count) => size.saturating_sub(count),
-            // Where it begins only the record says.
+            // Only the record says where such a range begins.
             RangeSpec::Part(_) | RangeSpec::Stored { .. } => return None,
         };
         if first >= size {
             return None;
         }
-        // Encryption adds the same share everywhere. A guess that is a block off costs time.
+        // Encryption overhead is spread evenly. A guess that is off by one block only adds latency.
         let offset = u128::from(first) * u128::from(body.len) / u128::from(size);
         let block = body.block_at(offset as u64);
         Some(CacheHit { block, bytes: self.find(block).await? })
     }
 
-    /// Keeps what passes of a body, from its byte `first` on. At this place there is an object of `size` bytes now.
+    /// Caches a body as it is streamed, starting at byte `first`. `size` is the size of the current object.
     pub fn keep(
         self: &Arc<Self>,
         (place, size): (CacheKey, u64),
@@ -180,14 +183,15 @@ impl BodyCache {
         bytes.inspect_ok(keep).boxed()
     }
 
-    /// Notes that a block is wanted that is nowhere; whether to keep it. Tiers beyond memory get what is wanted a second time.
+    /// Records a miss in all tiers, and returns whether to cache the block. External tiers get a block when it is
+    /// requested a second time.
     fn wants(&self, block: Block) -> bool {
         let again = self.wanted.get(&block).is_some();
         self.wanted.insert(block, again);
         again || self.memory.is_some()
     }
 
-    /// Keeps a block that was nowhere.
+    /// Caches a block that no tier had.
     fn put(&self, block: Block, bytes: Bytes) {
         if self.wanted.get(&block) == Some(true) {
             self.hand_on(block, &bytes, self.tiers.len());
@@ -201,7 +205,7 @@ impl BodyCache {
         }
     }
 
-    /// Gives a block to the first so many tiers.
+    /// Stores a block in the first `tiers` tiers.
     fn hand_on(&self, block: Block, bytes: &Bytes, tiers: usize) {
         self.wanted.insert(block, true);
         self.tiers[..tiers].iter().for_each(|tier| tier.put(block, bytes.clone()));

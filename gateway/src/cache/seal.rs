@@ -1,10 +1,10 @@
-//! Blocks as they leave this process: encrypted, and under names that tell nothing.
+//! Encrypts blocks that leave this process, and gives them opaque names.
 //!
 //! ```text
 //! cluster's secret ──derive──▶ key ──HMAC(body)─────────▶ body's key ──AES-256-GCM─▶ nonce 12 | ciphertext | tag 16
 //!                                └───HMAC(body, number)─▶ name
 //! ```
-//! Body and number are authenticated with it: what was stored for one block does not open as another.
+//! The body and block number are authenticated too, so the data of one block cannot be decrypted as another.
 
 use std::sync::Arc;
 
@@ -20,14 +20,14 @@ use super::tier::BlockName;
 const PURPOSE: &str = "cached blocks";
 const TAG: usize = 16;
 
-/// Seals and opens blocks.
+/// Encrypts and decrypts blocks.
 pub struct BlockCipher {
     key: hmac::Key,
     random: Arc<dyn Random>,
 }
 
 impl BlockCipher {
-    /// Under the cluster's secret, or a key that nobody else has.
+    /// Uses the cluster secret, or a random key if there is none.
     pub fn new(secret: Option<&ClusterSecret>, random: Arc<dyn Random>) -> Self {
         let drawn = || {
             let mut key = [0; 32];
@@ -38,12 +38,12 @@ impl BlockCipher {
         Self { key: hmac::Key::new(hmac::HMAC_SHA256, &key), random }
     }
 
-    /// What the block is called outside.
+    /// The block's name in external tiers.
     pub fn name(&self, block: Block) -> BlockName {
         BlockName(self.derive(b"name", &context(block)))
     }
 
-    /// The block as it is stored outside.
+    /// Encrypts a block for an external tier.
     pub fn seal(&self, block: Block, plain: &[u8]) -> Vec<u8> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce);
@@ -56,7 +56,7 @@ impl BlockCipher {
         sealed
     }
 
-    /// The block's bytes; `None`: it is damaged, forged, or another one.
+    /// Decrypts a block; `None` if it is corrupt, forged or a different block.
     pub fn open(&self, block: Block, mut sealed: Vec<u8>) -> Option<Bytes> {
         let (nonce, ciphertext) = sealed.split_at_mut_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
@@ -78,7 +78,7 @@ impl BlockCipher {
     }
 }
 
-/// Body and number.
+/// The authenticated context: body ID and block number.
 fn context(block: Block) -> [u8; 40] {
     let mut context = [0; 40];
     context[..32].copy_from_slice(block.body.id());

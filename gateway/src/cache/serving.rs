@@ -1,4 +1,4 @@
-//! A body out of its blocks. From the first one on that is lost, the rest comes from where the body really is.
+//! Serves a body from cached blocks. From the first missing block on, the rest is read from the origin.
 
 use std::sync::Arc;
 
@@ -11,15 +11,16 @@ use holdfast_wire::error::CallError;
 use super::{BodyCache, CacheHit};
 use crate::cache::body::CacheableBody;
 
-/// A client gets a block in pieces of this size, so that a slow one is seen to move.
+/// Blocks are sent in pieces of this size, so that the progress of a slow client is visible.
 const PIECE: usize = 256 << 10;
-/// Blocks that are fetched at once: the next one comes while one is sent.
+/// The number of blocks that are fetched concurrently: the next one is fetched while one is sent.
 const AHEAD: usize = 2;
 
-/// Bytes, or why there are no more.
+/// A stream of bytes that may end with an error.
 type ChunkResult = BoxStream<'static, Result<Bytes, CallError>>;
 
-/// Fetches so many bytes from this one on, of the very version that is being served. An error, if that is gone.
+/// Fetches a range, given as offset and length, of the exact version that is being served. Fails if that version is
+/// gone.
 pub type FetchRemainder = Box<dyn FnOnce(u64, u64) -> BoxFuture<'static, Result<ChunkResult, CallError>> + Send>;
 
 struct CachedBodyReader {
@@ -27,16 +28,16 @@ struct CachedBodyReader {
     body: CacheableBody,
     next: u64,
     left: u64,
-    /// From that with the next byte on; `None`: it is lost.
+    /// The blocks from the one with the next byte on; `None` is a cache miss.
     blocks: BoxStream<'static, Option<Bytes>>,
-    /// What is to be sent of the last one.
+    /// The unsent remainder of the latest block.
     block: Bytes,
     rest: Option<FetchRemainder>,
     source: Option<ChunkResult>,
 }
 
 impl BodyCache {
-    /// So many bytes of the body that was found, from this one on.
+    /// Serves `count` bytes of the body that was found, starting at byte `first`.
     pub fn serve(self: &Arc<Self>, found: CacheHit, (first, count): (u64, u64), rest: FetchRemainder) -> ChunkResult {
         let (cache, body) = (self.clone(), found.body());
         let numbers = body.block_at(first).number..=body.block_at(first + count.saturating_sub(1)).number;

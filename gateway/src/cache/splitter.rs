@@ -1,25 +1,26 @@
-//! Cuts a body into blocks as it passes. Pure.
+//! Splits a streamed body into blocks. Pure.
 
 use bytes::{Bytes, BytesMut};
 
 use super::body::{Block, CacheableBody};
 
-/// A body that passes, perhaps from its middle.
+/// A body that is being streamed, possibly starting in the middle.
 pub struct BlockSplitter {
     body: CacheableBody,
-    /// The next byte's place.
+    /// The offset of the next byte.
     at: u64,
-    /// What came of the block under way, if it is wanted and came from its beginning.
+    /// The bytes so far of the current block, if it is wanted and was seen from its start.
     block: Option<BytesMut>,
 }
 
 impl BlockSplitter {
-    /// Of `body`, from its byte `first` on.
+    /// Starts at byte `first` of `body`.
     pub fn new(body: CacheableBody, first: u64) -> Self {
         Self { body, at: first, block: None }
     }
 
-    /// Takes the next bytes. Hands every block to `done` that has come as a whole; which are worth the memory, `wanted` says.
+    /// Consumes the next bytes and passes every complete block to `done`. `wanted` selects the blocks that are worth
+    /// buffering.
     pub fn take(&mut self, mut bytes: &[u8], wanted: impl Fn(Block) -> bool, mut done: impl FnMut(Block, Bytes)) {
         while !bytes.is_empty() && self.at < self.body.len {
             let block = self.body.block_at(self.at);

@@ -1,4 +1,4 @@
-//! Tiers that forget, hang and lie: a client gets the right bytes all the same.
+//! A client gets the correct bytes even from tiers that lose data, hang or return wrong data.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -63,7 +63,7 @@ async fn all(stream: BoxStream<'static, Result<Bytes, CallError>>) -> Result<Byt
     Ok(stream.try_collect::<Vec<_>>().await?.concat().into())
 }
 
-/// What is asked of the source, if anything.
+/// The range that was requested from the origin, if any.
 #[derive(Clone, Default)]
 struct Source(Arc<Mutex<Option<(u64, u64)>>>);
 
@@ -85,7 +85,7 @@ struct Stand {
 }
 
 impl Stand {
-    /// Without memory. All blocks of a body are in the tier: it has passed twice.
+    /// Starts without a memory tier. The body has been read twice, so all its blocks are in the external tier.
     async fn start() -> Self {
         let tier = Arc::new(Fake { kept: Mutex::default(), mood: Mutex::new(Mood::Well), asked: Mutex::default() });
         let cache = Arc::new(BodyCache::new(None, vec![tier.clone()], None, Arc::new(OsRandom)));
@@ -142,7 +142,7 @@ async fn from_the_first_lost_block_on_the_rest_comes_from_the_source() {
             == bytes().slice(10..LEN as usize - 10)
     );
     assert_eq!(*source.0.lock(), Some((BLOCK, LEN - 20 + 10 - BLOCK)));
-    // What came whole is there again.
+    // The blocks that were read completely are cached again.
     stand.stored(2).await;
     let found = stand.look().await;
     assert!(found.is_none(), "the first block did not pass");
@@ -156,7 +156,7 @@ async fn a_forged_block_counts_as_a_miss() {
         |counts: &TierCounters| counts.unopened.load(Ordering::Relaxed),
     );
     let before = stand.count(misses);
-    // Every block in the place of another, all of them once made by this very cache.
+    // Swap the blocks, all of which were produced by this same cache.
     {
         let mut kept = stand.tier.kept.lock();
         let names: Vec<_> = kept.keys().copied().collect();

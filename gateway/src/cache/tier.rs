@@ -1,5 +1,6 @@
-//! Tiers beyond this process's memory: a folder, a Redis. Nothing that they say is believed, and nobody waits long for them: blocks are
-//! [sealed](super::seal), questions have a deadline, and a tier that keeps failing or is slow is left alone for a while.
+//! External cache tiers, such as a directory or Redis. They are not trusted and may not delay requests for long: blocks
+//! are [encrypted](super::seal), lookups have a timeout, and a circuit breaker skips a tier that keeps failing or is
+//! slow.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,18 +17,18 @@ use super::counts::TierCounters;
 use super::seal::BlockCipher;
 use crate::breaker::CircuitBreaker;
 
-/// The longest wait for a block.
+/// The timeout for fetching a block.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
-/// A block that takes longer counts as a failure: its source would hardly be slower.
+/// A slower fetch counts as a failure, because the origin would hardly be slower.
 const SLOW: Duration = Duration::from_millis(30);
-/// The longest that a block may take to be stored.
+/// The timeout for storing a block.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long nothing is stored in a tier that did not take a block.
+/// How long writes to a tier are suspended after a failed write.
 const STORE_COOLDOWN: Duration = Duration::from_secs(5);
-/// Bytes that wait to be stored at most; others are not.
+/// The maximum number of bytes queued for storing. Further blocks are dropped.
 const QUEUE: usize = 16 << 20;
 
-/// What a block is called.
+/// The opaque name of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BlockName(pub [u8; 32]);
 
@@ -38,28 +39,28 @@ impl fmt::Display for BlockName {
     }
 }
 
-/// Why a tier has no answer.
+/// An error from a cache tier.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct TierError(pub String);
 
-/// A place for blocks, which may forget them at any time.
+/// A store for blocks, which may evict them at any time.
 #[async_trait::async_trait]
 pub trait Tier: Send + Sync + 'static {
-    /// What metrics and logs call it.
+    /// The tier's name in metrics and logs.
     fn label(&self) -> &'static str;
 
-    /// What was stored under this name, if it is still there.
+    /// The data stored under this name, unless it was evicted.
     async fn get(&self, name: BlockName) -> Result<Option<Vec<u8>>, TierError>;
 
-    /// Stores something, in the place of what has that name.
+    /// Stores data under a name, replacing any previous data.
     async fn put(&self, name: BlockName, sealed: Vec<u8>) -> Result<(), TierError>;
 }
 
-/// A block on its way into a tier.
+/// A block that is queued for storing.
 type PendingBlock = (Block, Bytes, OwnedSemaphorePermit);
 
-/// A tier, as far as it is trusted.
+/// Wraps an untrusted tier with encryption, timeouts and a circuit breaker.
 pub struct GuardedTier {
     tier: Arc<dyn Tier>,
     sealer: Arc<BlockCipher>,
@@ -67,12 +68,12 @@ pub struct GuardedTier {
     counts: TierCounters,
     queue: mpsc::UnboundedSender<PendingBlock>,
     room: Arc<Semaphore>,
-    /// Stores what waits; ends with this.
+    /// The task that stores queued blocks. It ends when this is dropped.
     _storing: JoinSet<()>,
 }
 
 impl GuardedTier {
-    /// Begins to store what it will be given.
+    /// Starts the task that stores blocks.
     pub fn new(tier: Arc<dyn Tier>, sealer: Arc<BlockCipher>) -> Self {
         let ((queue, waiting), mut storing) = (mpsc::unbounded_channel(), JoinSet::new());
         storing.spawn(store(tier.clone(), sealer.clone(), waiting));
@@ -80,25 +81,25 @@ impl GuardedTier {
         Self { tier, sealer, breaker, counts, queue, room: Arc::new(Semaphore::new(QUEUE)), _storing: storing }
     }
 
-    /// What metrics call it.
+    /// The tier's name in metrics.
     pub fn label(&self) -> &'static str {
         self.tier.label()
     }
 
-    /// What came of questions.
+    /// The tier's lookup counters.
     pub fn counts(&self) -> &TierCounters {
         &self.counts
     }
 
-    /// Has a block stored, if there is room for it to wait.
+    /// Queues a block for storing, unless the queue is full.
     pub fn put(&self, block: Block, bytes: Bytes) {
         if let Ok(room) = self.room.clone().try_acquire_many_owned(bytes.len() as u32) {
-            // It is received as long as this is there.
+            // The receiver lives as long as `self`.
             let _ = self.queue.send((block, bytes, room));
         }
     }
 
-    /// A block, if it is there, in time, and sound.
+    /// The block, if the tier returns it intact and in time.
     pub async fn get(&self, block: Block) -> Option<Bytes> {
         self.counts.looked(self.ask(block).await)
     }

@@ -1,4 +1,4 @@
-//! Who asks, once the signature has been checked.
+//! The caller of a request, after the signature has been verified.
 
 use std::sync::Arc;
 
@@ -7,37 +7,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::policy::{Caller, Policy};
 
-/// Who owns what anonymous callers write: S3's own id for them.
+/// The owner of objects that anonymous callers write: the canonical ID that S3 uses for them.
 pub const ANONYMOUS: &str = "65a011a29cdf8ec533ec3d1ccaae921c";
 
 /// A policy with its name, compiled.
 pub type NamedPolicy = (String, Arc<Policy>);
 
-/// Policies as a decision takes them.
+/// Borrows policies in the form that the evaluator takes.
 pub fn named(all: &[NamedPolicy]) -> Vec<(&str, &Policy)> {
     all.iter().map(|(name, policy)| (name.as_str(), &**policy)).collect()
 }
 
-/// Several of them.
+/// A shared list of named policies.
 pub type Policies = Arc<Vec<NamedPolicy>>;
 
-/// Somebody who asks.
+/// The caller of a request.
 #[derive(Clone, Debug)]
 pub enum CallerIdentity {
-    /// Nobody that we know.
+    /// An unauthenticated caller.
     Anonymous,
-    /// The root key, which may do everything.
-    Root {
-        /// Its public half.
-        access_key: Arc<str>,
-    },
-    /// A user, by one of its keys.
+    /// The root key, which has every permission.
+    Root { access_key: Arc<str> },
+    /// A user, authenticated by one of its access keys.
     User {
-        /// The user's name.
         name: Arc<str>,
         /// Its [canonical id](crate::auth::records::owner_id).
         id: Arc<str>,
-        /// The key's public half.
         access_key: Arc<str>,
         /// The user's policies and its groups'.
         policies: Policies,
@@ -46,31 +41,29 @@ pub enum CallerIdentity {
     },
     /// A session of a role.
     Session {
-        /// The role's name.
         role: Arc<str>,
         /// The role's [canonical id](crate::auth::records::owner_id).
         id: Arc<str>,
-        /// What the session calls itself.
+        /// The session name.
         session: Arc<str>,
-        /// The key's public half.
         access_key: Arc<str>,
-        /// The role's policies.
         policies: Policies,
-        /// What the session was limited to.
+        /// The session policy, if there is one.
         limits: Policies,
         /// When and by whom the session was started.
         provenance: Arc<Provenance>,
     },
 }
 
-/// When and by whom a session was started. It is sealed into the session token.
+/// When and by whom a session was started. It is encrypted in the session token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// Unix milliseconds.
     pub issued_ms: u64,
     /// The version of the identities at that time. A later removal of the role or of an ancestor ends the session.
     pub version: u64,
-    /// The cluster that issued it. A restore or salvage makes another cluster, in which the same names may be other users.
+    /// The cluster that issued the session. A restore or salvage creates a new cluster, in which the same names may
+    /// belong to other users.
     pub cluster: Option<ClusterId>,
     /// The user who assumed the first role of the chain.
     pub user: Option<String>,
@@ -99,7 +92,7 @@ pub struct Federation {
 }
 
 impl CallerIdentity {
-    /// For the evaluator.
+    /// The caller in the form that the policy evaluator takes.
     pub fn caller(&self) -> Caller<'_> {
         match self {
             Self::Anonymous => Caller::Anonymous,
@@ -109,7 +102,7 @@ impl CallerIdentity {
         }
     }
 
-    /// What buckets that it makes have as their owner.
+    /// The owner of buckets that this caller creates.
     pub fn owner(&self) -> Option<String> {
         match self {
             Self::Anonymous => None,
@@ -118,7 +111,7 @@ impl CallerIdentity {
         }
     }
 
-    /// Whether it owns what `owner` owns.
+    /// Whether the caller is `owner`.
     pub fn owns(&self, owner: &str) -> bool {
         match self {
             Self::Anonymous => false,
@@ -127,12 +120,12 @@ impl CallerIdentity {
         }
     }
 
-    /// Whether it may do everything.
+    /// Whether the caller is the root key.
     pub fn is_root(&self) -> bool {
         matches!(self, Self::Root { .. })
     }
 
-    /// The key that signed.
+    /// The access key that signed the request.
     pub fn access_key(&self) -> Option<&str> {
         match self {
             Self::Anonymous => None,
@@ -142,7 +135,7 @@ impl CallerIdentity {
         }
     }
 
-    /// What speaks for and against it: its policies, and the policy that limits its key or session.
+    /// The caller's identity policies, and the policy that limits its key or session.
     pub fn policies(&self) -> (&[NamedPolicy], &[NamedPolicy]) {
         match self {
             Self::Anonymous | Self::Root { .. } => (&[], &[]),
@@ -150,7 +143,7 @@ impl CallerIdentity {
         }
     }
 
-    /// For logs.
+    /// The caller's ARN, for logs.
     pub fn arn(&self) -> String {
         match self {
             Self::Root { .. } => format!("arn:aws:iam::{}:root", crate::policy::principal::ACCOUNT),

@@ -1,8 +1,8 @@
-//! What a form upload says before its file.
+//! The fields that precede the file in a form upload.
 
 use std::collections::BTreeMap;
 
-/// The fields: names in lower case, each once; what stands there twice is a list, as in the conditions of policies.
+/// Form fields by lower-case name. A repeated field becomes a list, as in policy conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FormFields(BTreeMap<String, String>);
 
@@ -12,17 +12,17 @@ impl FormFields {
         self.0.get(name).map(String::as_str)
     }
 
-    /// All of them, by name.
+    /// All fields, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// The same, to be changed.
+    /// The mutable value of a field.
     pub fn get_mut(&mut self, name: &str) -> Option<&mut String> {
         self.0.get_mut(name)
     }
 
-    /// One more.
+    /// Adds a field.
     pub fn add(&mut self, name: &str, value: String) {
         let name = name.to_ascii_lowercase();
         match self.0.get_mut(&name) {

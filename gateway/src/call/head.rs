@@ -1,5 +1,6 @@
-//! A request's head as it was signed, and what a signature mismatch tells the client: the canonical request and the string to sign as this server computed
-//! them, as AWS does. They show what differs and hold no secret: the client sent all of it.
+//! A request's head as it was signed, and the details of a signature mismatch. Like AWS, the server returns the
+//! canonical request and the string to sign that it computed. They show what differs and contain no secrets, because
+//! the client sent all of it.
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Uri, Version, header};
@@ -10,23 +11,21 @@ use crate::guard::query;
 /// The parts of a request that its signature covers.
 #[derive(Clone, Debug)]
 pub struct SignedHead {
-    /// The method.
     pub method: Method,
-    /// The target.
     pub uri: Uri,
     version: Version,
-    /// The headers, with those that the query brought.
+    /// The headers, including those that were lifted from the query.
     pub headers: HeaderMap,
 }
 
 impl SignedHead {
-    /// Keeps the parts of a request's head.
+    /// Copies the signed parts of a request's head.
     pub fn of(parts: &http::request::Parts) -> Self {
         let (method, uri, headers) = (parts.method.clone(), parts.uri.clone(), parts.headers.clone());
         Self { method, uri, version: parts.version, headers }
     }
 
-    /// The same as `http` has it.
+    /// Converts back to the `http` crate's type.
     pub fn parts(&self) -> http::request::Parts {
         let (mut parts, ()) = http::Request::new(()).into_parts();
         (parts.method, parts.uri) = (self.method.clone(), self.uri.clone());
@@ -34,7 +33,7 @@ impl SignedHead {
         parts
     }
 
-    /// The region that it was signed for; `None` if that cannot be read.
+    /// The region in the signature; `None` if it cannot be parsed.
     pub fn region(&self) -> Option<String> {
         if let Some(text) = self.header("authorization") {
             return AuthorizationV4::parse(text).ok().map(|parsed| parsed.credential.aws_region.to_owned());
@@ -44,14 +43,14 @@ impl SignedHead {
         CredentialV4::parse(text).ok().map(|credential| credential.aws_region.to_owned())
     }
 
-    /// When it was signed, as the request says it.
+    /// The signing time, as written in the request.
     pub fn time(&self) -> Option<String> {
         let in_query = || self.query().into_iter().find(|(name, _)| name == "X-Amz-Date").map(|(_, value)| value);
         self.header("x-amz-date").map(str::to_owned).or_else(in_query)
     }
 
-    /// The same request without its signature, for something else to be put into it. Nobody signed that: it may do only what its
-    /// [`Call`](super::Call) was let through for.
+    /// The same request without its signature, to be given different content. That content is unsigned, so it may only
+    /// do what its [`Call`](super::Call) was admitted for.
     pub fn unsigned(&self) -> http::Request<()> {
         let mut parts = self.parts();
         parts.uri = without_signature(&self.uri);
@@ -59,7 +58,7 @@ impl SignedHead {
         http::Request::from_parts(parts, ())
     }
 
-    /// What the request declared as the hash of its body.
+    /// The payload hash that the request declared.
     pub fn payload_hash(&self) -> Option<&str> {
         self.header("x-amz-content-sha256")
     }
@@ -119,7 +118,7 @@ impl SignedHead {
         percent_encoding::percent_decode_str(self.uri.path()).decode_utf8_lossy().into_owned()
     }
 
-    /// Ordered by name, as s3s hands them to the check.
+    /// Ordered by name, as s3s passes them to the signature check.
     fn query(&self) -> Vec<(String, String)> {
         let pairs = query::pairs(self.uri.query().unwrap_or_default());
         let mut pairs: Vec<_> = pairs.map(|pair| (pair.name.into_owned(), pair.value.into_owned())).collect();
@@ -138,7 +137,7 @@ fn without_signature(uri: &Uri) -> Uri {
     let rest = query.split('&').filter(|one| !query::pairs(one).any(|pair| IN_QUERY.contains(&pair.name.as_ref())));
     let target = format!("{}?{}", uri.path(), rest.collect::<Vec<_>>().join("&"));
     let mut parts = uri.clone().into_parts();
-    // Fewer bytes of what was a target already.
+    // Removing parameters from a valid target leaves it valid.
     parts.path_and_query = PathAndQuery::try_from(target).ok();
     Uri::from_parts(parts).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! What a request will do, taken from the parsed input of its operation.
 //!
-//! This is the only source of the actions, resources and condition keys that are authorized. A request to a remote store is
-//! built from it as well, so nothing is carried out there that the access check did not see.
+//! This is the only source of the actions, resources and condition keys that are authorized. A request to a remote
+//! store is built from it as well, so nothing is carried out there that the access check did not see.
 
 use crate::policy::keys::ActionKey;
 
@@ -35,7 +35,7 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
-    /// The current version of `key`.
+    /// Names the current version of `key`.
     pub fn new(bucket: &str, key: &str) -> Self {
         Self { bucket: bucket.to_owned(), key: key.to_owned(), version: None }
     }
@@ -53,13 +53,14 @@ pub struct Params {
     pub object_lock: bool,
     /// Whether a write depends on the ETag, size or time of the object.
     pub probes: bool,
-    /// Whether this is a part of an upload whose encryption, tags, ACL and lock are unknown, but were authorized when it began.
+    /// Whether this is a part of an upload whose encryption, tags, ACL and lock are unknown, but were authorized when
+    /// it began.
     pub checked_at_creation: bool,
 }
 
 impl Params {
-    /// Sets or clears the value of a condition key. An empty header or form field is the same as none, except that a listing
-    /// can have an empty prefix or delimiter.
+    /// Sets or clears the value of a condition key. An empty header or form field is the same as none, except that a
+    /// listing can have an empty prefix or delimiter.
     pub fn with(mut self, key: ActionKey, value: Option<&str>) -> Self {
         let may_be_empty = matches!(key, ActionKey::Prefix | ActionKey::Delimiter);
         self.values.retain(|(known, _)| *known != key);
@@ -73,7 +74,7 @@ impl Params {
         self.values.iter().find(|(known, _)| *known == key).map(|(_, value)| value.as_str())
     }
 
-    /// Whether the ACL grants access to anybody but the writer and `bucket_owner`.
+    /// Whether the ACL grants access to anybody other than the writer and `bucket_owner`.
     pub fn shares(&self, bucket_owner: Option<&str>) -> bool {
         use ActionKey as K;
         let is_owner = |grantee: &str| {

@@ -1,11 +1,11 @@
-//! One request that the guard let through: all that is known of it, from its head to its last log line.
+//! The state of one request that passed the guard, from its head to its last log line.
 //!
 //! ```text
 //!  guard ─▶ Call: id, operation, origin, head ─▶ access check: who, permit ─▶ handler ─▶ answer, audit log
 //! ```
 //!
-//! Each fact is filled in once, by whoever finds it out, and read by all who come later. The record travels in the request's extensions:
-//! nothing on the wire becomes one, so only the server can hand it in.
+//! Each fact is set once, by the stage that determines it, and is read by later stages. The record is carried in the
+//! request's extensions. Nothing on the wire can become an extension, so only the server can supply it.
 
 mod caller;
 mod form;
@@ -34,17 +34,17 @@ use crate::guard::hoisted::HoistedHeaders;
 use crate::guard::request_id::RequestId;
 use crate::operation::Operation;
 
-/// The object that a decision was made about, where it depended on the object's access control list or its tags: what is
-/// answered must be about the same one. `None`: there was none.
+/// The object whose ACL or tags an authorization decision depended on. The response must be about the same object.
+/// `None` means that no object existed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecisionSubject(pub Option<ObjectFingerprint>);
 
-/// What tells an object from the one that replaces it.
+/// Distinguishes an object from one that replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ObjectFingerprint {
-    /// The write that made it.
+    /// The write that created it.
     Write(Seq),
-    /// Its entity tag in another store, quotes included.
+    /// Its ETag in a remote store, including the quotes.
     Etag(String),
 }
 
@@ -54,20 +54,17 @@ impl Default for ObjectFingerprint {
     }
 }
 
-/// Whether the caller may list a bucket's objects, and so learn that it is there.
+/// Decides whether the caller may list a bucket's objects, and so may learn that the bucket exists.
 pub type ListPermission = dyn for<'a> Fn(&'a Call, &'a Bucket) -> BoxFuture<'a, bool> + Send + Sync;
 
-/// What is known of one request.
+/// The state of one request.
 pub struct Call {
-    /// Its id.
     pub id: RequestId,
-    /// What is asked for.
     pub operation: Operation,
-    /// Where it comes from.
     pub origin: ClientOrigin,
-    /// Its head, as it was signed.
+    /// The request's head as it was signed.
     pub head: SignedHead,
-    /// The headers of it that its query brought.
+    /// The headers that were lifted from the query.
     pub lifted: HoistedHeaders,
     form: OnceLock<FormFields>,
     document: OnceLock<String>,
@@ -104,49 +101,49 @@ impl Call {
         extensions.get()
     }
 
-    /// What a form upload says before its file.
+    /// The fields of a form upload.
     pub fn form(&self) -> Option<&FormFields> {
         self.form.get()
     }
 
-    /// The form was read.
+    /// Stores the fields of a form upload.
     pub fn read_form(&self, fields: FormFields) {
-        // There is one form to a request.
+        // A request has only one form.
         let _ = self.form.set(fields);
     }
 
-    /// The document in its body, in the form that s3s reads.
+    /// The XML body, normalized for s3s.
     pub fn document(&self) -> Option<&str> {
         self.document.get().map(String::as_str)
     }
 
-    /// Its document was read.
+    /// Stores the normalized XML body.
     pub fn read_document(&self, document: String) -> &str {
         self.document.get_or_init(|| document)
     }
 
-    /// The answer that another store gave: s3s cannot write it.
+    /// Takes the response of a remote store, which s3s cannot serialize.
     pub fn take_answer(&self) -> Option<Response<s3s::Body>> {
         self.answer.lock().take()
     }
 
-    /// Another store has answered.
+    /// Stores the response of a remote store.
     pub fn answer(&self, answer: Response<s3s::Body>) {
         *self.answer.lock() = Some(answer);
     }
 
-    /// Who asks; `None`: the signature was not good, or has not been checked.
+    /// The caller; `None` if the signature is invalid or has not been checked.
     pub fn who(&self) -> Option<&CallerIdentity> {
         self.who.get()
     }
 
-    /// The signature was checked, or there is none. The first word counts.
+    /// Records the caller of a verified or unsigned request. Only the first call has an effect.
     pub fn identify(&self, who: CallerIdentity) -> &CallerIdentity {
         self.who.get_or_init(|| who)
     }
 
-    /// Whether the signature was verified, so that the input may be parsed. s3s sees some requests twice, the second time
-    /// without a signature and in a form that it can read.
+    /// Whether the signature was verified, so that the input may be parsed. s3s sees some requests twice, the second
+    /// time without a signature and in a form that it can read.
     pub fn is_admitted(&self) -> bool {
         self.admitted.get().is_some()
     }
@@ -171,7 +168,7 @@ impl Call {
         self.permit.get()?.based_on().cloned()
     }
 
-    /// Whether the caller of `ListBuckets` is shown a bucket.
+    /// Whether `ListBuckets` shows a bucket to the caller.
     pub async fn shows(&self, bucket: &Bucket) -> bool {
         match self.shows.get() {
             Some(shows) => shows(self, bucket).await,
@@ -179,19 +176,19 @@ impl Call {
         }
     }
 
-    /// What decides which buckets are shown.
+    /// Sets the filter that decides which buckets are shown.
     pub fn show(&self, shows: Box<ListPermission>) {
         let _ = self.shows.set(shows);
     }
 
-    /// Keeps the argument that an error is about, which its document cannot say.
+    /// Records the argument that caused an error, because the error document does not name it.
     pub fn note_argument(&self, error: &S3Error) {
         if let Some(argument) = error.source().and_then(|source| source.downcast_ref::<BadArgument>()) {
             self.notes().argument = Some(*argument);
         }
     }
 
-    /// What whoever answers and logs has to know besides.
+    /// Additional facts for the response and the logs.
     pub fn notes(&self) -> MutexGuard<'_, CallNotes> {
         self.notes.lock()
     }

@@ -1,39 +1,37 @@
-//! What was found out about a request on the way, for whoever answers and logs it.
+//! Facts collected while a request is processed, for the response and the logs.
 
 use crate::policy::Decision;
 
-/// What was found out.
 #[derive(Debug, Default)]
 pub struct CallNotes {
-    /// What was refused last, and why.
+    /// The most recent denial.
     pub refused: Option<DeniedAction>,
-    /// Keys of a bulk delete that were refused, although the answer as a whole is a success.
+    /// Keys of a bulk delete that were denied, although the response as a whole is a success.
     pub refused_keys: Vec<String>,
-    /// Keys that a bulk delete removed which asked to go past retentions. Both with the version, where one was named.
+    /// Keys that a bulk delete removed while bypassing retention. Both lists include the version, if one was given.
     pub bypassed_keys: Vec<String>,
-    /// The argument for which the operation refused it.
+    /// The argument that the operation rejected.
     pub argument: Option<BadArgument>,
 }
 
-/// One action that was refused.
+/// One action that was denied.
 #[derive(Debug)]
 pub struct DeniedAction {
-    /// The action; empty: the operation is nobody's but the root key's.
+    /// The action; empty if only the root key may perform the operation.
     pub action: String,
     /// The resource's ARN.
     pub resource: String,
-    /// Why.
     pub decision: Decision,
 }
 
-/// An argument that cannot be, and is not known by the error's code alone. It is the source of an
-/// [`S3Error`](s3s::S3Error): the server names the argument in the error document.
+/// An invalid argument that the error code alone does not identify. It is attached as the source of an
+/// [`S3Error`](s3s::S3Error), so that the server can name the argument in the error document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadArgument {
-    /// The version that the request names.
+    /// The version ID in the request.
     #[error("Invalid version id specified")]
     Version,
-    /// `x-amz-acl`.
+    /// The `x-amz-acl` header.
     #[error("The canned ACL you requested does not exist")]
     CannedAcl,
 }

@@ -1,4 +1,4 @@
-//! Where a request comes from: the connection's other end, or what a trusted proxy says of it.
+//! The origin of a request: the peer of the connection, or the client that a trusted proxy reports.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -6,25 +6,27 @@ use http::HeaderMap;
 
 use crate::policy::value::IpNetwork;
 
-/// Where a request comes from.
+/// The client's address and transport security.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientOrigin {
-    /// The client's address. It is unspecified (`0.0.0.0`) if a trusted proxy reported something that is not an address.
+    /// The client's address. It is unspecified (`0.0.0.0`) if a trusted proxy reported something that is not an
+    /// address.
     pub address: IpAddr,
-    /// Whether the client speaks TLS.
+    /// Whether the client uses TLS.
     pub secure: bool,
 }
 
 impl ClientOrigin {
-    /// Of a request over a connection from `peer`, over TLS or not. Forwarding headers count only if `peer` is one of the
-    /// `trusted` proxies; then the last address that is not itself a trusted proxy's is the client's.
+    /// Determines the origin of a request on a connection from `peer`. Forwarding headers are used only if `peer` is
+    /// one of the `trusted` proxies. The client is then the last address that is not itself a trusted proxy.
     pub fn of(peer: IpAddr, secure: bool, headers: &HeaderMap, trusted: &[IpNetwork]) -> Self {
         let direct = Self { address: peer.to_canonical(), secure };
         let is_trusted = |address: IpAddr| trusted.iter().any(|network| network.contains(address));
         if !is_trusted(peer) {
             return direct;
         }
-        // The first kind of header that is present counts: a client can send the kinds that its proxy does not write.
+        // Only the first kind of header that is present is used, because a client can forge the kinds that its proxy
+        // does not set.
         let hops = [list(headers, "x-forwarded-for"), forwarded(headers, "for"), list(headers, "x-real-ip")];
         let mut address = direct.address;
         for hop in hops.iter().find(|hops| !hops.is_empty()).into_iter().flatten().rev() {

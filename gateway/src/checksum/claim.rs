@@ -1,4 +1,4 @@
-//! What a client says about its body before, and in trailers after, it sends it; and holding it to that.
+//! The checksums that a client declares in headers and trailers, and their verification.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::{DEFAULT, by_header, by_name, decode, full, header, name};
 
-/// Why what a client says about its body makes no sense.
+/// The reason why a checksum declaration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChecksumClaimError {
     /// `Content-MD5` is not the base64 of 16 bytes.
@@ -20,10 +20,10 @@ pub enum ChecksumClaimError {
     /// More than one checksum.
     #[error("Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")]
     Several,
-    /// `x-amz-trailer` names something that is no checksum.
+    /// `x-amz-trailer` names something that is not a checksum.
     #[error("The value specified in the x-amz-trailer header is not supported")]
     Trailer,
-    /// The named algorithm is unknown or not that of the checksum.
+    /// The named algorithm is unknown or differs from that of the checksum.
     #[error("Value for x-amz-sdk-checksum-algorithm header is invalid.")]
     Algorithm,
     /// An algorithm is named, but no checksum.
@@ -34,19 +34,19 @@ pub enum ChecksumClaimError {
     NoChecksum,
 }
 
-/// Why a body is not what the client said.
+/// The way in which a body differs from what the client declared.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChecksumMismatch {
-    /// Not the MD5 of `Content-MD5`.
+    /// The body does not match `Content-MD5`.
     #[error("The Content-MD5 you specified did not match what we received.")]
     Md5,
-    /// Not the client's checksum.
+    /// The body does not match the client's checksum.
     #[error("The {} you specified did not match the calculated checksum.", name(*.0))]
     Checksum(ChecksumAlgorithm),
-    /// The trailer that was announced has no value of its algorithm.
+    /// The announced trailer is not a valid value for its algorithm.
     #[error("Value for {} trailing header is invalid.", header(*.0))]
     Value(ChecksumAlgorithm),
-    /// The trailer that was announced did not arrive, or another one did.
+    /// The announced trailer is missing, or a different one was sent.
     #[error("The request contained trailing data that was not well-formed or did not conform to our published schema.")]
     Trailer,
 }
@@ -59,21 +59,21 @@ enum ChecksumLocation {
     Trailer(ChecksumAlgorithm),
 }
 
-/// What a client says about its body.
+/// The checksums that a client declares for its body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChecksumClaim {
     md5: Option<[u8; 16]>,
     claimed: ChecksumLocation,
-    /// What to compute when the client names nothing.
+    /// The algorithm to compute if the client names none.
     otherwise: ChecksumAlgorithm,
 }
 
 impl ChecksumClaim {
-    /// Nothing.
+    /// Declares no checksums.
     pub const NONE: Self = Self { md5: None, claimed: ChecksumLocation::Nothing, otherwise: DEFAULT };
 
-    /// From the value of `Content-MD5`, the checksums in headers (or a form's fields), and the request's headers
-    /// (`x-amz-trailer`, `x-amz-sdk-checksum-algorithm`).
+    /// Parses `Content-MD5`, the checksums in headers or form fields, and the headers `x-amz-trailer` and
+    /// `x-amz-sdk-checksum-algorithm`.
     pub fn new(
         content_md5: Option<&str>,
         values: &[(ChecksumAlgorithm, &str)],
@@ -118,7 +118,7 @@ impl ChecksumClaim {
         Ok(Self { md5, claimed, otherwise: DEFAULT })
     }
 
-    /// From a request's headers alone.
+    /// Parses the declaration from the request headers alone.
     pub fn of_headers(headers: &HeaderMap) -> Result<Self, ChecksumClaimError> {
         let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
         let values: Vec<_> =
@@ -126,7 +126,7 @@ impl ChecksumClaim {
         Self::new(text("content-md5"), &values, headers)
     }
 
-    /// The same; when it names no algorithm, this one is computed.
+    /// Sets the algorithm to compute if the client names none.
     pub fn or(self, otherwise: ChecksumAlgorithm) -> Self {
         Self { otherwise, ..self }
     }
@@ -139,13 +139,13 @@ impl ChecksumClaim {
         }
     }
 
-    /// The algorithm to compute and keep.
+    /// The algorithm to compute and store.
     pub fn algorithm(&self) -> ChecksumAlgorithm {
         self.named().unwrap_or(self.otherwise)
     }
 
-    /// Holds the client to what it said. `value` is of [`algorithm`](Self::algorithm); `trailers` are those that
-    /// arrived behind the body.
+    /// Verifies the body's digests against the declaration. `value` was computed with [`algorithm`](Self::algorithm),
+    /// and `trailers` are those that followed the body.
     pub fn judge(&self, md5: &[u8], value: &[u8], trailers: Option<&HeaderMap>) -> Result<Checksum, ChecksumMismatch> {
         let algorithm = self.algorithm();
         if self.md5.is_some_and(|claimed| claimed != md5) {

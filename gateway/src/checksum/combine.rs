@@ -1,11 +1,11 @@
-//! Checksums of multipart objects, out of their parts' checksums alone.
+//! Checksums of multipart objects, computed from the checksums of their parts.
 
 use crc_fast::{CrcAlgorithm, checksum_combine};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
 
 use super::{decode, encode, full, len, of};
 
-/// The kind that S3 takes when Create names an algorithm alone.
+/// The checksum type that S3 uses when CreateMultipartUpload names only an algorithm.
 pub fn default_kind(algorithm: ChecksumAlgorithm) -> ChecksumKind {
     match algorithm {
         ChecksumAlgorithm::Crc64Nvme => ChecksumKind::FullObject,
@@ -36,8 +36,8 @@ fn crc(algorithm: ChecksumAlgorithm) -> Option<CrcAlgorithm> {
     }
 }
 
-/// The whole object's checksum out of its parts' sizes and checksums, in order. `None` when a part has none of this
-/// algorithm, when there are no parts, or when the algorithm cannot be combined in this way.
+/// Computes the object's checksum from the sizes and checksums of its parts, in order. `None` if a part has no checksum
+/// with this algorithm, if there are no parts, or if the algorithm cannot be combined in this way.
 pub fn whole<'a>(
     algorithm: ChecksumAlgorithm,
     kind: ChecksumKind,
@@ -69,7 +69,7 @@ pub fn whole<'a>(
     }
 }
 
-/// `md5-of-md5s-N` out of the parts' entity tags, in order. `None` when one of them is no MD5 in hex.
+/// Computes `md5-of-md5s-N` from the parts' ETags, in order. `None` if one of them is not an MD5 in hex.
 pub fn etag<'a>(parts: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let mut md5s = Vec::new();
     let mut count = 0;

@@ -1,7 +1,6 @@
-//! The checksum algorithms of S3: their names, hashing while bytes pass, and the text form of a value.
+//! S3's checksum algorithms: their names, incremental hashing, and the text form of a value.
 //!
-//! What the client says about its body and how it is held to it: [`claim`]. Checksums of whole multipart objects out
-//! of those of their parts: [`combine`].
+//! [`claim`] verifies the checksums that a client declares. [`combine`] computes the checksums of multipart objects.
 
 pub mod claim;
 pub mod combine;
@@ -12,7 +11,7 @@ use fast_md5::Md5;
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Sha1, Sha256, Sha512, XxHash3, XxHash64, XxHash128};
 
-/// Every algorithm.
+/// All checksum algorithms that S3 supports.
 pub const ALL: [ChecksumAlgorithm; 10] = [
     ChecksumAlgorithm::Crc32,
     ChecksumAlgorithm::Crc32c,
@@ -26,10 +25,10 @@ pub const ALL: [ChecksumAlgorithm; 10] = [
     ChecksumAlgorithm::XxHash128,
 ];
 
-/// The algorithm that is computed and kept when the client names none, as S3 does.
+/// The algorithm that is computed and stored when the client names none, as in S3.
 pub const DEFAULT: ChecksumAlgorithm = ChecksumAlgorithm::Crc64Nvme;
 
-/// The name in S3's documents and headers' values: `CRC32`, …
+/// The name in XML documents and header values, such as `CRC32`.
 pub fn name(algorithm: ChecksumAlgorithm) -> &'static str {
     match algorithm {
         ChecksumAlgorithm::Crc32 => "CRC32",
@@ -71,7 +70,7 @@ pub fn by_header(text: &str) -> Option<ChecksumAlgorithm> {
     ALL.into_iter().find(|&algorithm| header(algorithm).eq_ignore_ascii_case(text))
 }
 
-/// Bytes of a value.
+/// The length of a checksum in bytes.
 pub fn len(algorithm: ChecksumAlgorithm) -> usize {
     match algorithm {
         ChecksumAlgorithm::Crc32 | ChecksumAlgorithm::Crc32c => 4,
@@ -83,12 +82,12 @@ pub fn len(algorithm: ChecksumAlgorithm) -> usize {
     }
 }
 
-/// A value's bytes from base64; `None` unless it has exactly the algorithm's length.
+/// Decodes a base64 checksum; `None` unless it has exactly the algorithm's length.
 pub fn decode(algorithm: ChecksumAlgorithm, text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok().filter(|bytes| bytes.len() == len(algorithm))
 }
 
-/// A value as S3 writes it.
+/// Encodes a checksum in base64, as S3 does.
 pub fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
@@ -123,7 +122,6 @@ pub enum ChecksumHasher {
 }
 
 impl ChecksumHasher {
-    /// Of no bytes yet.
     pub fn new(algorithm: ChecksumAlgorithm) -> Self {
         match algorithm {
             ChecksumAlgorithm::Crc32 => Self::Crc32(Crc32::new()),
@@ -139,7 +137,6 @@ impl ChecksumHasher {
         }
     }
 
-    /// The next bytes.
     pub fn update(&mut self, bytes: &[u8]) {
         match self {
             Self::Crc32(hasher) => hasher.update(bytes),
@@ -155,7 +152,7 @@ impl ChecksumHasher {
         }
     }
 
-    /// The value, big-endian.
+    /// The checksum, big-endian.
     pub fn finish(self) -> Vec<u8> {
         match self {
             Self::Crc32(hasher) => hasher.finalize().to_vec(),
@@ -172,7 +169,7 @@ impl ChecksumHasher {
     }
 }
 
-/// The value of `bytes`.
+/// Computes the checksum of `bytes`.
 pub fn of(algorithm: ChecksumAlgorithm, bytes: &[u8]) -> Vec<u8> {
     let mut hasher = ChecksumHasher::new(algorithm);
     hasher.update(bytes);
@@ -219,7 +216,7 @@ mod tests {
     }
 
     proptest! {
-        /// The assembly against plain Rust, however the bytes come.
+        /// Compares the assembly implementation with plain Rust, for any split of the input.
         #[test]
         fn md5_is_md5_in_whatever_pieces(pieces in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 0..8)) {
             let mut hasher = ChecksumHasher::new(ChecksumAlgorithm::Md5);

@@ -1,4 +1,4 @@
-//! What stands in a form before its file, and the file behind it.
+//! Reads the fields of a form upload and the file that follows them.
 
 use std::pin::Pin;
 
@@ -14,26 +14,24 @@ use crate::call::FormFields;
 use crate::guard::head;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// Bytes of all fields together, and of all their heads. Amazon's limit is 20 KB; tokens of sessions are long.
+/// The maximum total size of all fields, and of all their headers. Amazon's limit is 20 KB, but session tokens are
+/// long.
 pub const FIELDS_MAX: usize = 256 << 10;
-/// Bytes of one field, and of one part's head.
+/// The maximum size of one field, and of one part's headers.
 pub const FIELD_MAX: usize = 64 << 10;
-/// Parts of one form.
+/// The maximum number of parts in a form.
 pub const PARTS_MAX: usize = 100;
 /// What follows the file's last byte besides the boundary: `\r\n--` before it and `--\r\n` after it.
 const AROUND_LAST_BOUNDARY: u64 = 8;
 
-/// The body that a form is read from.
 pub type FormBody = Pin<Box<dyn Stream<Item = Result<Bytes, Error>> + Send + Sync>>;
 
-/// A file's bytes.
 pub type FileStream = FinalPartDataStream<FormBody>;
 
-/// A form's file.
 pub struct FormFile {
-    /// Its bytes; an error where the form does not end behind it.
+    /// The file's bytes. The stream fails if the form does not end after the file.
     pub stream: FileStream,
-    /// How many there are, as the request's length has it.
+    /// The file's size, derived from the request's content length.
     pub len: u64,
 }
 
@@ -84,10 +82,10 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
     Err(invalid("file", "0", "POST requires exactly one file upload per request."))
 }
 
-/// The key may name the file, wherever it wants to: before the policy sees it.
+/// Substitutes the file name in the key, before the policy is checked.
 fn name_file(fields: &mut FormFields, file_name: &str) {
     if let Some(key) = fields.get_mut("key").filter(|key| key.contains("${filename}")) {
-        // Browsers once sent whole paths.
+        // Old browsers sent the full path.
         let last = file_name.rsplit(['/', '\\']).next().unwrap_or(file_name);
         *key = key.replace("${filename}", last);
     }

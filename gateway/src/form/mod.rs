@@ -1,6 +1,6 @@
-//! Form uploads (POST Object, "Browser-based uploads using POST" in the S3 user guide): a form is read as far as its
-//! file, and its signature and policy are judged here, with the errors that S3 gives. What goes on to s3s is another
-//! form that holds nothing but the object, under a boundary of ours, and the [`Call`] says who sent it.
+//! Form uploads (POST Object, "Browser-based uploads using POST" in the S3 user guide). A form is read up to its file,
+//! and its signature and policy are checked here, with the errors that S3 returns. s3s receives a new form that
+//! contains only the object and uses our own boundary, and the [`Call`] records who sent it.
 //!
 //! ```text
 //!  body ─▶ fields ─▶ signature ─▶ policy ─▶ plain form ─▶ s3s ─▶ access check ─▶ handler
@@ -22,12 +22,12 @@ use crate::auth::Keyring;
 use crate::call::Call;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// Why a form goes no further.
+/// The reason why a form is rejected.
 #[derive(Debug)]
 pub enum FormRejection {
-    /// What is wrong with it.
+    /// The form is invalid or not allowed.
     Refused(GuardRefusal),
-    /// What is wrong with its key.
+    /// The access key is not accepted.
     Key(S3Error),
 }
 
@@ -37,21 +37,19 @@ impl From<GuardRefusal> for FormRejection {
     }
 }
 
-/// What judging a form takes.
+/// The dependencies for checking a form.
 pub struct FormValidator {
-    /// Whose keys there are.
     pub keyring: Arc<Keyring>,
-    /// What time it is.
     pub clock: Arc<dyn Clock>,
-    /// Draws boundaries.
+    /// Generates multipart boundaries.
     pub random: Arc<dyn Random>,
     /// The region that signatures must name.
     pub region: String,
 }
 
 impl FormValidator {
-    /// Reads and judges the form of a request to `bucket`; on success its head and the returned body are those of the
-    /// plain form.
+    /// Reads and checks the form of a request to `bucket`. On success, the request's head and the returned body are
+    /// those of the rewritten form.
     pub async fn admit(
         &self,
         call: &Call,
@@ -69,7 +67,7 @@ impl FormValidator {
         let text = |text: String| HeaderValue::try_from(text).map_err(|_| malformed());
         parts.headers.insert(header::CONTENT_TYPE, text(plain.content_type())?);
         parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(plain.length()));
-        // What a form says of its body stands in its fields.
+        // A form declares its checksums in fields, not in headers.
         for name in ["x-amz-trailer", "x-amz-sdk-checksum-algorithm", "content-encoding"] {
             parts.headers.remove(name);
         }
@@ -91,7 +89,7 @@ fn malformed() -> GuardRefusal {
     bad("MalformedPOSTRequest", "The body of your POST request is not well-formed multipart/form-data.")
 }
 
-/// 400 `InvalidArgument`: a field that has to be there is not.
+/// 400 `InvalidArgument`: a required field is missing.
 fn missing(field: &'static str) -> GuardRefusal {
     let message = format!(
         "Bucket POST must contain a field named '{field}'.  If it is specified, please check the order of the fields."
@@ -99,7 +97,7 @@ fn missing(field: &'static str) -> GuardRefusal {
     GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", field).with("ArgumentValue", "")
 }
 
-/// 400 `InvalidArgument`: a field's value makes no sense.
+/// 400 `InvalidArgument`: a field has an invalid value.
 fn invalid(field: &'static str, value: &str, message: &'static str) -> GuardRefusal {
     GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", field).with("ArgumentValue", value)
 }

@@ -1,4 +1,4 @@
-//! The form that s3s gets: the object's fields, under the names of the headers that say the same, and the file.
+//! The rewritten form that s3s receives: the object's fields, named like the equivalent headers, and the file.
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -20,7 +20,7 @@ use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 use crate::xml;
 
-/// Fields that mean something besides those that begin with `x-amz-`.
+/// The meaningful fields other than those that begin with `x-amz-`.
 const KNOWN: [&str; 10] = [
     "cache-control",
     "content-disposition",
@@ -33,11 +33,11 @@ const KNOWN: [&str; 10] = [
     "if-none-match",
     "key",
 ];
-/// Fields that s3s must not see: the signature has been checked, the token been taken.
+/// Fields that s3s must not see, because the signature and the token have already been checked.
 const CONSUMED_FIELDS: [&str; 5] =
     ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token", "x-amz-signature"];
 
-/// A form that is all fields and has its file still to come.
+/// The fields of a rewritten form, without the file.
 pub struct NormalizedForm {
     boundary: String,
     head: String,
@@ -45,7 +45,7 @@ pub struct NormalizedForm {
 }
 
 impl NormalizedForm {
-    /// The form of an object with these fields and so many bytes.
+    /// Builds the form for an object with these fields and a size of `file` bytes.
     pub fn of(fields: &FormFields, file: u64, random: &dyn Random) -> Result<Self, GuardRefusal> {
         let mut plain = Self { boundary: format!("{:032x}", random.next_u128()), head: String::new(), file };
         if fields.get("key").is_none() {
@@ -69,12 +69,12 @@ impl NormalizedForm {
         if let Some(document) = fields.get("tagging") {
             plain.add("x-amz-tagging", &header_of(document)?);
         }
-        // What cannot be redirected to, and what is no such status, counts as not said.
+        // An invalid redirect target or status is ignored.
         let redirect = fields.get("success_action_redirect").or(fields.get("redirect"));
         if let Some(redirect) = redirect.filter(|text| leads_somewhere(text)) {
             plain.add("success_action_redirect", redirect);
         }
-        // The operation itself answers with a 201.
+        // The operation itself responds with 201.
         if matches!(fields.get("success_action_status"), Some("200" | "201")) {
             plain.add("success_action_status", "200");
         }
@@ -85,7 +85,7 @@ impl NormalizedForm {
     }
 
     fn add(&mut self, name: &str, value: &str) {
-        // No header has such a name; the policy has seen the field, and nothing else reads it.
+        // This is not a valid header name. The policy has checked the field, and nothing else reads it.
         let sound = |byte: u8| byte.is_ascii_graphic() && byte != b'"' && byte != b'\\';
         if name.bytes().all(sound) {
             let boundary = &self.boundary;
@@ -97,17 +97,17 @@ impl NormalizedForm {
         format!("\r\n--{}--\r\n", self.boundary)
     }
 
-    /// Its content type.
+    /// The form's content type, with its boundary.
     pub fn content_type(&self) -> String {
         format!("multipart/form-data; boundary={}", self.boundary)
     }
 
-    /// Its length in bytes.
+    /// The form's length in bytes.
     pub fn length(&self) -> u64 {
         (self.head.len() + self.tail().len()) as u64 + self.file
     }
 
-    /// Its bytes.
+    /// The form as a request body, with the file appended.
     pub fn body(self, file: FileStream) -> Body {
         let tail = self.tail();
         let end = |text: String| futures::stream::once(async move { Ok(Bytes::from(text)) });
@@ -116,7 +116,7 @@ impl NormalizedForm {
     }
 }
 
-/// Makes sure that what is kept as a header can be answered as one. Metadata are encoded then.
+/// Checks that a value that is stored as a header can be returned as one. Metadata is encoded when it is returned.
 fn is_header(name: &str, value: &str) -> Result<(), GuardRefusal> {
     if name == "key" || name.starts_with("x-amz-meta-") || HeaderValue::from_str(value).is_ok() {
         return Ok(());
@@ -125,13 +125,13 @@ fn is_header(name: &str, value: &str) -> Result<(), GuardRefusal> {
     Err(GuardRefusal::invalid_argument(message, RefusalCause::Form).with("ArgumentName", name))
 }
 
-/// Whether a browser can be sent there.
+/// Whether the text is a valid redirect target.
 fn leads_somewhere(text: &str) -> bool {
     !text.chars().any(char::is_control)
         && Url::parse(text).is_ok_and(|url| ["http", "https"].contains(&url.scheme()) && url.has_host())
 }
 
-/// The document of a field `tagging` as the header `x-amz-tagging` says it.
+/// Converts the XML in the `tagging` field to the format of the `x-amz-tagging` header.
 fn header_of(document: &str) -> Result<String, GuardRefusal> {
     let malformed = || bad("MalformedXML", xml::MALFORMED);
     let document = xml::plain(Operation::PutObjectTagging, document.trim().as_bytes())?;

@@ -1,4 +1,4 @@
-//! A form's policy: what its fields may say, how large its file may be, and until when ("Creating a POST policy" in the
+//! POST policies: the allowed field values, the allowed file size and the expiration ("Creating a POST policy" in the
 //! API reference). Pure.
 
 use base64::Engine as _;
@@ -11,21 +11,20 @@ use time::format_description::well_known::Rfc3339;
 use crate::call::FormFields;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// Conditions of one policy.
+/// The maximum number of conditions in a policy.
 const CONDITIONS_MAX: usize = 1000;
 
 /// One condition; field names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum PostCondition {
-    /// A field is this.
+    /// The field equals the value.
     Eq { field: String, value: String },
-    /// A field begins so.
+    /// The field starts with the value.
     StartsWith { field: String, value: String },
-    /// The file's length is within these, both included.
+    /// The file size is within this inclusive range.
     Length { least: u64, most: u64 },
 }
 
-/// A policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PostPolicy {
     /// Unix milliseconds.
@@ -34,12 +33,12 @@ pub struct PostPolicy {
 }
 
 impl PostPolicy {
-    /// From the form's field.
+    /// Parses the form's `policy` field.
     pub fn parse(text: &str) -> Result<Self, GuardRefusal> {
         let bytes = STANDARD.decode(text).map_err(|_| invalid("Invalid Base64."))?;
         let value: Value = serde_json::from_slice(&bytes).map_err(|_| invalid("Invalid JSON."))?;
         let members = value.as_object().ok_or_else(|| invalid("Invalid JSON."))?;
-        // Names of members are taken as they stand.
+        // Member names are case-sensitive.
         if let Some(other) = members.keys().find(|name| *name != "expiration" && *name != "conditions") {
             return Err(invalid(format!("Unexpected: '{other}'")));
         }
@@ -56,7 +55,7 @@ impl PostPolicy {
         Ok(Self { until_ms: parsed.unix_timestamp_nanos() / 1_000_000, conditions })
     }
 
-    /// Whether a form for `bucket` with `file` bytes may be taken now.
+    /// Checks whether the policy currently allows a form for `bucket` with a file of `file` bytes.
     pub fn judge(&self, fields: &FormFields, bucket: &str, file: u64, now_ms: u64) -> Result<(), GuardRefusal> {
         if self.until_ms <= i128::from(now_ms) {
             return Err(violated("Policy expired."));
@@ -98,7 +97,7 @@ impl PostPolicy {
 }
 
 impl PostCondition {
-    /// The field that it is about.
+    /// The field that the condition tests.
     fn field(&self) -> Option<&str> {
         match self {
             Self::Eq { field, .. } | Self::StartsWith { field, .. } => Some(field),
@@ -147,7 +146,7 @@ impl PostCondition {
 }
 
 impl std::fmt::Display for PostCondition {
-    /// As a list of a policy.
+    /// Formats the condition as a JSON list, as in a policy.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (operator, field, value) = match self {
             Self::Eq { field, value } => ("eq", field, value),
@@ -159,13 +158,13 @@ impl std::fmt::Display for PostCondition {
     }
 }
 
-/// 400 `InvalidPolicyDocument`: it is no policy.
+/// 400 `InvalidPolicyDocument`: the policy is malformed.
 fn invalid(what: impl AsRef<str>) -> GuardRefusal {
     let message = format!("Invalid Policy: {}", what.as_ref());
     GuardRefusal::new(StatusCode::BAD_REQUEST, "InvalidPolicyDocument", message, RefusalCause::Form)
 }
 
-/// 403 `AccessDenied`: the form is not what its policy allows.
+/// 403 `AccessDenied`: the form violates its policy.
 fn violated(what: impl AsRef<str>) -> GuardRefusal {
     GuardRefusal::access_denied(format!("Invalid according to Policy: {}", what.as_ref()), RefusalCause::Form)
 }

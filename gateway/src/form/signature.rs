@@ -15,12 +15,12 @@ use crate::guard::error_xml::iso_8601;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// A form is signed once and used for as long as its policy says, but no longer than a signing key is good.
+/// A signed form is valid until its policy expires, but no longer than its signing key.
 const OLDEST_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 /// How far a client's clock may be ahead.
 const AHEAD_MS: u64 = 15 * 60 * 1000;
 
-/// What a form is signed with.
+/// The signature fields of a form.
 pub struct FormSignature<'a> {
     /// The policy as it was sent.
     pub policy: &'a str,
@@ -30,7 +30,7 @@ pub struct FormSignature<'a> {
     token: Option<&'a str>,
 }
 
-/// What a form is signed with; `None`: with nothing.
+/// Extracts the signature fields; `None` if the form is unsigned.
 pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRefusal> {
     let token = fields.get("x-amz-security-token");
     let Some(signature) = fields.get("x-amz-signature") else {
@@ -59,7 +59,7 @@ pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRef
 }
 
 impl FormSignature<'_> {
-    /// Who signed it.
+    /// Verifies the signature and identifies the signer.
     pub async fn check(&self, judge: &FormValidator, now_ms: u64) -> Result<CallerIdentity, FormRejection> {
         self.scope(&judge.region)?;
         self.age(now_ms)?;
@@ -77,7 +77,7 @@ impl FormSignature<'_> {
         judge.keyring.identify(access_key_id, self.token).await.map_err(FormRejection::Key)
     }
 
-    /// The day, the region and the service that the key was derived for.
+    /// Checks the date, region and service in the credential scope.
     fn scope(&self, region: &str) -> Result<(), GuardRefusal> {
         let wrong = |message: String| {
             GuardRefusal::new(
@@ -131,7 +131,7 @@ impl FormSignature<'_> {
         Ok(())
     }
 
-    /// 403 `SignatureDoesNotMatch`, with what was to be signed.
+    /// 403 `SignatureDoesNotMatch`, with the string to sign.
     fn mismatch(&self) -> GuardRefusal {
         let message = "The request signature we calculated does not match the signature you provided. Check your key and \
                        signing method.";

@@ -1,10 +1,11 @@
-//! Where `x-amz-copy-source` and `x-amz-rename-source` point: read here alone, for the access check, the copy itself and what errors say must mean the same object.
+//! Parses `x-amz-copy-source` and `x-amz-rename-source`. They are parsed only here, so that the access check, the copy
+//! itself and error messages all refer to the same object.
 
 use http::HeaderMap;
 use percent_encoding::percent_decode_str;
 use s3s::dto::CopySource;
 
-/// The object that a request copies from, if it names one that can be. The header is URL-encoded, and clients that encode as forms do write a
+/// The source of a copy, if the header is valid. The header is URL-encoded, and clients that use form encoding write a
 /// space as `+`.
 pub fn source(headers: &HeaderMap) -> Option<CopySource> {
     let text = std::str::from_utf8(headers.get("x-amz-copy-source")?.as_bytes()).ok()?;
@@ -14,7 +15,7 @@ pub fn source(headers: &HeaderMap) -> Option<CopySource> {
 /// Bucket, key and version of an object.
 pub type SourceObject = (Box<str>, Box<str>, Option<Box<str>>);
 
-/// The same, where it is an object of a bucket.
+/// The source of a copy, if it is an object in a bucket.
 pub fn object(headers: &HeaderMap) -> Option<SourceObject> {
     match source(headers)? {
         CopySource::Bucket { bucket, key, version_id } => Some((bucket, key, version_id)),
@@ -22,8 +23,8 @@ pub fn object(headers: &HeaderMap) -> Option<SourceObject> {
     }
 }
 
-/// The old key in `x-amz-rename-source`: URL-encoded as that of a copy, with or without `/BUCKET/` before it.
-/// `None`: not UTF-8.
+/// The source key in `x-amz-rename-source`, which is URL-encoded like a copy source and may start with `/BUCKET/`.
+/// `None` if it is not UTF-8.
 pub fn renamed(text: &str, bucket: &str) -> Option<String> {
     let spaced = text.replace('+', " ");
     let decoded = percent_decode_str(&spaced).decode_utf8().ok()?;

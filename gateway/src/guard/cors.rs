@@ -1,8 +1,8 @@
-//! Cross-origin requests: which rule of a bucket lets one through, and what its answer says. Pure.
+//! CORS: finds the bucket rule that allows a cross-origin request, and builds the response headers. Pure.
 //!
-//! A preflight (`OPTIONS`) is answered here, without credentials, as browsers send none. An actual request is carried
-//! out whatever its `Origin` says (that is for the browser to judge) and its answer, errors included, gets the headers
-//! of the first rule that matches (Fetch standard §3.2; S3 user guide, "How Amazon S3 evaluates the CORS
+//! A preflight (`OPTIONS`) is answered here without credentials, because browsers send none. An actual request is
+//! carried out regardless of its `Origin` (the browser enforces that), and its response, even an error, gets the
+//! headers of the first matching rule (Fetch standard §3.2; S3 user guide, "How Amazon S3 evaluates the CORS
 //! configuration").
 
 use http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -14,7 +14,7 @@ use crate::operation::PathKind;
 const VARY: HeaderValue =
     HeaderValue::from_static("Origin, Access-Control-Request-Headers, Access-Control-Request-Method");
 
-/// What a request says of where it comes from.
+/// The CORS properties of a request.
 struct CorsRequest<'a> {
     origin: &'a str,
     method: &'a str,
@@ -22,7 +22,7 @@ struct CorsRequest<'a> {
 }
 
 impl<'a> CorsRequest<'a> {
-    /// `None`: no cross-origin request.
+    /// `None` if the request is not cross-origin.
     fn new(headers: &'a HeaderMap, method: &'a str) -> Option<Self> {
         let origin = headers.get(header::ORIGIN)?.to_str().ok()?;
         let names = headers.get_all(header::ACCESS_CONTROL_REQUEST_HEADERS).iter();
@@ -31,7 +31,7 @@ impl<'a> CorsRequest<'a> {
         Some(Self { origin, method, headers: names.collect() })
     }
 
-    /// The first rule that lets it through, and the origin to answer.
+    /// The first rule that allows the request, and the origin to return.
     fn rule<'r>(&self, rules: &'r CORSConfiguration) -> Option<(&'r CORSRule, &'a str)> {
         rules.cors_rules.iter().find_map(|rule| {
             let pattern = rule.allowed_origins.iter().find(|pattern| fits(pattern, self.origin))?;
@@ -44,7 +44,7 @@ impl<'a> CorsRequest<'a> {
     }
 }
 
-/// Whether a pattern with at most one `*` fits.
+/// Whether a pattern with at most one `*` matches.
 fn fits(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
@@ -52,12 +52,12 @@ fn fits(pattern: &str, text: &str) -> bool {
     }
 }
 
-/// Whether a request may come from another origin at all.
+/// Whether a request may be cross-origin.
 pub fn is_cross_origin(headers: &HeaderMap) -> bool {
     headers.contains_key(header::ORIGIN)
 }
 
-/// The answer to an `OPTIONS` request for a path of this kind in a bucket with these rules.
+/// The response to an `OPTIONS` request for a path of this kind in a bucket with these rules.
 pub fn preflight(
     headers: &HeaderMap,
     kind: PathKind,
@@ -89,13 +89,13 @@ pub fn preflight(
     }
 }
 
-/// What the answer to an actual request gets besides.
+/// The CORS headers for the response to an actual request.
 pub fn actual(headers: &HeaderMap, method: &str, rules: &CORSConfiguration) -> HeaderMap {
     let named = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD).and_then(|method| method.to_str().ok());
     let Some(asked) = CorsRequest::new(headers, named.unwrap_or(method)) else { return HeaderMap::new() };
     match asked.rule(rules) {
         Some((rule, origin)) => allowance(rule, origin),
-        // A cache must not give this answer to an origin that is allowed.
+        // A cache must not serve this response to an allowed origin.
         None => [(header::VARY, VARY)].into_iter().collect(),
     }
 }
@@ -118,7 +118,7 @@ fn allowance(rule: &CORSRule, origin: &str) -> HeaderMap {
 }
 
 fn set(answer: &mut HeaderMap, name: http::HeaderName, value: &str) {
-    // A rule's text that no header can carry is left out.
+    // A value that is not valid in a header is omitted.
     if let Ok(value) = HeaderValue::try_from(value) {
         answer.insert(name, value);
     }

@@ -1,8 +1,9 @@
-//! How a request may carry credentials: in one place, of one kind, with the host under the signature.
+//! Checks that a request has credentials in only one place, of only one kind, and that the host is signed.
 //!
-//! The signature itself is s3s's to verify. What it leaves open: credentials in header and query together, session
-//! tokens without a session's key, a signature that does not cover `host` (it could be replayed at another cluster with the
-//! same key), half a presigned URL (which would count as anonymous), and the retired signature version 2.
+//! s3s verifies the signature itself. This module covers what s3s does not: credentials in both the header and the
+//! query, session tokens without a session key, a signature that does not cover `host` (which could be replayed against
+//! another cluster with the same key), an incomplete presigned URL (which would count as anonymous), and the retired
+//! Signature Version 2.
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
@@ -12,7 +13,7 @@ use super::query::{self, QueryPair};
 use super::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 
-/// What the public halves of session keys begin with. No other key may.
+/// The prefix of the access key IDs of sessions. No other key may use it.
 pub const SESSION_PREFIX: &str = "ASIA";
 
 /// The credentials that a query carries.
@@ -24,7 +25,7 @@ struct QueryCredentials {
     token: bool,
     session_key: bool,
     signs_host: bool,
-    /// The service that it is for, if that is none of ours.
+    /// The service in the credential scope, if it is not one of ours.
     elsewhere: Option<String>,
 }
 
@@ -53,7 +54,7 @@ impl QueryCredentials {
     }
 }
 
-/// Checks the credentials' form. Anonymous requests pass: whether they may do anything is not decided here.
+/// Checks the format of the credentials. Anonymous requests pass, and are authorized later.
 pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), GuardRefusal> {
     let in_query = QueryCredentials::read(query);
     let in_header = parts.headers.get(header::AUTHORIZATION);
@@ -78,7 +79,7 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
     in_header.map_or(Ok(()), authorization)
 }
 
-/// 400 `InvalidToken`: a session token, wherever it stands.
+/// 400 `InvalidToken`, for a session token in any location.
 pub fn invalid_token() -> GuardRefusal {
     let message = "The provided token is malformed or otherwise invalid.";
     GuardRefusal::new(StatusCode::BAD_REQUEST, "InvalidToken", message, RefusalCause::Credentials)
@@ -108,16 +109,16 @@ fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
     }
 }
 
-/// Services whose signatures are taken: those of this port.
+/// The services on this port, whose signatures are accepted.
 const SERVICES: [&str; 2] = ["s3", "sts"];
 
-/// The service in a credential's scope, if it is none of ours; what is no credential is s3s's to refuse.
+/// The service in a credential scope, if it is not one of ours. s3s rejects malformed credentials.
 fn elsewhere(credential: &str) -> Option<String> {
     let service = CredentialV4::parse(credential).ok()?.aws_service;
     (!SERVICES.contains(&service)).then(|| service.chars().take(SERVICE_MAX).collect())
 }
 
-/// Characters of a service's name that are told back.
+/// The maximum number of characters of a service name that an error repeats.
 const SERVICE_MAX: usize = 64;
 
 fn wrong_service(code: &'static str, what: &str, service: &str) -> GuardRefusal {
@@ -137,7 +138,7 @@ fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
     }
     let signed = text.split_once("SignedHeaders=").map(|(_, rest)| rest.split(',').next().unwrap_or(rest));
     match signed {
-        // Without the list it is malformed, which s3s says.
+        // Without the list the header is malformed, which s3s reports.
         None => Ok(()),
         Some(list) if !covers_host(list) => Err(host_not_signed()),
         Some(_) => {
@@ -162,7 +163,8 @@ fn host_not_signed() -> GuardRefusal {
     GuardRefusal::access_denied(message, RefusalCause::Credentials).with("HeadersNotSigned", "host")
 }
 
-/// 400 `InvalidRequest`: signed with version 2, which some clients still do unless they are told otherwise, and here they are.
+/// 400 `InvalidRequest` for Signature Version 2. Some clients still default to it, so the message explains how to
+/// switch.
 pub fn unsupported_version() -> GuardRefusal {
     let message = "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256: set signature_version \
                    to s3v4, in boto3 by Config(signature_version='s3v4'), in the AWS CLI by 'aws configure set \

@@ -1,5 +1,5 @@
-//! What a request's head says about the document in its body. s3s does not hold documents to that; the server does,
-//! before a handler sees one.
+//! The checksums that a request's headers declare for its XML body. s3s does not verify them, so the server does before
+//! a handler sees the body.
 
 use http::{HeaderMap, HeaderValue, StatusCode};
 
@@ -7,9 +7,9 @@ use super::refusal::{GuardRefusal, RefusalCause};
 use crate::checksum::claim::{ChecksumClaim, ChecksumClaimError};
 use crate::operation::Operation;
 
-/// What `headers` say about a document; `None`: nothing, or the body is no document.
+/// The checksums that `headers` declare; `None` if there are none or the body is not a document.
 pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<ChecksumClaim>, GuardRefusal> {
-    // To s3s, and so to whoever stores a body, an empty header is none.
+    // s3s, and therefore every handler that stores a body, treats an empty header as absent.
     if headers.get("content-md5").is_some_and(HeaderValue::is_empty) {
         return Err(invalid_digest());
     }
@@ -18,11 +18,11 @@ pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<Checksu
     }
     let declared = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes);
     if declared.is_some_and(|declared| declared.starts_with(b"STREAMING-")) {
-        // What stands in chunks is an object's content, to S3; a document's checksum could not be held to here.
+        // S3 uses chunked encoding only for object content, and a document's checksum could not be verified here.
         return Err(GuardRefusal::not_implemented(RefusalCause::Head).with("Header", "x-amz-content-sha256"));
     }
     let claim = match operation {
-        // Its checksum headers speak of the object that comes to be.
+        // Its checksum headers describe the resulting object, not the document.
         Operation::CompleteMultipartUpload => {
             let md5 = headers.get("content-md5").map(|value| value.to_str().unwrap_or_default());
             ChecksumClaim::new(md5, &[], &HeaderMap::new())
@@ -37,8 +37,8 @@ pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<Checksu
     }
 }
 
-/// Holds a body that is empty to what `headers` declare: s3s reads none, and so neither compares its hash nor asks for
-/// the last chunk, which even an object without bytes has where chunks are signed.
+/// Verifies an empty body against what `headers` declare. s3s does not read an empty body, so it neither compares the
+/// hash nor requires the final chunk, which even an empty object has when chunks are signed.
 pub fn nothing(operation: Operation, headers: &HeaderMap) -> Result<(), GuardRefusal> {
     const EMPTY: &[u8] = b"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
     let Some(declared) = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes) else { return Ok(()) };

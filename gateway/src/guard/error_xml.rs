@@ -1,16 +1,16 @@
 //! Error documents: elements, escaping, and completing the document that s3s writes.
 //!
-//! Errors raised inside s3s never pass through our handlers and know no request id; their documents are completed on
-//! the way out.
+//! Errors raised inside s3s never pass through our handlers and have no request ID, so their documents are completed
+//! before they are sent.
 
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-/// The longest error document that is completed, in bytes. Ours are far below.
+/// The maximum size in bytes of an error document that is completed. Ours are much smaller.
 const LONGEST: usize = 64 * 1024;
 const END: &[u8] = b"</Error>";
 
-/// Appends `<name>escaped value</name>`. For a character that XML 1.0 cannot carry stands U+FFFD.
+/// Appends `<name>escaped value</name>`. Characters that XML 1.0 does not allow become U+FFFD.
 pub fn element(xml: &mut String, name: &str, value: &str) {
     xml.push('<');
     xml.push_str(name);
@@ -21,7 +21,7 @@ pub fn element(xml: &mut String, name: &str, value: &str) {
     xml.push('>');
 }
 
-/// Appends text as an element has it. For a character that XML 1.0 cannot carry stands U+FFFD.
+/// Appends escaped text. Characters that XML 1.0 does not allow become U+FFFD.
 pub fn escape(xml: &mut String, value: &str) {
     for character in value.chars() {
         match character {
@@ -37,7 +37,7 @@ pub fn escape(xml: &mut String, value: &str) {
     }
 }
 
-/// A time as errors tell it, in seconds: `2026-11-30T12:00:00Z`.
+/// Formats a time for an error document, in whole seconds: `2026-11-30T12:00:00Z`.
 pub fn iso_8601(unix_ms: u64) -> Option<String> {
     let time = OffsetDateTime::from_unix_timestamp(i64::try_from(unix_ms / 1000).ok()?).ok()?;
     time.format(format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z")).ok()
@@ -63,8 +63,8 @@ pub fn message(body: &[u8]) -> String {
     message.or(code(body)).unwrap_or_default().to_owned()
 }
 
-/// `body` with another message, where one is given, and with the elements that it lacks before its end; `None` if it is no
-/// error document.
+/// Replaces the message of `body` if one is given, and appends the missing elements. `None` if `body` is not an error
+/// document.
 pub fn complete(body: &[u8], message: Option<&str>, elements: &[(&str, &str)]) -> Option<String> {
     if !is_error(body) {
         return None;

@@ -1,4 +1,4 @@
-//! The shape of a request's head: its size, headers that may stand only once, host, framing.
+//! Validates a request's head: its size, repeated headers, host and framing.
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header};
@@ -7,7 +7,7 @@ use super::refusal::{GuardRefusal, RefusalCause};
 use crate::limits::Limits;
 use crate::operation::Operation;
 
-/// Headers that decide what a request means or who sent it: twice, they could be read in two ways.
+/// Headers that determine a request's meaning or sender. If repeated, they would be ambiguous.
 const SINGLE: [&str; 12] = [
     "host",
     "authorization",
@@ -23,15 +23,15 @@ const SINGLE: [&str; 12] = [
     "x-amz-security-token",
 ];
 
-/// Headers that are lists: what stands in several lines means what it would mean in one. The AWS SDK for Rust sends two lines
-/// of `Content-Encoding`, its own and the user's.
+/// List-valued headers, for which several lines mean the same as one. The AWS SDK for Rust sends two `Content-Encoding`
+/// lines: its own and the user's.
 const LISTS: [HeaderName; 3] = [header::CONTENT_ENCODING, header::CACHE_CONTROL, header::CONTENT_LANGUAGE];
 /// User metadata, which S3 reads in the same way.
 const METADATA: &str = "x-amz-meta-";
 
-/// Makes one line of each list that stands in several, as signatures cover it; s3s refuses it otherwise.
+/// Joins the lines of each list-valued header, which is how signatures cover them. s3s rejects repeated lines.
 pub fn fold(headers: &mut HeaderMap) {
-    // As many names as values: nothing stands twice.
+    // There are as many names as values, so no header is repeated.
     if headers.keys_len() == headers.len() {
         return;
     }
@@ -40,7 +40,7 @@ pub fn fold(headers: &mut HeaderMap) {
     let names: Vec<_> = headers.keys().filter(list).filter(repeated).cloned().collect();
     for name in names {
         let lines: Vec<_> = headers.get_all(&name).iter().map(|line| line.as_bytes().trim_ascii()).collect();
-        // Bytes of which each line was a value are one.
+        // Joining valid header values gives a valid header value.
         if let Ok(line) = HeaderValue::from_bytes(&lines.join(&b","[..])) {
             headers.insert(name, line);
         }
@@ -51,7 +51,7 @@ pub fn fold(headers: &mut HeaderMap) {
 pub fn check(parts: &Parts, limits: &Limits) -> Result<(), GuardRefusal> {
     size(parts, limits)?;
     let headers = &parts.headers;
-    // As many names as values: nothing stands twice.
+    // There are as many names as values unless a header is repeated.
     if headers.keys_len() != headers.len() {
         for name in SINGLE {
             if headers.get_all(name).iter().nth(1).is_some() {
@@ -94,7 +94,7 @@ fn size(parts: &Parts, limits: &Limits) -> Result<(), GuardRefusal> {
     Ok(())
 }
 
-/// A request names its host, and an authority in its target names no other one.
+/// Checks that a request names its host, and that an authority in the target does not name a different one.
 fn named_once(parts: &Parts) -> Result<(), GuardRefusal> {
     let host = parts.headers.get(header::HOST);
     let authority = parts.uri.authority();
@@ -109,7 +109,7 @@ fn named_once(parts: &Parts) -> Result<(), GuardRefusal> {
     }
 }
 
-/// The host that the request names, as s3s takes it.
+/// The request's host, as s3s determines it.
 pub fn host(parts: &Parts) -> Option<&str> {
     match parts.headers.get(header::HOST) {
         Some(host) => host.to_str().ok(),
@@ -118,15 +118,16 @@ pub fn host(parts: &Parts) -> Option<&str> {
     }
 }
 
-/// Whether the body is a browser's form upload, whose credentials stand in the form.
+/// Whether the body is a browser form upload, which has its credentials in the form.
 pub fn is_form(headers: &HeaderMap) -> bool {
     const FORM: &[u8] = b"multipart/form-data";
     let kind = headers.get(header::CONTENT_TYPE).map(|value| value.as_bytes().trim_ascii_start());
     kind.and_then(|kind| kind.get(..FORM.len())).is_some_and(|start| start.eq_ignore_ascii_case(FORM))
 }
 
-/// s3s takes every posted form for an upload, and looks for its credentials in the form, also where the type is that of an object to come. It does
-/// not know the type with a space before it; signatures do not cover that, and what is kept is trimmed.
+/// s3s treats every posted form as an upload and looks for credentials in it, even if the content type describes the
+/// object to be created. It does not recognize the type with a leading space. Signatures ignore that space, and the
+/// stored value is trimmed.
 pub fn hide_form(parts: &mut Parts, operation: Operation) {
     if parts.method != Method::POST || operation == Operation::PostObject || !is_form(&parts.headers) {
         return;
@@ -138,7 +139,7 @@ pub fn hide_form(parts: &mut Parts, operation: Operation) {
     }
 }
 
-/// The body's length; `None`: only its end will tell.
+/// The body's length; `None` if it is not known in advance.
 pub fn length(headers: &HeaderMap) -> Option<u64> {
     match headers.get(header::CONTENT_LENGTH) {
         Some(length) => length.to_str().ok()?.parse().ok(),
@@ -147,7 +148,7 @@ pub fn length(headers: &HeaderMap) -> Option<u64> {
     }
 }
 
-/// 400 `MaxMessageLengthExceeded`: a document that is longer than any that S3 knows.
+/// 400 `MaxMessageLengthExceeded`: the document is larger than any valid S3 document.
 pub fn document_too_large() -> GuardRefusal {
     GuardRefusal::new(
         StatusCode::BAD_REQUEST,
@@ -157,8 +158,8 @@ pub fn document_too_large() -> GuardRefusal {
     )
 }
 
-/// Checks that a document is small, and that an upload's length is told where it must be. A form upload without one would be gathered in memory
-/// before anybody asked who sent it.
+/// Checks that a document is small, and that an upload declares its length where required. A form upload without a
+/// length would be buffered in memory before it was authenticated.
 pub fn check_body(parts: &Parts, operation: Operation, limits: &Limits) -> Result<(), GuardRefusal> {
     if !operation.streams() && length(&parts.headers).is_some_and(|length| length > limits.max_document_bytes) {
         return Err(document_too_large());

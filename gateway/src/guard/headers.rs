@@ -1,6 +1,7 @@
-//! The allow-list of headers: those that begin with `x-amz-`, in a request, in a link or as fields of a form, and those that make a write
-//! conditional. S3 gets new ones every year, and each changes what a request means: one that nothing here reads is refused, for whoever asks for a
-//! lock must not be told that there is one. They are named by several words; those of one (`x-amz-foo`) are somebody else's, and AWS ignores them.
+//! The allow-list for `x-amz-` headers (in a request, a presigned URL or form fields) and for conditional write
+//! headers. S3 adds new headers every year, and each changes the meaning of a request. Unsupported ones are rejected,
+//! so that a client that asks for a lock, for example, is not told that it has one. S3's header names have several
+//! words; those with one word (`x-amz-foo`) belong to other software, and AWS ignores them.
 
 use http::request::Parts;
 use http::{HeaderName, Method, header};
@@ -11,7 +12,7 @@ use crate::operation::Operation;
 const PREFIX: &str = "x-amz-";
 const CHECKSUM: &str = "x-amz-checksum-";
 
-/// What operations read. Sorted.
+/// The headers that operations read. Sorted.
 const READ: [&str; 71] = [
     "x-amz-acl",
     "x-amz-bucket-namespace",
@@ -86,7 +87,7 @@ const READ: [&str; 71] = [
     "x-amz-write-offset-bytes",
 ];
 
-/// What changes nothing here, each with its reason.
+/// The headers that are safely ignored, each with the reason.
 const IDLE: [(&str, &str); 15] = [
     ("x-amz-api-version", "the C++ and .NET SDKs send the S3 API version, and there is only one"),
     ("x-amz-bucket-object-lock-token", "enabling Object Lock needs no token from AWS Support"),
@@ -105,7 +106,7 @@ const IDLE: [(&str, &str); 15] = [
     ("x-amz-version-id", "a response header that a proxy copied from another response"),
 ];
 
-/// Refuses what changes the meaning of a request and is not read.
+/// Rejects unsupported headers that would change the meaning of a request.
 pub fn check(parts: &Parts, operation: Operation) -> Result<(), GuardRefusal> {
     let writes = !matches!(parts.method, Method::GET | Method::HEAD);
     for name in parts.headers.keys() {
@@ -117,13 +118,13 @@ pub fn check(parts: &Parts, operation: Operation) -> Result<(), GuardRefusal> {
     Ok(())
 }
 
-/// Refuses one header, or one field of a form, that nothing reads; its name in lower case.
+/// Rejects an unsupported header or form field. `name` is in lower case.
 pub fn known(name: &str) -> Result<(), GuardRefusal> {
     let of_s3 = name.strip_prefix(PREFIX).is_some_and(|rest| rest.contains('-') && !rest.starts_with("meta-"));
     if !of_s3 || READ.binary_search(&name).is_ok() || IDLE.iter().any(|(idle, _)| *idle == name) {
         return Ok(());
     }
-    // A checksum is meant to be checked, by whatever algorithm.
+    // A client that sends a checksum expects it to be verified, whatever the algorithm.
     match name.starts_with(CHECKSUM) {
         true => Err(GuardRefusal::invalid_request(
             "The algorithm type you specified in x-amz-checksum- header is invalid.",
@@ -133,7 +134,7 @@ pub fn known(name: &str) -> Result<(), GuardRefusal> {
     }
 }
 
-/// Whether a write does what a header says that makes it conditional, or that sends a part of what is to be stored.
+/// Whether a write honors this header, which makes it conditional or sends only part of the content.
 fn obeys(operation: Operation, name: &HeaderName) -> bool {
     use Operation as Op;
     match *name {

@@ -1,5 +1,5 @@
-//! Headers in a presigned URL. Some SDKs move `x-amz-…` headers into the query, where the signature covers them, and S3 reads
-//! them as the headers that they were.
+//! Headers in a presigned URL. Some SDKs move `x-amz-…` headers into the query, where the signature covers them, and S3
+//! treats them as headers again.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::query;
 use super::refusal::{GuardRefusal, RefusalCause};
 
 const PREFIX: &str = "x-amz-";
-/// The signature's own parameters, and what stands in for a header of the signature.
+/// The signature's own parameters, and those that replace one of its headers.
 const SIGNATURE: [&str; 8] = [
     "x-amz-algorithm",
     "x-amz-content-sha256",
@@ -22,11 +22,12 @@ const SIGNATURE: [&str; 8] = [
     "x-amz-signedheaders",
 ];
 
-/// The headers of a request that its query brought.
+/// The names of the headers that were lifted from a request's query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HoistedHeaders(pub Arc<[HeaderName]>);
 
-/// Gives a presigned request the headers that stand in its query. One that is there as a header, too, must say the same.
+/// Copies the headers in a presigned request's query into its headers. A header that is present in both must have the
+/// same value.
 pub fn lift(parts: &mut Parts) -> Result<HoistedHeaders, GuardRefusal> {
     let query = parts.uri.query().unwrap_or_default();
     if !query::pairs(query).any(|pair| pair.name.eq_ignore_ascii_case("x-amz-signature")) {

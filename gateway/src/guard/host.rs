@@ -1,4 +1,4 @@
-//! Virtual-host style: which bucket a host name carries. Path style always works, under any name.
+//! Virtual-hosted style: extracts the bucket from a host name. Path style always works, under any name.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,13 +7,12 @@ use s3s::{S3Error, S3ErrorCode, S3Result};
 
 use super::refusal::{GuardRefusal, RefusalCause};
 
-/// Why a configured domain is refused.
+/// The reason why a configured domain is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DomainError {
-    /// Not a host name.
     #[error("{0:?} is not a valid host name")]
     NotAHostName(String),
-    /// One domain lies within another, so that a host name would mean two things.
+    /// One domain is a subdomain of another, which would make host names ambiguous.
     #[error("the domains {0:?} and {1:?} overlap")]
     Overlap(String, String),
 }
@@ -23,7 +22,7 @@ pub enum DomainError {
 pub struct Domains(Vec<String>);
 
 impl Domains {
-    /// Checks and takes the domains; none is fine.
+    /// Validates the domains. The list may be empty.
     pub fn new(domains: &[String]) -> Result<Self, DomainError> {
         let mut accepted: Vec<String> = Vec::new();
         for domain in domains {
@@ -39,7 +38,7 @@ impl Domains {
         Ok(Self(accepted))
     }
 
-    /// The bucket that `host` (perhaps with a port) carries; an error when `host` is no host name.
+    /// The bucket in `host`, which may have a port. Fails if `host` is not a valid host name.
     pub fn bucket<'a>(&self, host: &'a str) -> Result<Option<&'a str>, GuardRefusal> {
         let name = without_port(host);
         if is_address(host) || is_address(name) {
@@ -67,7 +66,7 @@ impl S3Host for Domains {
     }
 }
 
-/// What stands before `.domain` in `name` (any case), empty when `name` is the domain.
+/// The part of `name` before `.domain`, ignoring case; empty if `name` is the domain itself.
 fn prefix_of<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
     let split = name.len().checked_sub(domain.len())?;
     let (front, back) = (name.get(..split)?, name.get(split..)?);
@@ -98,7 +97,8 @@ fn is_address(host: &str) -> bool {
     host.parse::<SocketAddr>().is_ok() || bare.parse::<IpAddr>().is_ok()
 }
 
-/// Labels of letters, digits, `-` and `_` (container names have them), none empty but a last one (`name.`).
+/// Whether `name` consists of labels of letters, digits, `-` and `_` (which container names use). Only the last label
+/// may be empty (`name.`).
 fn is_host_name(name: &str) -> bool {
     let name = without_final_dot(name);
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';

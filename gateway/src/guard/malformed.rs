@@ -1,17 +1,18 @@
-//! Which element of a document makes it no XML, or another document than the one that was to come. Pure.
+//! Finds the element that makes a document malformed, or not the expected document. Pure.
 
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 
-/// Elements that are looked at; documents of S3 have some tens of thousands at most.
+/// The maximum number of elements to inspect. S3 documents have at most tens of thousands.
 const ELEMENTS_MAX: usize = 100_000;
-/// Bytes of a name that are told back.
+/// The maximum number of bytes of a name that an error repeats.
 const NAME_MAX: usize = 64;
-/// Names of a path that are told back. Documents of S3 are a third as deep.
+/// The maximum number of path elements that an error repeats. S3 documents are a third as deep.
 const DEPTH_MAX: usize = 24;
 
-/// The path of the element that is at fault, `Delete/Object`: the innermost that is open where the document stops being
-/// well-formed, or else the innermost that holds all of it. `None` where it is broken before its first element.
+/// The path of the offending element, such as `Delete/Object`: the innermost open element where the document stops
+/// being well-formed, or else the innermost one that contains everything. `None` if the document is broken before its
+/// first element.
 pub fn element(document: &[u8]) -> Option<String> {
     let mut reader = Reader::from_reader(document);
     let mut open: Vec<String> = Vec::new();
@@ -46,16 +47,16 @@ fn path(elements: &[String]) -> Option<String> {
     (!elements.is_empty()).then(|| elements[..elements.len().min(DEPTH_MAX)].join("/"))
 }
 
-/// The innermost element that holds all that was seen of a document.
+/// The innermost element that contains everything seen so far.
 #[derive(Default)]
 struct EnclosingElement {
     path: Vec<String>,
-    /// An element with more than one child was found: it gets no longer.
+    /// Set once an element has more than one child; the path then stops growing.
     parted: bool,
 }
 
 impl EnclosingElement {
-    /// An element begins, the last of those that are open.
+    /// Records the start of an element, which is the last one in `open`.
     fn enter(&mut self, open: &[String]) {
         let outside = open.len() - 1;
         if outside < self.path.len() {

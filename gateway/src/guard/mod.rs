@@ -1,10 +1,10 @@
-//! What s3s leaves open is closed here, before s3s sees a request: pure functions from a request's head to "go on" or
-//! to the S3 error that AWS gives.
+//! Request validation that s3s lacks, applied before s3s sees a request. These are pure functions that either accept a
+//! request's head or return the S3 error that AWS returns.
 //!
-//! Nothing in here waits, reads a clock or touches a body. [`inspect`] applies the checks in a fixed order: shape of the
-//! head, path, query, credentials. A request that passes means to s3s exactly what it means to us: s3s falls back to
-//! the plain operation when it does not know a sub-resource (`DELETE /bucket?nonsense` would delete the bucket), so
-//! [`selection`] lets through only what s3s routes to an operation of its own.
+//! Nothing in this module waits, reads a clock or touches a body. [`inspect`] applies the checks in a fixed order:
+//! head, path, query, credentials. A request that passes means exactly the same to s3s as to us. s3s falls back to the
+//! plain operation when it does not know a subresource (`DELETE /bucket?nonsense` would delete the bucket), so
+//! [`selection`] accepts only what s3s routes to a dedicated operation.
 
 pub mod copied;
 pub mod cors;
@@ -29,16 +29,15 @@ use self::refusal::GuardRefusal;
 use crate::limits::Limits;
 use crate::operation::{Operation, PathKind};
 
-/// What the head of a request says, once it is certain that s3s will read it the same way.
+/// The meaning of a request's head, once it is certain that s3s will interpret it the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InspectedRequest {
-    /// What is asked for.
     pub operation: Operation,
-    /// What the path names.
+    /// The kind of resource that the path names.
     pub kind: PathKind,
 }
 
-/// What a preflight is about, and which bucket, where one is named.
+/// The kind of resource that a preflight is for, and the bucket if it names one.
 pub fn inspect_preflight(
     parts: &Parts,
     domains: &Domains,
@@ -50,13 +49,13 @@ pub fn inspect_preflight(
     Ok((kind, in_host.or_else(|| path::bucket(parts.uri.path()))))
 }
 
-/// The bucket that a request names; `None` where it names none that could be.
+/// The bucket that a request names; `None` if it names no valid bucket.
 pub fn bucket(parts: &Parts, domains: &Domains) -> Option<String> {
     let in_host = bucket_in_host(parts, domains).ok()?;
     in_host.or_else(|| path::bucket(parts.uri.path()))
 }
 
-/// The key that a request names; `None` where it names none.
+/// The key that a request names, if any.
 pub fn key(parts: &Parts, domains: &Domains) -> Option<String> {
     let in_host = bucket_in_host(parts, domains).ok()?.is_some();
     path::key(parts.uri.path(), in_host)
@@ -76,13 +75,13 @@ fn bucket_in_host(parts: &Parts, domains: &Domains) -> Result<Option<String>, Gu
     }
 }
 
-/// Where S3 Control, another service, has its resources.
+/// The path prefix of S3 Control, which is a separate service.
 const CONTROL: &str = "/v20180820/";
 
 /// Checks a request's head. `Ok` means that the request may go to s3s.
 pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<InspectedRequest, GuardRefusal> {
     head::check(parts, limits)?;
-    // Clients that find another endpoint than Amazon's ask S3 itself after this answer.
+    // Clients that detect a non-Amazon endpoint fall back to S3 itself after this response.
     if parts.uri.path().starts_with(CONTROL) && parts.headers.contains_key("x-amz-account-id") {
         return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Query));
     }

@@ -1,5 +1,6 @@
-//! What S3 can do, as the newest model of its SDKs at hand says it: each operation, parameter, header and element of a
-//! document is known here, or refused. Nothing that S3 learns becomes a listing, a plain object, or a success that did not do what was asked.
+//! Checks against the newest available SDK model of S3 that each operation, parameter, header and XML element is either
+//! supported or rejected. No new S3 feature may be mistaken for a listing or a plain object, or succeed without doing
+//! what was requested.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -25,7 +26,7 @@ const RENAMED: [(&str, &str); 4] = [
     ("PutBucketNotification", "PutBucketNotificationConfiguration"),
 ];
 
-/// The newest model of all Pythons that there are.
+/// The newest model among all installed Python interpreters.
 fn model() -> Value {
     let tools = std::env::var_os("TOOLS").map(PathBuf::from);
     let tools = tools.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/holdfast-tools")));
@@ -92,7 +93,7 @@ fn documents(model: &Value, shape: &str, around: &[&str], found: &mut Vec<(Strin
     for (name, member) in members(shape).filter(|(_, member)| member["xmlAttribute"].is_null()) {
         let name = named(name, member);
         let path: Vec<&str> = around.iter().copied().chain([name]).collect();
-        // No document of S3 is as deep; some elements hold others of their own kind.
+        // No S3 document is this deep, but some elements are recursive.
         if path.len() > 8 {
             continue;
         }
@@ -121,7 +122,7 @@ fn all_that_s3_has_is_known_or_refused() {
         let name = RENAMED.iter().find(|(old, _)| old == name).map_or(name.as_str(), |(_, new)| new);
         let found = match inspect(request(operation, input, None)) {
             Ok(found) => {
-                // Only its host tells this one, and `x-id`, which the model lacks.
+                // Only its host and `x-id`, which the model lacks, identify this operation.
                 assert!(found.name() == name || name == "ListDirectoryBuckets", "{name} is taken for {}", found.name());
                 known += 1;
                 found
@@ -144,7 +145,7 @@ fn all_that_s3_has_is_known_or_refused() {
                 continue;
             }
             match of["location"].as_str() {
-                // What an operation needs is in all its requests.
+                // Required members are already in every request of the operation.
                 Some("header") if required(input).contains(&member) => {}
                 Some("header") => judge(wire, inspect(request(operation, input, None).header(wire, "1")).map(drop)),
                 Some("querystring") => {

@@ -1,4 +1,4 @@
-//! A request that is refused before s3s sees it: the S3 error it gets, and why, for the counters.
+//! The S3 error for a request that is rejected before s3s sees it, and the cause for metrics.
 
 use std::borrow::Cow;
 
@@ -9,15 +9,15 @@ use super::error_xml;
 
 macro_rules! causes {
     ($($(#[$doc:meta])* $name:ident = $label:literal),* $(,)?) => {
-        /// Why something was refused; a metric's label.
+        /// The cause of a rejection, used as a metric label.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum RefusalCause { $($(#[$doc])* $name),* }
 
         impl RefusalCause {
-            /// All of them, in the order of their discriminants.
+            /// All causes, in the order of their discriminants.
             pub const ALL: &'static [RefusalCause] = &[$(RefusalCause::$name),*];
 
-            /// The label.
+            /// The value of the metric label.
             pub fn label(self) -> &'static str {
                 match self { $(Self::$name => $label),* }
             }
@@ -28,37 +28,37 @@ macro_rules! causes {
 causes! {
     /// Too many connections.
     Connections = "connections",
-    /// Too many requests under way.
+    /// Too many requests in flight.
     InFlight = "in_flight",
-    /// Too many bytes of bodies under way.
+    /// Too many body bytes in flight.
     InFlightBytes = "in_flight_bytes",
     /// A malformed or oversized head.
     Head = "head",
-    /// A query that names nothing we have, or too much.
+    /// A query with unsupported or conflicting parameters.
     Query = "query",
-    /// Credentials that are given twice, badly, or of a kind that we do not take.
+    /// Credentials that are repeated, malformed or of an unsupported kind.
     Credentials = "credentials",
-    /// A form upload that is malformed, or breaks its policy.
+    /// A form upload that is malformed or violates its policy.
     Form = "form",
-    /// A cross-origin request without a rule.
+    /// A cross-origin request that no rule allows.
     Cors = "cors",
     /// The fault API has closed this gateway.
     Fault = "fault",
-    /// A head that came too slowly.
+    /// Request headers that were sent too slowly.
     SlowHead = "slow_head",
-    /// A request body that came too slowly.
+    /// A request body that was sent too slowly.
     SlowBody = "slow_body",
     /// A response that was read too slowly.
     SlowRead = "slow_read",
     /// An idle or stalled connection that was closed to make room for others.
     Shed = "shed",
-    /// A request body that broke off or was framed wrongly.
+    /// A request body that was interrupted or badly framed.
     BrokenBody = "broken_body",
-    /// A document that cannot be read, or asks for what is not done here.
+    /// A document that is malformed or requests an unsupported feature.
     Document = "document",
 }
 
-/// The S3 error that a refused request gets.
+/// The S3 error for a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct GuardRefusal {
@@ -66,16 +66,15 @@ pub struct GuardRefusal {
     pub status: StatusCode,
     /// The S3 error code.
     pub code: &'static str,
-    /// The message.
     pub message: Cow<'static, str>,
     /// Further elements of the error document, in order.
     pub details: Vec<(&'static str, String)>,
-    /// Why, for the counters.
+    /// The cause, for metrics.
     pub cause: RefusalCause,
 }
 
 impl GuardRefusal {
-    /// Any error.
+    /// Creates a rejection with any status and code.
     pub fn new(
         status: StatusCode,
         code: &'static str,

@@ -1,4 +1,4 @@
-//! Request ids: unique, unguessable, made without a system call per request.
+//! Request IDs, which are unique, unguessable and generated without a system call per request.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use holdfast_wire::seam::Random;
 use http::HeaderValue;
 
-/// The id of one S3 request: 16 upper-case hexadecimal digits, as AWS has them.
+/// The ID of one S3 request: 16 upper-case hexadecimal digits, as in AWS.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RequestId([u8; 16]);
 
@@ -17,7 +17,7 @@ impl RequestId {
         Self(std::array::from_fn(|place| DIGITS[(number >> (60 - 4 * place)) as usize & 15]))
     }
 
-    /// The number that is written out.
+    /// The ID as a number.
     pub fn number(&self) -> u64 {
         u64::from_str_radix(self.as_str(), 16).expect("16 hexadecimal digits")
     }
@@ -45,7 +45,7 @@ impl std::fmt::Debug for RequestId {
     }
 }
 
-/// Makes the request ids of one gateway.
+/// Generates the request IDs of one gateway.
 pub struct RequestIds {
     seed: u64,
     made: AtomicU64,
@@ -54,7 +54,7 @@ pub struct RequestIds {
 }
 
 impl RequestIds {
-    /// Seeds a sequence; two gateways have different ones.
+    /// Seeds a sequence that differs between gateways.
     pub fn new(random: &dyn Random) -> Self {
         let mut bytes = [0; 36];
         random.fill(&mut bytes);
@@ -72,12 +72,12 @@ impl RequestIds {
         RequestId::new(x ^ (x >> 31))
     }
 
-    /// Which gateway answered: the value of `x-amz-id-2` and `HostId`.
+    /// Identifies the gateway: the value of `x-amz-id-2` and `HostId`.
     pub fn host(&self) -> &str {
         &self.host_text
     }
 
-    /// What tells these ids from those of other gateways.
+    /// The seed that distinguishes these IDs from those of other gateways.
     pub fn seed(&self) -> u64 {
         self.seed
     }

@@ -1,11 +1,13 @@
-//! The query allow-list: which of S3's [operations](crate::operation) a request asks for.
+//! The query allow-list, which determines the S3 [operation](crate::operation) of a request.
 //!
-//! A *selector* turns the request into another operation (`?tagging`); a *modifier* qualifies the operation
-//! (`versionId`). The table has only selectors that s3s routes to an operation of its own, so that nothing falls through to
-//! the plain operation of its method and path. Then:
-//! two selectors, a repeated parameter or a selector without its partner are 400; a sub-resource that S3 knows and this method
-//! does not is 501; so is an unknown parameter without a value where it can only be meant as a sub-resource: not on reads of objects, whose
-//! links have such parameters against caches; every other one (`x-id`, what tracing tools add) is ignored, as AWS does.
+//! A *selector* turns the request into another operation (`?tagging`), and a *modifier* qualifies the operation
+//! (`versionId`). The table has only selectors that s3s routes to a dedicated operation, so that nothing falls through
+//! to the plain operation of its method and path.
+//!
+//! Two selectors, a repeated parameter or a selector without its required partner get a 400. An S3 subresource that
+//! this method does not support gets a 501. So does an unknown parameter without a value where it can only be a
+//! subresource, which excludes object reads, whose URLs use such parameters for cache busting. Any other parameter
+//! (`x-id`, or those that tracing tools add) is ignored, as in AWS.
 
 use http::{HeaderMap, Method, header};
 
@@ -15,9 +17,9 @@ use crate::operation::{Operation, OperationGroup, PathKind};
 
 use Operation as Op;
 
-/// Whether a parameter that the method does not take is a sub-resource: one that S3 has elsewhere, or may have.
+/// Whether a parameter that the method does not support is, or may be, an S3 subresource.
 fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {
-    // Those that select no operation here.
+    // Subresources that select no operation here.
     const ELSEWHERE: [&str; 5] = ["append", "events", "list-type", "partNumber", "select-type"];
     let name = pair.name.as_ref();
     if is_extension(name) {
@@ -30,8 +32,8 @@ fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool
     pair.value.is_empty()
         && match kind {
             PathKind::Object if reads => name == "part",
-            // Some clients send all parameters of listings, whether they have a value or not, and with everything; others a number
-            // against caches.
+            // Some clients send all listing parameters with every request, even without values. Others add a number for
+            // cache busting.
             PathKind::Service | PathKind::Bucket if reads => {
                 name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
                     && !OperationGroup::has_modifier(name)
@@ -40,21 +42,21 @@ fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool
         }
 }
 
-/// What the modifiers of a query said, as far as a rule asks for them.
+/// The modifiers of a query, as far as a rule depends on them.
 #[derive(Default)]
 struct QueryModifiers {
     part_number: bool,
     version: bool,
     list_type: bool,
     select_type: bool,
-    /// How often `x-id` stands there, which SDKs add to everything, and whether it is that of `ListDirectoryBuckets`.
+    /// How often `x-id` occurs (SDKs add it to every request), and whether its value is `ListDirectoryBuckets`.
     id: (usize, bool),
     /// A modifier that means nothing without a sub-resource.
     dependent: Option<&'static str>,
     seen: u64,
 }
 
-/// What `method` on a path of this kind with this query asks for.
+/// Determines the operation from the method, the kind of path and the query.
 pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderMap) -> Result<Operation, GuardRefusal> {
     if kind == PathKind::Service && is_token_request(method, query, headers) {
         return Ok(Op::SecurityToken);
@@ -116,18 +118,18 @@ impl QueryModifiers {
         Ok(())
     }
 
-    /// Whether something is there that tells an operation from another.
+    /// Whether the request has the parameter or header that distinguishes two operations.
     fn has(&self, what: &str, headers: &HeaderMap) -> bool {
         match what {
             "list-type" => self.list_type,
-            // s3s does not look at one that is repeated.
+            // s3s ignores it if it is repeated.
             "x-id" => self.id == (1, true),
             header if header.starts_with("x-amz-") => headers.contains_key(header),
             modifier => self.dependent == Some(modifier),
         }
     }
 
-    /// Rules between a selector and its modifiers.
+    /// Checks the rules between a selector and its modifiers.
     fn check(&self, operation: Operation, selected: bool) -> Result<(), GuardRefusal> {
         if let Some(name) = self.dependent.filter(|_| !selected) {
             return Err(invalid("This parameter requires a subresource.", name, ""));

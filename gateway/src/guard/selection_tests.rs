@@ -163,7 +163,7 @@ fn every_selector_stands_once_and_every_mask_has_room() {
         let mut above = None;
         for row in group.operations.iter().map(|operation| operation.row()) {
             match row.with {
-                // What tells it from the row above is all that does.
+                // It differs from the previous row only in its distinguishing parameter or header.
                 Some(_) => assert_eq!(Some(row.selector), above),
                 None => names.push(row.selector.unwrap_or("")),
             }

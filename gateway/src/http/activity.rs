@@ -1,7 +1,7 @@
-//! What a connection is doing, and whether its client is too slow to begin, to send a head or to read.
+//! Tracks a connection's activity, and detects clients that are too slow to start, to send a head or to read.
 //!
-//! One coarse timer per connection checks a few counters that the socket's wrapper and the requests keep. The request path
-//! itself arms no timer.
+//! One coarse timer per connection checks a few counters that the socket wrapper and the requests update. The request
+//! path itself sets no timer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,23 +14,22 @@ use tokio::time::Instant;
 use crate::guard::refusal::RefusalCause;
 use crate::limits::Limits;
 
-/// How long a new connection is waited for when the process stops: its first request is on the way, and a client that is cut off
-/// now cannot know whether it was heard.
+/// How long a new connection is kept open during shutdown. Its first request is on the way, and a client that is
+/// disconnected now cannot know whether the request was received.
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
 
-/// What is known of a connection's life.
+/// The activity of a connection.
 pub struct ConnectionActivity {
-    /// The other end.
     pub peer: SocketAddr,
-    /// Whether it speaks TLS.
+    /// Whether the connection uses TLS.
     pub secure: bool,
     opened: Instant,
-    /// Whether there was a request.
+    /// Whether the connection has had a request.
     used: AtomicBool,
     active: AtomicUsize,
     /// When the last request ended, in milliseconds after `opened`.
     idle_since: AtomicU64,
-    /// When the first byte of a head came, in milliseconds after `opened`, plus one; 0: none has come.
+    /// When the first byte of a head arrived, in milliseconds after `opened`, plus one; 0 if none has arrived.
     head_since: AtomicU64,
     written: AtomicU64,
     write_blocked: AtomicBool,
@@ -43,14 +42,14 @@ pub struct ConnectionActivity {
     pub shed: Notify,
 }
 
-/// What a connection needs from its client.
+/// What a connection is waiting for from its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientWait {
     /// The next request.
     Request,
     /// More bytes of a request body.
     Upload,
-    /// That it reads the response.
+    /// The client has to read the response.
     Download,
 }
 
@@ -77,7 +76,7 @@ impl ConnectionActivity {
         self.opened.elapsed().as_millis() as u64
     }
 
-    /// A request begins; it ends when the guard is dropped.
+    /// Records the start of a request, which ends when the guard is dropped.
     pub fn begin(self: &Arc<Self>) -> ActiveRequest {
         self.used.store(true, Ordering::Relaxed);
         self.active.fetch_add(1, Ordering::Relaxed);
@@ -85,19 +84,20 @@ impl ConnectionActivity {
         ActiveRequest(self.clone())
     }
 
-    /// An answer goes out although the client is still sending: the connection will be read on for a while after it is closed.
+    /// Records that a response is sent while the client is still sending. The connection will be read from for a while
+    /// after it is closed.
     pub fn leave_unread(&self) {
         self.unread.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the connection has to be read on after it is closed.
+    /// Whether the connection must still be read from after it is closed.
     pub fn is_unread(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
     }
 
     /// Records whether an upload is waiting for its client.
     pub fn await_body(&self, waits: bool) {
-        // The time that the gateway took to ask for more is not the client's.
+        // The time that the gateway took to ask for more does not count against the client.
         if !self.awaits_body.swap(waits, Ordering::Relaxed) && waits {
             self.moved.store(self.now(), Ordering::Relaxed);
         }
@@ -112,7 +112,7 @@ impl ConnectionActivity {
         }
     }
 
-    /// What the connection needs from its client, and since when. `None` while the gateway is at work.
+    /// What the connection is waiting for from its client, and since when. `None` while the gateway is working.
     pub fn waiting(&self) -> Option<(ClientWait, Instant)> {
         let wait = if self.write_blocked.load(Ordering::Relaxed) {
             ClientWait::Download
@@ -124,7 +124,7 @@ impl ConnectionActivity {
         Some((wait, self.opened + Duration::from_millis(self.moved.load(Ordering::Relaxed))))
     }
 
-    /// Says whether with these bytes a head begins to come.
+    /// Records received bytes, and returns whether they start a new head.
     pub fn bytes_came(&self) -> bool {
         self.moved.store(self.now(), Ordering::Relaxed);
         let begins = self.active.load(Ordering::Relaxed) == 0 && !self.head_is_coming();
@@ -134,18 +134,18 @@ impl ConnectionActivity {
         begins
     }
 
-    /// When the connection may be closed for good, if the process stops now.
+    /// The time at which the connection may be closed if the process stops now.
     pub fn first_request_until(&self) -> Instant {
         if self.used.load(Ordering::Relaxed) { self.opened } else { self.opened + FIRST_REQUEST }
     }
 
-    /// Whether bytes came that no request has been made of.
+    /// Whether bytes have arrived that do not form a request yet.
     pub fn head_is_coming(&self) -> bool {
         self.head_since.load(Ordering::Relaxed) != 0
     }
 }
 
-/// A request under way.
+/// A request in flight.
 pub struct ActiveRequest(Arc<ConnectionActivity>);
 
 impl Drop for ActiveRequest {
@@ -159,15 +159,15 @@ impl Drop for ActiveRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionAction {
     Keep,
-    /// Its client has paused a download, which is kept if there is room.
+    /// The client has paused a download, which is kept if there is room.
     Paused,
-    /// Nobody uses it.
+    /// The connection is idle.
     Close,
-    /// Its client is too slow.
+    /// The client is too slow.
     Cut(RefusalCause),
 }
 
-/// Judges a connection once per tick.
+/// Checks a connection once per tick.
 pub struct ConnectionWatchdog {
     pub tick: Duration,
     written: u64,
@@ -188,7 +188,7 @@ impl ConnectionWatchdog {
         let blocked = pulse.write_blocked.load(Ordering::Relaxed);
         let slow = blocked && written - self.written <= floor;
         if blocked || written != self.written {
-            // The last bytes of an answer go out when its request is over already.
+            // The last bytes of a response are sent after its request has ended.
             pulse.idle_since.store(pulse.now(), Ordering::Relaxed);
         }
         self.written = written;

@@ -1,8 +1,8 @@
-//! What hyper answers by itself, to heads that it cannot read, is a bare status line: it never asks us. That answer is
-//! exchanged for an S3 error with a request id as it is written.
+//! hyper responds to a request head that it cannot parse with a bare status line, without calling us. This module
+//! replaces that response, as it is written, with an S3 error that has a request ID.
 //!
-//! Nothing else is mistaken for it: it is looked for only where a head began to come when everything had gone out that
-//! was ever written, and no request has been taken on since. All that hyper can write then is its own answer.
+//! No other response can be mistaken for it. The replacement applies only if a head began to arrive after all earlier
+//! output was flushed and no request has been accepted since. In that state hyper can only write its own response.
 
 use std::borrow::Cow;
 
@@ -14,7 +14,7 @@ use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const VERSION: &[u8] = b"HTTP/1.1 ";
 
-/// The error for what hyper would say; `None` if that is no refusal of a head (in HTTP/2 it is a frame).
+/// The S3 error for hyper's response; `None` if that is not the rejection of a head (in HTTP/2 it is a frame).
 fn refusal(answer: &[u8]) -> Option<GuardRefusal> {
     let status = std::str::from_utf8(answer.strip_prefix(VERSION)?.get(..3)?).ok()?;
     let (status, code, message): (_, _, Cow<'static, str>) = match status {
@@ -35,7 +35,7 @@ fn refusal(answer: &[u8]) -> Option<GuardRefusal> {
     Some(GuardRefusal::new(status, code, message, RefusalCause::Head))
 }
 
-/// What is written instead of `answer`, head and document.
+/// The head and body that are written instead of `answer`.
 pub fn instead(shared: &GatewayShared, answer: &[u8]) -> Option<Bytes> {
     let refusal = refusal(answer)?;
     shared.metrics.refused(refusal.cause);

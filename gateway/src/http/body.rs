@@ -1,4 +1,4 @@
-//! Bodies in both directions: the request's with its pace watched, the response's with its end noticed.
+//! Request and response bodies. The transfer rate of requests is monitored, and the end of responses is recorded.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -21,54 +21,54 @@ use crate::limits::Limits;
 use crate::metrics::GatewayMetrics;
 use crate::throughput::ThroughputMeter;
 
-/// Why a request's body was not delivered; what a handler finds as its stream's error.
+/// The reason why a request body was not delivered. A handler sees it as the error of its stream.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestBodyError {
     /// The client sent too slowly.
     #[error("the request body was sent too slowly")]
     TooSlow,
-    /// A document is longer than any that S3 knows.
+    /// The document is larger than any valid S3 document.
     #[error("the XML request body is too large")]
     TooLarge,
-    /// A document is not what the request's head says of it.
+    /// The document does not match the checksums in the headers.
     #[error("{0}")]
     Mismatch(ChecksumMismatch),
-    /// A document is read by the server itself.
+    /// The server reads the document itself.
     #[error("the XML request body is read by the gateway, not through this stream")]
     Held,
-    /// Signed chunks ended without the last, empty one.
+    /// A body of signed chunks ended without the final, empty chunk.
     #[error("the request body ended before its final chunk")]
     NoLastChunk,
-    /// The connection broke off, or the framing was wrong.
+    /// The connection was interrupted, or the framing was invalid.
     #[error("the request body was interrupted: {0}")]
     Broken(#[from] hyper::Error),
 }
 
-/// How far a request's body came.
+/// How much of a request body was received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyProgress {
-    /// Not to its end yet.
+    /// The end has not been reached yet.
     Unread,
-    /// To its end.
+    /// The whole body was received.
     Ended,
-    /// Not to its end, and the client was too slow.
+    /// The body is incomplete because the client was too slow.
     TooSlow,
-    /// Not to its end, and there is no more.
+    /// The body is incomplete, and no more will arrive.
     Broken,
-    /// Further than a document may go.
+    /// The body exceeds the maximum size of a document.
     TooLarge,
 }
 
-/// Where a request's body tells how far it came.
+/// A shared handle through which a request body reports its progress.
 #[derive(Clone, Debug)]
 pub struct BodyReport(Arc<BodyReportState>);
 
 #[derive(Debug)]
 struct BodyReportState {
     progress: AtomicU8,
-    /// What came, of documents only; s3s holds the same bytes.
+    /// The bytes received, for documents only. They are shared with s3s.
     kept: Option<Mutex<Vec<Bytes>>>,
-    /// How a document differs from what the request's head says of it.
+    /// How the document differs from the checksums in the headers.
     mismatch: OnceLock<ChecksumMismatch>,
 }
 
@@ -92,7 +92,6 @@ impl BodyReport {
         }
     }
 
-    /// How far it came.
     pub fn progress(&self) -> BodyProgress {
         const ALL: [BodyProgress; 5] = [
             BodyProgress::Unread,
@@ -104,7 +103,7 @@ impl BodyReport {
         ALL[usize::from(self.0.progress.load(Ordering::Relaxed))]
     }
 
-    /// The body came to its end: holds a document to what its request's head says of it.
+    /// Records the end of the body, and verifies a document against the checksums in the headers.
     fn ended(&self, claim: Option<&ChecksumClaim>) -> Result<(), RequestBodyError> {
         self.set(BodyProgress::Ended);
         let (Some(claim), Some(kept)) = (claim, &self.0.kept) else { return Ok(()) };
@@ -120,18 +119,18 @@ impl BodyReport {
         }
     }
 
-    /// How a document differs from what its request's head says of it.
+    /// How the document differs from the checksums in the headers.
     pub fn mismatch(&self) -> Option<&ChecksumMismatch> {
         self.0.mismatch.get()
     }
 
-    /// A document that came to its end.
+    /// The document, if it was received completely.
     pub fn document(&self) -> Option<Vec<u8>> {
         let kept = self.0.kept.as_ref().filter(|_| self.progress() == BodyProgress::Ended)?;
         Some(kept.lock().concat())
     }
 
-    /// The SHA-256 of a document that came to its end, in hexadecimal digits.
+    /// The SHA-256 in hex of a document that was received completely.
     pub fn document_hash(&self) -> Option<String> {
         let kept = self.0.kept.as_ref().filter(|_| self.progress() == BodyProgress::Ended)?;
         let hash = kept.lock().iter().fold(Sha256::new(), |hash, bytes| hash.chain_update(bytes));
@@ -139,32 +138,31 @@ impl BodyReport {
     }
 }
 
-/// Pieces up to this size are copied out of the buffer that they were read into: a client that sends byte by byte would fill
-/// one for each.
+/// Pieces up to this size are copied out of their read buffer. Otherwise a client that sends one byte at a time would
+/// pin a buffer for each byte.
 const SMALL: usize = 16 << 10;
 
-/// The same bytes, in memory of their own size if they are few.
+/// Copies a small piece into an allocation of its own size.
 fn fitting(bytes: Bytes) -> Bytes {
     if bytes.len() <= SMALL { Bytes::copy_from_slice(&bytes) } else { bytes }
 }
 
-/// A request's body.
 pub struct RequestBody {
     inner: Incoming,
     pace: ThroughputMeter,
     pulse: Arc<ConnectionActivity>,
-    /// How many bytes may still come.
+    /// The number of further bytes that are allowed.
     room: u64,
-    /// What its head says of a document, until it was held to it.
+    /// The checksums declared for a document, until they have been verified.
     claim: Option<ChecksumClaim>,
-    /// Of a body of signed chunks: whether it came to its last.
+    /// For a body of signed chunks, tracks whether the final chunk arrived.
     last_chunk: Option<LastChunk>,
     metrics: Arc<GatewayMetrics>,
     report: BodyReport,
 }
 
 impl RequestBody {
-    /// Watches `inner`; a `document` is read whole by s3s, and is what `claim` says or ends in an error.
+    /// Wraps `inner`. A `document` is read whole by s3s, and ends in an error unless it matches `claim`.
     pub fn new(
         inner: Incoming,
         document: bool,
@@ -180,7 +178,7 @@ impl RequestBody {
         (Self { inner, pace, pulse, room, claim, last_chunk, metrics, report: report.clone() }, report)
     }
 
-    /// The body came to its end.
+    /// Handles the end of the body.
     fn ended(&mut self) -> Result<(), RequestBodyError> {
         if self.last_chunk.take().is_some_and(|last_chunk| !last_chunk.came()) {
             self.report.set(BodyProgress::Broken);
@@ -254,11 +252,11 @@ impl Body for RequestBody {
     }
 }
 
-/// What a response's body is made of.
+/// The content of a response body.
 pub enum ResponseContent {
-    /// At hand.
+    /// Already in memory.
     Whole(Bytes),
-    /// From s3s.
+    /// Streamed from s3s.
     Streamed(s3s::Body),
 }
 
@@ -269,7 +267,6 @@ pub struct ResponseBody {
 }
 
 impl ResponseBody {
-    /// The body of that request's response.
     pub fn new(content: ResponseContent, completion: Completion) -> Self {
         Self { content, completion }
     }
@@ -312,7 +309,7 @@ impl Body for ResponseBody {
 
 impl Drop for ResponseBody {
     fn drop(&mut self) {
-        // A body whose end is known from its length is not asked for another frame.
+        // A body whose end is known from its length is not polled for another frame.
         if self.is_end_stream() {
             self.completion.whole();
         }

@@ -1,5 +1,5 @@
-//! What follows a request to its end, whichever way it goes: it is counted, logged, told to the audit log, and gives back
-//! its place.
+//! Completes a request, whatever its outcome: updates the metrics, writes the logs and the audit record, and releases
+//! its permit.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -20,38 +20,38 @@ use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
 use crate::trace::FinishedRequest;
 
-/// The code of an error, in the extensions of its answer.
+/// The error code, in the extensions of the response.
 #[derive(Clone, Debug)]
 pub struct ErrorCode(pub Cow<'static, str>);
 
-/// What happens when a request is over, whichever way: it is counted, logged, and gives back its place.
+/// Tracks a request. When it ends, with any outcome, it is counted and logged and its permit is released.
 pub struct Completion {
     pub(super) shared: Arc<GatewayShared>,
     pub(super) id: RequestId,
     pub(super) method: Method,
     pub(super) uri: Uri,
     started: Instant,
-    /// What is asked for, as it is counted.
+    /// The operation, as metrics count it.
     pub(super) operation: Operation,
     status: StatusCode,
-    /// The code of the error that is answered.
+    /// The error code of the response.
     code: Option<ErrorCode>,
     first_byte: Duration,
     sent: u64,
     whole: bool,
     pub(super) origin: ClientOrigin,
-    /// What is known of it, if the guard let it through.
+    /// The request's state, if it passed the guard.
     pub(super) call: Option<Arc<Call>>,
-    /// Its span and its parent's, if it is traced.
+    /// The request's span and its parent span, if it is traced.
     trace: Option<(Trace, u64)>,
-    /// Whether it asks to go past a retention.
+    /// Whether the request asks to bypass a retention.
     bypasses: bool,
     pub(super) permit: Option<AdmissionPermit>,
     _active: ActiveRequest,
 }
 
 impl Completion {
-    /// Of a request whose head has arrived.
+    /// Starts tracking a request whose head has arrived.
     pub fn new(shared: Arc<GatewayShared>, pulse: &Arc<ConnectionActivity>, parts: &Parts) -> Self {
         shared.metrics.begun();
         let id = shared.ids.next();
@@ -62,7 +62,7 @@ impl Completion {
             uri: parts.uri.clone(),
             started: Instant::now(),
             operation: Operation::Unknown,
-            // Stands if the client leaves before there is an answer.
+            // This status remains if the client disconnects before the response.
             status: StatusCode::REQUEST_TIMEOUT,
             code: None,
             first_byte: Duration::ZERO,
@@ -77,7 +77,7 @@ impl Completion {
         }
     }
 
-    /// The path, which configuration of it, and of which version.
+    /// The path, with the subresource and the version.
     fn resource(&self) -> String {
         let pairs = || guard::query::pairs(self.uri.query().unwrap_or_default());
         let version = pairs().find(|pair| pair.name == "versionId");
@@ -91,7 +91,7 @@ impl Completion {
         }
     }
 
-    /// Tells the audit log, where the request belongs into it.
+    /// Writes an audit record if the request requires one.
     fn audit(&self) {
         let Some(sink) = &self.shared.audit.0 else { return };
         let found = self.call.as_deref().and_then(Call::who);
@@ -129,12 +129,12 @@ impl Completion {
         }
     }
 
-    /// Whose request it is, for all who have a part in it.
+    /// The request context that is passed to everything that works on the request.
     pub fn context(&self) -> RequestContext {
         RequestContext { request: Some(RequestTag(self.id.number())), trace: self.trace.map(|(own, _)| own) }
     }
 
-    /// The response is ready to go out.
+    /// Records that the response is ready to be sent.
     pub fn answered(&mut self, status: StatusCode, code: Option<ErrorCode>) {
         (self.status, self.code) = (status, code);
         self.audit();
@@ -142,17 +142,17 @@ impl Completion {
         self.shared.metrics.answered(self.operation, self.first_byte);
     }
 
-    /// Bytes of the response went out.
+    /// Records response bytes that were sent.
     pub fn sent(&mut self, bytes: u64) {
         self.sent += bytes;
     }
 
-    /// The response went out to its end.
+    /// Records that the response was sent completely.
     pub fn whole(&mut self) {
         self.whole = true;
     }
 
-    /// The response broke off.
+    /// Records that the response was interrupted.
     pub fn failed(&mut self, error: &s3s::StdError) {
         tracing::warn!(id = %self.id, operation = self.operation.name(), %error, "the response was interrupted");
     }

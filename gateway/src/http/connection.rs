@@ -1,4 +1,5 @@
-//! Serves one connection until it ends, its client is [too slow](super::activity), or it has to [make room](super::registry).
+//! Serves one connection until it ends, its client is [too slow](super::activity), or it has to [make
+//! room](super::registry).
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ use super::frontend::{self, S3Channel};
 use super::{GatewayShared, ListenerKind, bare, exchange};
 use crate::guard::refusal::RefusalCause;
 
-/// How long a closed connection is read on, so that the answer is not overtaken by a reset.
+/// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// Serves a connection to its end.
@@ -99,18 +100,18 @@ where
     }
 }
 
-/// The socket, with its pulse taken.
+/// The socket, with its activity recorded.
 struct MonitoredSocket {
     shared: Arc<GatewayShared>,
     stream: Box<dyn Connection>,
     pulse: Arc<ConnectionActivity>,
     shut: bool,
     linger: Option<Pin<Box<Sleep>>>,
-    /// Everything that was written has gone out.
+    /// Whether everything that was written has been flushed.
     flushed: bool,
-    /// The head that is coming began to come when everything had.
+    /// Whether the current head began to arrive after everything was flushed.
     alone: bool,
-    /// What goes out instead of hyper's own answer, as far as it has not.
+    /// The unsent remainder of the replacement for hyper's own response.
     instead: Option<Bytes>,
 }
 
@@ -119,19 +120,19 @@ impl MonitoredSocket {
         Self { shared, stream, pulse, shut: false, linger: None, flushed: true, alone: false, instead: None }
     }
 
-    /// Whether what is written now is hyper's own answer to the head that came; begins the one that goes out instead.
+    /// Whether `bytes` is hyper's own response to the current head. If so, starts the replacement.
     fn exchanges(&mut self, bytes: &[u8]) -> bool {
         if self.instead.is_none() && self.alone && self.pulse.head_is_coming() {
             self.instead = bare::instead(&self.shared, bytes);
             if self.instead.is_some() {
-                // Whatever the client is still sending must not turn the answer into a reset.
+                // Data that the client is still sending must not turn the response into a TCP reset.
                 self.pulse.leave_unread();
             }
         }
         self.instead.is_some()
     }
 
-    /// Writes what goes out instead; then all `count` bytes of hyper's answer count as written.
+    /// Writes the replacement, then reports all `count` bytes of hyper's response as written.
     fn poll_instead(&mut self, cx: &mut Context<'_>, count: usize) -> Poll<io::Result<usize>> {
         while let Some(rest) = self.instead.as_mut().filter(|rest| !rest.is_empty()) {
             let written = ready!(Pin::new(&mut self.stream).poll_write(cx, rest))?;
@@ -151,13 +152,13 @@ impl MonitoredSocket {
         result
     }
 
-    /// Reads and forgets until the client hangs up or the time is over.
+    /// Reads and discards data until the client disconnects or the time is up.
     fn poll_linger(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let linger = self.linger.get_or_insert_with(|| Box::pin(sleep(LINGER)));
         if linger.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
-        // Bounded per poll, so that a fast sender does not keep the thread.
+        // Limited per poll, so that a fast sender does not monopolize the thread.
         for _ in 0..64 {
             let mut scratch = [0; 8192];
             let mut buffer = ReadBuf::new(&mut scratch);
@@ -210,7 +211,7 @@ impl AsyncWrite for MonitoredSocket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Asked for only when hyper has nothing left to write.
+        // hyper calls this only when it has nothing left to write.
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
         self.flushed = true;
         Poll::Ready(Ok(()))

@@ -1,4 +1,4 @@
-//! Requests from other origins: preflights, and what the bucket's rules say of every answer.
+//! CORS handling: preflights, and the headers that a bucket's rules add to every response.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -12,21 +12,21 @@ use super::failure::refuse;
 use crate::auth::BucketLookup;
 use crate::guard::{self, cors};
 
-/// A cross-origin request, while s3s has it.
+/// The state of a cross-origin request while s3s processes it.
 pub struct CrossOrigin {
     bucket: Option<String>,
     method: Method,
     headers: HeaderMap,
 }
 
-/// What of a cross-origin request is needed for its answer.
+/// Extracts what is needed for the response to a cross-origin request.
 pub fn cross_origin(shared: &GatewayShared, parts: &Parts) -> CrossOrigin {
     let bucket = guard::bucket(parts, &shared.domains);
     CrossOrigin { bucket, method: parts.method.clone(), headers: parts.headers.clone() }
 }
 
 impl CrossOrigin {
-    /// The answer with what the bucket's rules say of it. An answer to nobody known says nothing.
+    /// Adds the headers from the bucket's CORS rules. The response to an unidentified caller gets none.
     pub async fn allow(
         self,
         shared: &GatewayShared,

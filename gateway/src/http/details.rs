@@ -1,5 +1,5 @@
-//! What an error document says beyond what s3s wrote: the texts of S3 where s3s has others, and which key, version, range,
-//! argument or header the error is about. All of it stands in the request's head or in the answer's. Pure.
+//! Adds details to the error documents that s3s writes: S3's messages where those of s3s differ, and the key, version,
+//! range, argument or header that caused the error. All of it comes from the request or response headers. Pure.
 
 use std::borrow::Cow;
 
@@ -12,31 +12,29 @@ use crate::guard::host::Domains;
 use crate::guard::{self, copied, query};
 use crate::xml;
 
-/// How far a client's clock may be off; s3s's default.
+/// The maximum clock skew of a client, which is the default of s3s.
 const MAX_SKEW_MS: u64 = 900_000;
 
 /// An error that s3s wrote.
 pub struct S3sError<'a> {
-    /// Its code.
     pub code: &'a str,
-    /// The argument that it is about, where its code does not say that.
+    /// The argument that caused the error, if the code does not identify it.
     pub argument: Option<BadArgument>,
-    /// The headers of the answer.
+    /// The response headers.
     pub answer: &'a HeaderMap,
-    /// The request.
     pub head: &'a SignedHead,
-    /// What buckets may stand before in a host.
+    /// The domains for virtual-hosted-style requests.
     pub domains: &'a Domains,
     /// The region that signatures must name.
     pub region: &'a str,
 }
 
-/// What is put into the document.
+/// The additions to an error document.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ErrorDetails {
-    /// Instead of the message that is there.
+    /// Replaces the existing message.
     pub message: Option<Cow<'static, str>>,
-    /// Further elements.
+    /// Elements to append.
     pub elements: Vec<(&'static str, String)>,
 }
 
@@ -54,7 +52,7 @@ impl<const N: usize> From<[(&'static str, Option<String>); N]> for ErrorDetails 
 }
 
 impl S3sError<'_> {
-    /// What is to be said of it; `document` is the request's, where it had one.
+    /// The details for this error. `document` returns the request's XML body, if it had one.
     pub fn details(&self, document: impl FnOnce() -> Option<Vec<u8>>, now_ms: u64) -> ErrorDetails {
         match self.code {
             "SignatureDoesNotMatch" => ErrorDetails { message: None, elements: self.head.explain() },
@@ -69,7 +67,7 @@ impl S3sError<'_> {
         }
     }
 
-    /// The region that was meant. Clients that were not told one take it from here.
+    /// Adds the expected region. Clients without a configured region take it from here.
     fn region(&self) -> ErrorDetails {
         let expected = self.region;
         let message = self.head.region().map(|wrong| {
@@ -91,7 +89,7 @@ impl S3sError<'_> {
         ErrorDetails { message: Some(message.into()), ..elements.into() }
     }
 
-    /// What the request was about.
+    /// Adds the resource that the request was for.
     fn subject(&self) -> ErrorDetails {
         let head = self.head.parts();
         let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -120,7 +118,7 @@ impl S3sError<'_> {
         }
     }
 
-    /// The bucket; `None` where it could be the target's or the source's.
+    /// The bucket; `None` if it could be either the target's or the source's.
     fn bucket(&self, head: &Parts) -> Option<String> {
         let named = guard::bucket(head, self.domains)?;
         match copied_from(&head.headers) {
@@ -129,9 +127,9 @@ impl S3sError<'_> {
         }
     }
 
-    /// Key and version; `None` where they could be the target's or the source's.
+    /// The key and version; `None` if they could be either the target's or the source's.
     fn object(&self, head: &Parts) -> Option<(String, Option<String>)> {
-        // Where the target has to match something, it may be what is missing.
+        // If the target has a precondition, the missing object may be the target.
         let certain = !head.headers.contains_key(header::IF_MATCH);
         if let Some((_, key, version)) = copied_from(&head.headers) {
             return certain.then_some((key, version));
@@ -149,7 +147,7 @@ fn argument(argument: Option<(&'static str, String)>) -> ErrorDetails {
     [("ArgumentName", name.map(str::to_owned)), ("ArgumentValue", value)].into()
 }
 
-/// The parameter that names a version, and what it says.
+/// The name and value of the parameter that specifies a version.
 fn named_version(head: &Parts) -> Option<(&'static str, String)> {
     if let Some(marker) = parameter(head, "version-id-marker") {
         return Some(("version-id-marker", marker));
@@ -169,7 +167,7 @@ fn copied_from(headers: &HeaderMap) -> Option<(String, String, Option<String>)> 
     Some((bucket.into(), key.into(), version.map(String::from)))
 }
 
-/// Headers that a 412 may come from, as S3 names them, each with the one beside which it does not count (RFC 9110 §13.2.2).
+/// The headers that can cause a 412, as S3 names them, each with the header that overrides it (RFC 9110 §13.2.2).
 const CONDITIONS: [(&str, &str, &str); 13] = [
     ("if-match", "If-Match", ""),
     ("if-none-match", "If-None-Match", ""),
@@ -194,12 +192,12 @@ const CONDITIONS: [(&str, &str, &str); 13] = [
     ),
 ];
 
-/// The condition that failed; `None` where it may be one or another.
+/// The condition that failed; `None` if there are several candidates.
 fn condition(head: &Parts) -> Option<&'static str> {
     let reads = matches!(head.method, Method::GET | Method::HEAD);
     let counts = |(name, _, beside): &&(&str, &str, &str)| {
         let there = head.headers.contains_key(*name) && !head.headers.contains_key(*beside);
-        // What was not modified is a 304 to a read.
+        // For a read, "not modified" is a 304, not a 412.
         there && !(reads && *name == "if-none-match")
     };
     let mut counting = CONDITIONS.iter().filter(counts);

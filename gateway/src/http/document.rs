@@ -1,5 +1,5 @@
-//! Documents in bodies. s3s says who asks, and whether they may; when it then asks for the document, that is read here, held to what the
-//! request's head says of it, and given to s3s in a form that it cannot misread.
+//! XML request bodies. s3s first authenticates and authorizes the request. When it then asks for the body, the document
+//! is read here, verified against the headers, and passed to s3s in a form that it cannot misread.
 //!
 //! ```text
 //!  head ─▶ s3s: signature, access ─▶ "the body?" ─▶ read here ─▶ plain ─▶ s3s: the operation
@@ -27,19 +27,19 @@ pub struct PendingDocument {
 }
 
 impl PendingDocument {
-    /// Keeps `upload`; the body that is returned stands for it, and notes when somebody wants to read it.
+    /// Keeps `upload` and returns a placeholder body that records any attempt to read it.
     pub fn new(upload: RequestBody) -> (Self, s3s::Body) {
         let asked = Arc::new(AtomicBool::new(false));
         let placeholder = PlaceholderBody { asked: asked.clone(), size: upload.size_hint() };
         (Self { upload, asked }, s3s::Body::http_body(placeholder))
     }
 
-    /// Whether somebody wanted to read it.
+    /// Whether there was an attempt to read the placeholder.
     pub fn is_asked_for(&self) -> bool {
         self.asked.load(Ordering::Acquire)
     }
 
-    /// Reads all of it, and makes sure that it is what the request's head says.
+    /// Reads the whole document and verifies it against the headers.
     pub async fn read(mut self, head: &SignedHead, report: &BodyReport) -> Result<Vec<u8>, GuardRefusal> {
         while let Some(Ok(_)) = self.upload.frame().await {}
         if let Some(refusal) = blame(StatusCode::INTERNAL_SERVER_ERROR, report, head) {
@@ -59,7 +59,7 @@ impl PendingDocument {
     }
 }
 
-/// Stands for a body that is read elsewhere.
+/// The placeholder for a body that is read separately.
 struct PlaceholderBody {
     asked: Arc<AtomicBool>,
     size: SizeHint,

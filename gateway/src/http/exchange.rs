@@ -1,4 +1,4 @@
-//! One request and its response: request id, gate, guard, s3s, and what is put right on the way out.
+//! Handles one request: request ID, admission, guard, s3s, and corrections to the response.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region")
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 const RETRY_AFTER_SOON: HeaderValue = HeaderValue::from_static("1");
 
-/// Answers one request; one without a body came from within the process. Never fails: what goes wrong is answered too.
+/// Handles one request. A request without a body comes from within the process. Never fails: errors become responses.
 pub async fn answer(
     shared: Arc<GatewayShared>,
     pulse: Arc<ConnectionActivity>,
@@ -53,7 +53,7 @@ pub async fn answer(
     let mut report = None;
     let incoming = incoming.filter(|body| !body.is_end_stream());
     let empty = incoming.is_none();
-    // hyper says `100 Continue` when a body is first read: never, when there is none.
+    // hyper sends `100 Continue` when a body is first read, which never happens if there is no body.
     let uncalled = empty && parts.headers.contains_key(header::EXPECT);
     let answer = if parts.uri.path() == READY_PATH && matches!(parts.method, Method::GET | Method::HEAD) {
         completion.operation = Operation::Health;
@@ -108,9 +108,9 @@ pub async fn answer(
     if http1 && unread {
         pulse.leave_unread();
     }
-    // A chunked body may have carried a Content-Length too, which hyper drops: whatever a proxy makes of such a request,
-    // nothing that follows it on this connection is taken for another one. And botocore, which reads a final status
-    // where it waited for `100 Continue`, no longer finds the next one's on the same connection, and hangs.
+    // A chunked body may also have had a Content-Length, which hyper drops. Closing the connection prevents request
+    // smuggling, however a proxy interprets such a request. Also, if botocore gets a final status while it waits for
+    // `100 Continue`, it misses the next status on the same connection and hangs.
     if http1 && (unread || chunked || uncalled || shared.leaving.is_cancelled()) {
         response.headers_mut().insert(header::CONNECTION, CLOSE);
     }
@@ -129,7 +129,7 @@ fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
     response
 }
 
-/// Everything that is decided before s3s sees the request.
+/// Performs all checks that precede s3s.
 fn admit(
     shared: &GatewayShared,
     parts: &mut Parts,
@@ -189,11 +189,11 @@ async fn dispatch(
         if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
     let whose = completion.context();
     let mut called = {
-        // Kilobytes, which each wrapper would copy.
+        // The future is kilobytes in size, and each wrapper would copy it.
         let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
         context::within(whose, rules::within(call.lifted.clone(), called)).await
     };
-    // What s3s cannot read stands under the signature: it checks that first.
+    // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.
     let legible = match call.is_admitted() {
         true => legible(call, meant, held.zip(report)).await,
         false => Ok(None),
@@ -227,7 +227,7 @@ async fn dispatch(
         shared.access.redact(call, response.headers_mut()).await;
         let chosen = response.extensions().get::<ResponseStatus>().copied();
         let document = response.extensions_mut().remove::<ResponseDocument>();
-        // What is at hand as a whole, is XML, and is no object was written by s3s.
+        // A buffered XML body that is not an object was written by s3s.
         let written = || {
             let text = response.body().bytes().filter(|text| text.starts_with(b"<?xml"));
             text.filter(|_| call.operation != Operation::GetObject)
@@ -251,7 +251,7 @@ async fn dispatch(
     explained(failure, call, completion, report)
 }
 
-/// What replaces an error that would reveal which keys a bucket has to a caller who may not list it.
+/// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.
 fn concealed<'a>(
     shared: &'a GatewayShared,
     call: &'a Call,
@@ -275,7 +275,7 @@ fn concealed<'a>(
     }
 }
 
-/// A request that was let through, as s3s can read it; `None`: that it could already.
+/// Rewrites an admitted request so that s3s can parse it; `None` if no rewrite is needed.
 async fn legible(
     call: &Call,
     meant: reads::HeaderOverrides,
@@ -299,7 +299,7 @@ async fn legible(
     Ok(Some(request.map(|()| s3s::Body::from(document.to_owned()))))
 }
 
-/// A form's body is judged here, and s3s gets what remains of it.
+/// Checks a form upload and returns the rewritten body for s3s.
 async fn judged(
     shared: &GatewayShared,
     call: &Call,
@@ -310,7 +310,7 @@ async fn judged(
         return Ok(body);
     }
     let bucket = guard::bucket(parts, &shared.domains).unwrap_or_default();
-    // Boxed: only forms need the room.
+    // Boxed, because only forms need the large future.
     match Box::pin(shared.forms.admit(call, &bucket, parts, body)).await {
         Ok(body) => Ok(body),
         Err(FormRejection::Refused(refusal)) => Err(RequestFailure::Refusal(refusal)),
@@ -324,7 +324,7 @@ async fn judged(
     }
 }
 
-/// What every response carries.
+/// Adds the headers that every response has.
 fn finish(mut response: Response<ResponseContent>, completion: &mut Completion) -> Response<ResponseContent> {
     let code = response.extensions_mut().remove::<ErrorCode>();
     completion.answered(response.status(), code);
@@ -333,7 +333,8 @@ fn finish(mut response: Response<ResponseContent>, completion: &mut Completion) 
     let headers = response.headers_mut();
     headers.insert(REQUEST_ID, completion.id.header());
     headers.insert(HOST_ID, completion.shared.ids.host_header());
-    // Clients ask without a signature, or with one for a region that they guess, and take the right one from here.
+    // Clients send an unsigned request, or one signed for a guessed region, and take the correct region from this
+    // header.
     if matches!(status, StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST) {
         headers.insert(BUCKET_REGION, completion.shared.region.clone());
     }

@@ -1,4 +1,4 @@
-//! How a request is answered that failed: with what explains it best, and a whole error document.
+//! Responses to failed requests: selects the most accurate error and completes the error document.
 
 use std::borrow::Cow;
 
@@ -19,13 +19,13 @@ const XML: HeaderValue = HeaderValue::from_static("application/xml");
 
 /// Why a request failed.
 pub enum RequestFailure {
-    /// It was refused here.
+    /// The gateway rejected it.
     Refusal(GuardRefusal),
-    /// It was answered with an error.
+    /// s3s returned an error response.
     Error(Box<Response<s3s::Body>>),
 }
 
-/// The answer to a request that failed.
+/// Builds the response to a failed request.
 pub fn explained(
     failure: RequestFailure,
     call: &Call,
@@ -45,7 +45,7 @@ pub fn explained(
     refuse(&refusal, completion)
 }
 
-/// What the client did to its body explains an error better than what the handler made of it.
+/// A problem with the client's body explains a failure better than the handler's resulting error.
 pub fn blame(status: StatusCode, report: &BodyReport, head: &SignedHead) -> Option<GuardRefusal> {
     let bad = |code, message: Cow<'static, str>| {
         Some(GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::BrokenBody))
@@ -115,7 +115,7 @@ fn complete(
     Response::from_parts(parts, ResponseContent::Whole(finished(xml.as_bytes())))
 }
 
-/// The answer to a request that was refused here.
+/// Builds the response to a request that the gateway rejected.
 pub fn refuse(refusal: &GuardRefusal, completion: &Completion) -> Response<ResponseContent> {
     let xml = match completion.method {
         Method::HEAD => Bytes::new(),

@@ -1,4 +1,4 @@
-//! Another door than the S3 port: somebody else answers what comes there, and may send requests on to S3.
+//! Additional listeners besides the S3 port. Their requests go to another handler, which may forward requests to S3.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -18,16 +18,16 @@ use super::activity::{ActiveRequest, ConnectionActivity};
 use super::{GatewayShared, exchange};
 use crate::call::ClientOrigin;
 
-/// The body of an answer.
+/// A response body.
 pub type FrontendBody = UnsyncBoxBody<Bytes, s3s::StdError>;
 
-/// Answers requests of a listener.
+/// Handles the requests of a listener.
 pub trait Frontend: Send + Sync + 'static {
-    /// Answers one request.
+    /// Handles one request.
     fn answer(&self, way: S3Channel, request: Request<Incoming>) -> BoxFuture<'static, Response<FrontendBody>>;
 }
 
-/// The way from one connection to S3.
+/// Gives the handler of a connection access to S3.
 #[derive(Clone)]
 pub struct S3Channel {
     shared: Arc<GatewayShared>,
@@ -39,12 +39,13 @@ impl S3Channel {
         Self { shared, pulse }
     }
 
-    /// Where a request with these headers comes from.
+    /// The origin of a request with these headers.
     pub fn origin(&self, headers: &HeaderMap) -> ClientOrigin {
         ClientOrigin::of(self.pulse.peer.ip(), self.pulse.secure, headers, &self.shared.trusted_proxies)
     }
 
-    /// Answers a request as if it had come to the S3 port: guard, signature, policies, limits and audit log apply.
+    /// Handles a request as if it had arrived on the S3 port: the guard, signature check, policies, limits and audit
+    /// log apply.
     pub fn s3(&self, request: Request<Option<Incoming>>) -> BoxFuture<'static, Response<FrontendBody>> {
         let answering = exchange::answer(self.shared.clone(), self.pulse.clone(), request);
         Box::pin(async move {
@@ -53,7 +54,7 @@ impl S3Channel {
         })
     }
 
-    /// Lets the answer arrive although nobody reads the request's body.
+    /// Ensures that the response arrives even though the request body is not read.
     pub fn leave_unread(&self, version: Version, response: &mut Response<FrontendBody>) {
         if version <= Version::HTTP_11 {
             self.pulse.leave_unread();
@@ -62,7 +63,7 @@ impl S3Channel {
     }
 }
 
-/// Answers one request; the connection counts as used until the answer has gone out.
+/// Handles one request. The connection counts as active until the response has been sent.
 pub async fn answer(
     front: Arc<dyn Frontend>,
     way: S3Channel,
@@ -74,7 +75,7 @@ pub async fn answer(
     Ok(response.map(|body| WatchedBody { body, _active: active }))
 }
 
-/// A body that says when it is over.
+/// A body that reports when it ends.
 pub struct WatchedBody {
     body: FrontendBody,
     _active: ActiveRequest,

@@ -1,34 +1,34 @@
-//! Whether a body of signed chunks came with its last, empty one. s3s takes the end of the body for it; then nothing
-//! that was signed says that there is no more.
+//! Checks that a body of signed chunks ends with the final, empty chunk. s3s accepts the end of the body instead, in
+//! which case no signature proves that the body is complete.
 
 use http::HeaderMap;
 
-/// More than the head of a last chunk, its signature and what may follow.
+/// Longer than the header of a final chunk, its signature and anything that may follow.
 const TAIL: usize = 128;
 const KIND: &[u8] = b"STREAMING-AWS4-HMAC-SHA256-PAYLOAD";
 const SIGNATURE: &[u8] = b";chunk-signature=";
-/// Characters of a signature.
+/// The length of a signature in hex digits.
 const SIGNATURE_HEX: usize = 64;
 
-/// The end of what came so far of a body of signed chunks.
+/// The most recent bytes of a body of signed chunks.
 #[derive(Debug, Default)]
 pub struct LastChunk(Vec<u8>);
 
 impl LastChunk {
-    /// `None`: the body does not consist of signed chunks, or trailers follow them, which s3s demands.
+    /// `None` if the body does not consist of signed chunks, or if trailers follow them, whose presence s3s enforces.
     pub fn of(headers: &HeaderMap) -> Option<Self> {
         let kind = headers.get("x-amz-content-sha256")?;
         (kind.as_bytes() == KIND).then(Self::default)
     }
 
-    /// `bytes` came.
+    /// Records received bytes.
     pub fn moved(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL)..]);
         self.0.drain(..self.0.len().saturating_sub(TAIL));
     }
 
-    /// Whether what came ends with a last chunk, its signature whole: s3s, which checks that, takes the end of the body for
-    /// the end of the chunks even within a chunk's first line.
+    /// Whether the body so far ends with a final chunk that has a complete signature. s3s verifies that signature, but
+    /// accepts the end of the body even within the first line of a chunk.
     pub fn came(&self) -> bool {
         let Some(at) = self.0.windows(SIGNATURE.len()).rposition(|window| window == SIGNATURE) else { return false };
         let signed = self.0.get(at + SIGNATURE.len() + SIGNATURE_HEX..).is_some_and(|rest| rest.starts_with(b"\r\n"));

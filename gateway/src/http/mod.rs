@@ -1,13 +1,14 @@
-//! The S3 listener: accepts connections, guards what s3s leaves open, hands requests to s3s, and drains on stop.
+//! The S3 listener: accepts connections, applies the checks that s3s lacks, calls s3s, and drains on shutdown.
 //!
 //! ```text
 //!  accept ─▶ connection ─▶ exchange: health · request id · gate · guard ─▶ s3s ─▶ finish: ids, error document
 //!  (limits)  (time-outs)                                                (signature, access, handler)
 //! ```
 //!
-//! [`Gateway::open`] adds listeners whose requests a [`Frontend`] answers, with the same limits and the same end.
+//! [`Gateway::open`] adds listeners whose requests a [`Frontend`] handles, with the same limits and the same shutdown.
 //!
-//! Every task belongs to the [`Gateway`]: [`Gateway::stop`] lets requests under way finish, dropping it cuts them off.
+//! Every task belongs to the [`Gateway`]: [`Gateway::stop`] lets requests in flight finish, and dropping it aborts
+//! them.
 
 mod activity;
 mod bare;
@@ -56,20 +57,20 @@ use crate::sampling::Sampling;
 use crate::sts::Sts;
 use crate::sts::oidc::{self, OidcConfig, OidcNets};
 
-/// The path on the S3 port that says whether this gateway can serve.
+/// The path of the readiness check on the S3 port.
 pub const READY_PATH: &str = "/_health/ready";
 
-/// A large body comes in pieces of up to this size: each costs a system call, a wake of the hashing task and a frame to each
-/// follower, whatever its length.
+/// A large body is read in pieces of up to this size. Each piece costs a system call, a wakeup of the hashing task and
+/// a frame to each follower, whatever its length.
 const BODY_PIECE: usize = 256 << 10;
-/// Connections that read such pieces at once. Their buffers stay while they idle, and take in heads as well as bodies: further
-/// connections have smaller ones.
+/// The number of connections that may use such large read buffers. The buffers persist while a connection is idle and
+/// are used for heads too, so further connections get smaller ones.
 const LARGE_BUFFER_CONNECTIONS: u64 = 256;
 
-/// Says whether this process can serve, or why not.
+/// Reports whether this process is ready, or why it is not.
 pub type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
-/// How to run the S3 listener.
+/// The configuration of the S3 listener.
 #[derive(Clone, Debug)]
 pub struct GatewayConfig {
     /// `host:port` to listen on.
@@ -78,27 +79,27 @@ pub struct GatewayConfig {
     pub domains: Vec<String>,
     /// The region that signatures must name.
     pub region: String,
-    /// The key that may do everything.
+    /// The root key, which has every permission.
     pub root: RootKey,
-    /// Everybody's keys; `None`: the root key alone.
+    /// The keys of all identities; with `None` only the root key exists.
     pub keyring: Option<Arc<Keyring>>,
-    /// Whether the listener speaks TLS.
+    /// Whether the listener uses TLS.
     pub secure: bool,
-    /// Proxies whose word about a client's address and TLS is taken.
+    /// Proxies that are trusted to report a client's address and use of TLS.
     pub trusted_proxies: Vec<IpNetwork>,
-    /// Who vouches for web identities.
+    /// The OpenID Connect providers for web identities.
     pub oidc: Vec<OidcConfig>,
-    /// How they are reached; `None`: as everything else, and only over http.
+    /// The networks for reaching those providers; with `None` the default network is used, and only over HTTP.
     pub oidc_nets: Option<OidcNets>,
-    /// Who is told of changes and refusals.
+    /// Receives audit records of changes and denials.
     pub audit: Auditor,
-    /// What is taken on at once.
+    /// Concurrency limits, size limits and timeouts.
     pub limits: Limits,
     /// Which requests are logged.
     pub access_log: AccessLog,
     /// Which requests are traced.
     pub sampling: Sampling,
-    /// While set, every request is answered with a 503: the fault API has "crashed" the process.
+    /// While set, every request gets a 503, because the fault API simulates a crash of the process.
     pub closed: Arc<AtomicBool>,
 }
 
@@ -124,21 +125,20 @@ impl GatewayConfig {
     }
 }
 
-/// Why a gateway does not start.
+/// The reason why a gateway fails to start.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// The address cannot be bound.
     #[error("cannot listen for S3 on {address}: {source}")]
     Listen {
-        /// The address asked for.
+        /// The configured address.
         address: String,
-        /// What the system said.
         source: io::Error,
     },
     /// A configured domain cannot be used.
     #[error("cannot use the configured domains: {0}")]
     Domain(#[from] DomainError),
-    /// The region is no region's name.
+    /// The region name is invalid.
     #[error("{0:?} is not a valid region name")]
     Region(String),
 }
@@ -156,7 +156,7 @@ struct GatewayShared {
     sampling: Sampling,
     gate: Arc<AdmissionGate>,
     crowd: ConnectionRegistry,
-    /// One permit for each connection that may be open, over all listeners.
+    /// One permit for each connection that may be open, across all listeners.
     places: Arc<Semaphore>,
     ids: RequestIds,
     forms: form::FormValidator,
@@ -167,25 +167,25 @@ struct GatewayShared {
     audit: Auditor,
     clock: Arc<dyn Clock>,
     metrics: Arc<GatewayMetrics>,
-    /// Serves on, and sends clients elsewhere.
+    /// Cancelled when the gateway keeps serving but directs clients to other gateways.
     leaving: CancellationToken,
     stop: CancellationToken,
     kill: CancellationToken,
 }
 
 impl GatewayShared {
-    /// Serves the connection that was opened last.
+    /// The HTTP server for the most recently opened connection.
     fn http(&self) -> &auto::Builder<TrackedExecutor> {
         if self.metrics.connections() <= LARGE_BUFFER_CONNECTIONS { &self.roomy } else { &self.crowded }
     }
 }
 
-/// What a listener's connections are.
+/// The properties of a listener's connections.
 #[derive(Clone)]
 struct ListenerKind {
-    /// Whether they speak TLS.
+    /// Whether they use TLS.
     secure: bool,
-    /// Who answers them; `None`: S3.
+    /// Their handler; `None` means S3.
     front: Option<Arc<dyn Frontend>>,
 }
 
@@ -217,8 +217,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Binds the address and serves `s3` until stopped. `buckets` is asked which buckets exist when an anonymous
-    /// request is refused; without it the answer is `AccessDenied` always.
+    /// Binds the address and serves `s3` until stopped. When an anonymous request is denied, `buckets` is used to check
+    /// whether the bucket exists; without it the error is always `AccessDenied`.
     pub async fn start(
         config: GatewayConfig,
         seams: Seams,
@@ -297,7 +297,7 @@ impl Gateway {
         self.address
     }
 
-    /// Lets `front` answer what comes to another listener, over TLS or not, until the gateway is stopped.
+    /// Serves another listener with `front`, with or without TLS, until the gateway is stopped.
     pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Frontend>) {
         self.accept(listener, ListenerKind { secure, front: Some(front) });
     }
@@ -307,13 +307,14 @@ impl Gateway {
         self.tasks.spawn(accept(self.shared.clone(), entry, listener, executor));
     }
 
-    /// From now on it says that it is not ready, and serves on: balancers turn away, and every client of HTTP/1 is asked
-    /// to make a new connection for its next request, which may lead elsewhere.
+    /// Reports not ready from now on, but keeps serving. Load balancers stop sending traffic, and every HTTP/1 client
+    /// is asked to open a new connection for its next request, which may reach another gateway.
     pub fn leave(&self) {
         self.leaving.cancel();
     }
 
-    /// Stops accepting, lets requests under way finish for at most the drain time-out, then closes what is left.
+    /// Stops accepting connections, lets requests in flight finish within the drain timeout, then closes the remaining
+    /// connections.
     pub async fn stop(self) {
         self.leave();
         self.stop.cancel();
@@ -336,8 +337,8 @@ impl Drop for Gateway {
     }
 }
 
-/// Serves connections that read up to `piece` bytes at once. Heads are refused by our own, smaller limit first, with an S3
-/// error; what goes beyond the buffer is refused unread.
+/// An HTTP server that reads up to `piece` bytes at a time. Oversized heads hit our own smaller limit first and get an
+/// S3 error; those that exceed the buffer are rejected unread.
 fn http(limits: &Limits, executor: &TrackedExecutor, piece: usize) -> auto::Builder<TrackedExecutor> {
     let mut builder = auto::Builder::new(executor.clone());
     builder.http1().max_buf_size(piece.max(4 * limits.max_header_bytes).max(64 << 10)).half_close(false);
@@ -383,13 +384,13 @@ async fn accept(
         match accepted {
             Ok((stream, from)) => take(stream, from),
             Err(error) => {
-                // Out of descriptors, most likely: connections that close will free some.
+                // Most likely out of file descriptors. Closing connections will free some.
                 tracing::warn!(%error, "failed to accept a connection; will retry");
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
         }
     }
-    // The system has taken these on already: their clients think that they are connected.
+    // The kernel has already accepted these connections, so their clients consider themselves connected.
     while let Some(Ok((stream, from))) = listener.accepted() {
         take(stream, from);
     }

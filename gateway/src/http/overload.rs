@@ -1,4 +1,4 @@
-//! One connection too many: it gets a 503 that says when to come back, and is closed.
+//! Rejects a connection over the limit: it gets a 503 with `Retry-After` and is closed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::GatewayShared;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// How many are turned away politely at once; any more are just closed.
+/// The number of connections that get a 503 concurrently. Any more are closed without a response.
 pub const CONCURRENCY: usize = 64;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Reads what the client sent first (a reset would overtake the answer), answers, waits for it to hang up.
+/// Reads what the client sent first (otherwise a reset would overtake the response), responds, and waits for the client
+/// to disconnect.
 pub async fn turn_away(shared: Arc<GatewayShared>, mut stream: Box<dyn Connection>, _place: OwnedSemaphorePermit) {
     let id = shared.ids.next();
     let body = GuardRefusal::slow_down(RefusalCause::Connections).xml("/", id.as_str(), shared.ids.host());
@@ -39,7 +40,7 @@ pub async fn turn_away(shared: Arc<GatewayShared>, mut stream: Box<dyn Connectio
     tokio::select! {
         biased;
         () = shared.stop.cancelled() => {}
-        // Whatever becomes of it, the connection ends here.
+        // The connection ends here, whatever the outcome.
         _ = tokio::time::timeout(TIMEOUT, answer) => {}
     }
 }

@@ -1,4 +1,5 @@
-//! The open connections of a gateway. Slow clients get long timeouts, and the idlest give way when something runs short.
+//! The open connections of a gateway. Slow clients get long timeouts, and the idlest give way when something runs
+//! short.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,19 +10,19 @@ use tokio::time::Instant;
 
 use super::activity::{ClientWait, ConnectionActivity};
 
-/// After a search that found nobody, the next is put off for this long: refusals come in floods.
+/// After a search that found no candidate, the next one is delayed by this long, because rejections come in bursts.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What has run short, and so which connections can help by closing.
+/// The resource that is exhausted, which determines the connections that can be closed to free it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Shortage {
-    /// Any connection.
+    /// Closing any connection helps.
     Connections,
-    /// Those with a request in flight.
+    /// Connections with a request in flight.
     Requests,
-    /// Those with an upload.
+    /// Connections with an upload.
     UploadMemory,
-    /// Those with a download.
+    /// Connections with a download.
     DownloadMemory,
 }
 
@@ -49,7 +50,7 @@ struct RegistryState {
     not_before: HashMap<Shortage, Instant>,
 }
 
-/// Keeps a connection in the crowd until it is dropped.
+/// Keeps a connection registered until it is dropped.
 pub struct ConnectionRegistration<'a>(&'a ConnectionRegistry, u64);
 
 impl Drop for ConnectionRegistration<'_> {

@@ -1,6 +1,7 @@
-//! S3's operations. The [`table`] has one row for each: what selects it, what becomes of it, and which rights it needs.
+//! S3's operations. The [`table`] has one row for each: what selects it, how it is supported, and which permissions it
+//! needs.
 //!
-//! The guard finds the operation of a request here once; all who come after it are handed the [`Operation`].
+//! The guard determines a request's operation once, and later stages receive the [`Operation`].
 
 mod requirement;
 #[macro_use]
@@ -11,19 +12,17 @@ pub use self::requirement::{Requirement, RequirementCondition, RequirementTarget
 pub use self::row::{OperationGroup, OperationRow, OperationSupport};
 pub use self::table::Operation;
 
-/// What a request's path names.
+/// The kind of resource that a request's path names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathKind {
-    /// Nothing: all buckets.
+    /// The service root, which covers all buckets.
     Service,
-    /// A bucket.
     Bucket,
-    /// An object.
     Object,
 }
 
 impl PathKind {
-    /// As CORS errors name it.
+    /// The name that CORS errors use.
     pub fn name(self) -> &'static str {
         match self {
             Self::Service => "SERVICE",
@@ -39,12 +38,13 @@ impl Operation {
         matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject)
     }
 
-    /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. That of the token service is a form.
+    /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS request is a
+    /// form.
     pub fn has_document(self) -> bool {
         !self.streams() && self != Self::SecurityToken
     }
 
-    /// What metrics and logs call it: configurations of one kind are one to them.
+    /// The operation under which metrics and logs report this one. Configurations of one kind share an operation.
     pub fn counted(self) -> Self {
         self.row().counted
     }

@@ -1,13 +1,12 @@
-//! What the caller of an operation has to be allowed, and on what.
+//! The actions that the caller of an operation needs, and on which resources.
 
-/// What an action is required on.
+/// The resource on which an action is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequirementTarget {
-    /// The account.
     Account,
     /// The bucket of the path.
     Bucket,
-    /// The object of the path, of the form, or each of the body.
+    /// The object in the path or the form, or each object in the body.
     Object,
     /// The object that is copied or renamed.
     Source,
@@ -16,16 +15,15 @@ pub enum RequirementTarget {
 /// When an action is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequirementCondition {
-    /// Always.
     Always,
     /// When no version is named.
     Current,
     /// When a version is named.
     Version,
-    /// When no version is named, or the bucket has no versioning here: the version `null` is then the current object, and a
-    /// remote store may ignore a version id altogether.
+    /// When no version is named, or the bucket has no versioning here: the version `null` is then the current object,
+    /// and a remote store may ignore a version id altogether.
     CurrentOrUnversioned,
-    /// When an upload brings tags.
+    /// When an upload has tags.
     Tags,
     /// When an upload sets a retention.
     Retention,
@@ -43,13 +41,11 @@ pub enum RequirementCondition {
     Probe,
 }
 
-/// One requirement.
+/// One action that an operation requires.
 #[derive(Clone, Copy, Debug)]
 pub struct Requirement {
-    /// The action: `s3:GetObject`.
+    /// The action, such as `s3:GetObject`.
     pub action: &'static str,
-    /// On what.
     pub on: RequirementTarget,
-    /// When.
     pub when: RequirementCondition,
 }

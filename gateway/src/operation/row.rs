@@ -1,40 +1,40 @@
-//! What a row of the table says, and how it is written down.
+//! The rows of the operation table, and the macros that define them.
 
 use super::table::MODIFIERS;
 use super::{Operation, Requirement};
 
-/// What becomes of an operation.
+/// How an operation is supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationSupport {
-    /// It does what it says.
+    /// It is fully implemented.
     Served,
     /// Only one state can be read or set.
     Stub,
-    /// 501, once it is known that the caller might ask for it, and before anything is read out of its body.
+    /// It returns 501, after the caller has been authorized and before the body is read.
     Refused,
-    /// It is none of S3's operations.
+    /// It is not an S3 operation.
     None,
 }
 
-/// What is known of one operation.
+/// The properties of one operation.
 #[derive(Debug)]
 pub struct OperationRow {
-    /// The sub-resource that selects it; `None`: it is asked for by method and path alone.
+    /// The subresource that selects it; `None` if the method and path alone select it.
     pub selector: Option<&'static str>,
-    /// The parameter or header that tells it from the operation in the row above it, whose selector is the same.
+    /// The parameter or header that distinguishes it from the operation in the previous row, which has the same
+    /// selector.
     pub with: Option<&'static str>,
-    /// What becomes of it.
     pub fate: OperationSupport,
-    /// All that it requires. Nothing: it is the root key's alone.
+    /// The permissions that it requires. If empty, only the root key may perform it.
     pub needs: &'static [Requirement],
-    /// What it is counted as.
+    /// The operation under which it is counted.
     pub counted: Operation,
 }
 
 /// The operations of one method on one kind of path.
 #[derive(Clone, Copy, Debug)]
 pub struct OperationGroup {
-    /// All of them; the one without a selector first, where there is one.
+    /// The operation without a selector comes first, if there is one.
     pub operations: &'static [Operation],
     /// Parameters that qualify them.
     pub modifiers: &'static [&'static str],
@@ -46,7 +46,7 @@ impl OperationGroup {
         self.operations.first().is_some_and(|operation| operation.row().selector.is_none())
     }
 
-    /// The place of the operation that a sub-resource selects, and the sub-resource.
+    /// The index of the operation that a subresource selects, and the subresource.
     pub fn selected(&self, name: &str) -> Option<(usize, &'static str)> {
         let mut selectors = self.operations.iter().map(|operation| operation.row().selector).enumerate();
         selectors.find_map(|(at, selector)| Some((at, selector.filter(|selector| *selector == name)?)))
@@ -57,7 +57,7 @@ impl OperationGroup {
         MODIFIERS.iter().any(|modifiers| modifiers.contains(&name))
     }
 
-    /// The operation at this place, or the next one, if what tells that from it is there.
+    /// The operation at this index, or the next one if the request has its distinguishing parameter or header.
     pub fn told(&self, at: usize, is_there: impl Fn(&str) -> bool) -> Operation {
         let next = self.operations.get(at + 1);
         let next = next.filter(|next| next.row().with.is_some_and(is_there));
@@ -88,15 +88,16 @@ macro_rules! row {
     (@when $when:ident) => { When::$when };
 }
 
-/// The table: for each method on each kind of path the parameters that qualify its operations, then their rows; behind `as` those that are
-/// counted as one. `elsewhere`: what is not told by its query, and what is none of S3's operations.
+/// Defines the table. For each method and kind of path it lists the modifiers and then the rows; those after `as` are
+/// counted as one operation. `elsewhere` lists operations that the query does not select, and those that are not part
+/// of S3.
 macro_rules! operations {
     ($(
         $method:literal $kind:ident with $modifiers:ident { $($name:ident $row:tt)* }
         $(as $family:ident { $($member:ident $member_row:tt)* })?
     )*
     elsewhere { $($other:ident $other_row:tt)* }) => {
-        /// What a request asks for.
+        /// The operation that a request asks for.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[allow(missing_docs)]
         pub enum Operation { $($($name,)* $($($member,)*)?)* $($other,)* }
@@ -107,11 +108,11 @@ macro_rules! operations {
         ];
 
         impl Operation {
-            /// All of them, in the order of their discriminants.
+            /// All operations, in the order of their discriminants.
             pub const ALL: &'static [Operation] =
                 &[$($(Operation::$name,)* $($(Operation::$member,)*)?)* $(Operation::$other,)*];
 
-            /// The name, as the S3 API reference has it.
+            /// The name in the S3 API reference.
             pub fn name(self) -> &'static str {
                 match self {
                     $($(Self::$name => stringify!($name),)* $($(Self::$member => stringify!($member),)*)?)*
@@ -119,7 +120,7 @@ macro_rules! operations {
                 }
             }
 
-            /// What the table says of it.
+            /// The operation's row in the table.
             pub fn row(self) -> &'static OperationRow {
                 &ROWS[self as usize]
             }
@@ -129,7 +130,7 @@ macro_rules! operations {
         pub(super) const MODIFIERS: &[&[&str]] = &[$($modifiers),*];
 
         impl OperationGroup {
-            /// The operations of a method on a kind of path; `None`: the method is not allowed there.
+            /// The operations of a method on a kind of path; `None` if the method is not allowed there.
             pub fn of(method: &str, kind: Kind) -> Option<Self> {
                 match (method, kind) {
                     $(($method, Kind::$kind) => Some(Self {

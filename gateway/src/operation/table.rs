@@ -1,5 +1,5 @@
-//! The one table of operations. Rights are those of the "Service Authorization Reference", and of the permissions that the S3 API reference
-//! names per operation.
+//! The table of all operations. The permissions follow the "Service Authorization Reference" and those that the S3 API
+//! reference lists for each operation.
 
 use super::row::{OperationGroup, OperationRow, OperationSupport};
 use super::{PathKind, Requirement, RequirementCondition, RequirementTarget};

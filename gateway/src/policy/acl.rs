@@ -1,20 +1,20 @@
-//! What access control lists let people do: "Access control list (ACL) overview", Amazon S3 User Guide, "Mapping of ACL
-//! permissions and access policy permissions". Lists only ever allow: an explicit deny of any policy stands before them.
+//! The permissions that ACLs grant: "Access control list (ACL) overview", Amazon S3 User Guide, "Mapping of ACL
+//! permissions and access policy permissions". ACLs can only allow, and an explicit deny in any policy overrides them.
 
 use holdfast_wire::acl::{Acl, Permission};
 
-/// Which list speaks about an action, and what it has to grant.
+/// The ACL that governs an action, and the permission that it has to grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AclRequirement {
-    /// The bucket's.
+    /// The bucket's ACL.
     Bucket(Permission),
-    /// The object's: and it is the object's owner, not the bucket's, who may do it in any case.
+    /// The object's ACL. The object's owner, not the bucket's, always has the permission.
     Object(Permission),
-    /// The bucket's, and besides the object must be the caller's own.
+    /// The bucket's ACL, and the caller must also own the object.
     OwnObject(Permission),
 }
 
-/// The list that speaks about `action` (`s3:GetObject`), if any does.
+/// The ACL that governs `action` (such as `s3:GetObject`), if any.
 pub fn speaks(action: &str) -> Option<AclRequirement> {
     Some(match action.strip_prefix("s3:")? {
         "ListBucket" | "ListBucketVersions" | "ListBucketMultipartUploads" => AclRequirement::Bucket(Permission::Read),
@@ -29,36 +29,34 @@ pub fn speaks(action: &str) -> Option<AclRequirement> {
     })
 }
 
-/// Who owns a thing, and its list.
+/// The owner and ACL of a bucket or object.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnedAcl<'a> {
-    /// The owner.
     pub owner: &'a str,
-    /// `None`: the owner's full control.
+    /// `None` means that the owner has full control.
     pub list: Option<&'a Acl>,
 }
 
-/// What lists are asked.
+/// The ACLs to evaluate.
 #[derive(Clone, Copy, Debug)]
 pub struct Acls<'a> {
-    /// The bucket's.
     pub bucket: OwnedAcl<'a>,
-    /// The object's; `None`: there is no object.
+    /// `None` if there is no object.
     pub object: Option<OwnedAcl<'a>>,
-    /// Whether grants to groups count (`IgnorePublicAcls`).
+    /// Whether grants to groups apply (`IgnorePublicAcls`).
     pub public: bool,
 }
 
-/// What follows from lists.
+/// The result of evaluating ACLs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AclVerdict {
-    /// The caller owns what is asked about.
+    /// The caller owns the resource.
     pub owner: bool,
-    /// A list grants it.
+    /// An ACL grants the action.
     pub granted: bool,
 }
 
-/// What the lists say about `caller` (`None`: the anonymous) and `action`.
+/// Evaluates the ACLs for `caller` (`None` if anonymous) and `action`.
 pub fn judge(action: &str, caller: Option<&str>, lists: &Acls<'_>) -> AclVerdict {
     let owns = |listed: &OwnedAcl<'_>| caller == Some(listed.owner);
     let grants = |listed: &OwnedAcl<'_>, permission| {
@@ -80,7 +78,7 @@ pub fn judge(action: &str, caller: Option<&str>, lists: &Acls<'_>) -> AclVerdict
     }
 }
 
-/// Whether it takes the object's record to know.
+/// Whether the evaluation needs the object's record.
 pub fn needs_object(action: &str) -> bool {
     matches!(speaks(action), Some(AclRequirement::Object(_) | AclRequirement::OwnObject(_)))
 }

@@ -1,6 +1,6 @@
 //! The actions of S3, from the "Service Authorization Reference: Actions, resources, and condition keys for Amazon S3".
 
-/// What an action is about.
+/// The kind of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionLevel {
     /// The account: `*`.
@@ -117,7 +117,7 @@ const OBJECT: &[&str] = &[
     "RestoreObject",
 ];
 
-/// Operations whose actions have other names, for whoever writes the operation's name into a policy.
+/// Operations whose actions have different names, for suggestions when a policy uses the operation's name.
 const OPERATIONS: &[(&str, &str)] = &[
     ("CompleteMultipartUpload", "PutObject"),
     ("CopyObject", "PutObject"),
@@ -147,11 +147,10 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("UploadPartCopy", "PutObject"),
 ];
 
-/// Letters that may be wrong in a name for it to be taken for another.
+/// The maximum number of wrong letters for which a name counts as a misspelling.
 const TYPOS_MAX: usize = 2;
 
-/// The action that is meant by `name`, which is none: that of the operation with this name, or the one that is nearly
-/// written so.
+/// Suggests an action for the invalid `name`: that of the operation with this name, or one with a similar spelling.
 pub fn meant(name: &str) -> Option<&'static str> {
     if let Some((_, action)) = OPERATIONS.iter().find(|(operation, _)| operation.eq_ignore_ascii_case(name)) {
         return Some(action);

@@ -1,4 +1,4 @@
-//! Conditions: an operator, a key, the values that it takes. What they are held against comes through [`ConditionFacts`].
+//! Conditions: an operator, a key and the accepted values. The request's values come from [`ConditionFacts`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -16,13 +16,14 @@ pub fn fold(key: &str) -> String {
     key.to_lowercase()
 }
 
-/// What is known of a request.
+/// The values of a request's condition keys.
 pub trait ConditionFacts {
-    /// The values of a condition key (in lower case): `None` when the request has no such key, several for keys that hold
-    /// several.
+    /// The values of a condition key (in lower case). `None` if the request does not have the key; several for a
+    /// multivalued key.
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>>;
 
-    /// Whether the key has a value that could not be determined. A condition on it then holds in a denial and fails in a grant.
+    /// Whether the key has a value that could not be determined. A condition on it then holds in a denial and fails in
+    /// a grant.
     fn is_unknown(&self, _key: &str) -> bool {
         false
     }
@@ -45,7 +46,7 @@ impl ConditionFacts for NoFacts {
 /// How many values of a key have to match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quantifier {
-    /// Not said: one.
+    /// No quantifier: one value has to match.
     One,
     /// `ForAllValues:`
     All,
@@ -76,23 +77,20 @@ impl Compare {
     }
 }
 
-/// What a value of the request is held against.
+/// A test that is applied to a value of the request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ValueTest {
-    /// Text; with or without wildcards, whatever its case.
+    /// A string, optionally with wildcards and optionally ignoring case.
     Text {
-        /// What it has to match.
         pattern: Pattern,
-        /// Whether case does not count.
+        /// Whether case is ignored.
         any_case: bool,
     },
-    /// A number.
     Number(Compare, Number),
-    /// A time, nanoseconds since 1970.
+    /// A time in nanoseconds since 1970.
     Date(Compare, i128),
     /// `true` or `false`.
     Truth(bool),
-    /// Bytes.
     Binary(Vec<u8>),
     /// A range of addresses.
     Address(IpNetwork),
@@ -119,20 +117,19 @@ impl ValueTest {
     }
 }
 
-/// What a condition demands.
+/// What a condition requires.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ConditionCheck {
-    /// `Null`: that the key is absent, or present.
+    /// `Null`: the key must be absent, or present.
     Absent(bool),
-    /// That values match.
+    /// The key's values must match.
     Match {
-        /// How many of the request's values have to.
+        /// How many of the request's values must match.
         quantifier: Quantifier,
-        /// Whether none of the tests may hold, rather than one has to.
+        /// Whether all tests must fail, instead of one having to pass.
         negated: bool,
         /// Whether a request without the key satisfies it.
         if_exists: bool,
-        /// What to hold values against.
         tests: Vec<ValueTest>,
     },
 }
@@ -146,12 +143,12 @@ pub struct Condition {
     pub key: String,
     /// The key as written, for messages.
     pub written: String,
-    /// What it demands.
     pub demand: ConditionCheck,
 }
 
 impl Condition {
-    /// Whether it holds. "IAM JSON policy elements: Condition operators" and "Multivalued context keys", AWS IAM User Guide.
+    /// Whether it holds. "IAM JSON policy elements: Condition operators" and "Multivalued context keys", AWS IAM User
+    /// Guide.
     pub fn holds(&self, facts: &dyn ConditionFacts) -> bool {
         let values = facts.values(&self.key).filter(|values| !values.is_empty());
         let (quantifier, negated, if_exists, tests) = match &self.demand {
@@ -200,7 +197,7 @@ impl Condition {
     }
 }
 
-/// What an operator's name means, before it has values.
+/// A parsed condition operator, without values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operator {
     quantifier: Quantifier,
@@ -221,7 +218,7 @@ enum OperatorFamily {
     Arn,
 }
 
-/// Why a condition cannot be made.
+/// The reason why a condition is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConditionError {
     /// The value does not fit the operator.
@@ -231,7 +228,7 @@ pub enum ConditionError {
 }
 
 impl Operator {
-    /// Reads an operator's name.
+    /// Parses an operator name.
     pub fn parse(name: &str) -> Option<Self> {
         let (quantifier, rest) = match name.split_once(':') {
             None => (Quantifier::One, name),
@@ -276,7 +273,7 @@ impl Operator {
         Some(Self { quantifier, if_exists, negated, family })
     }
 
-    /// What it demands of these values (at least one).
+    /// Builds the requirement for these values, of which there is at least one.
     pub fn demand(self, values: &[String], variables: bool) -> Result<ConditionCheck, (String, ConditionError)> {
         if self.family == OperatorFamily::Null {
             let [value] = values else { return Err((values.join(","), ConditionError::Value)) };
@@ -314,7 +311,7 @@ impl Operator {
     }
 }
 
-/// The condition keys that S3 knows in bucket policies, in lower case; tags' keys follow a `/`.
+/// The condition keys that S3 supports in bucket policies, in lower case. Tag keys follow a `/`.
 const KEYS: &[&str] = &[
     "s3:authtype",
     "s3:dataaccesspointaccount",
@@ -352,10 +349,11 @@ const KEYS: &[&str] = &[
     "s3:x-amz-website-redirect-location",
 ];
 
-/// Keys of S3's that have no value here: a policy that asks for one would not do what it says, so no policy may.
+/// S3 keys that never have a value here. A policy that uses one would not work as written, so it is rejected.
 pub const UNSUPPORTED_KEYS: &[&str] = &["s3:tlsversion"];
 
-/// Whether a stored bucket policy may contain `key` (in lower case). New policies are [reviewed](super::review) as well.
+/// Whether a stored bucket policy may contain `key` (in lower case). New policies are [reviewed](super::review) as
+/// well.
 pub fn is_known_key(key: &str) -> bool {
     let tagged = |prefix: &str| key.strip_prefix(prefix).is_some_and(|tag| !tag.is_empty());
     match key.split_once(':') {
@@ -367,7 +365,7 @@ pub fn is_known_key(key: &str) -> bool {
                 || tagged("s3:buckettag/")
         }
         Some(("aws", rest)) => !rest.is_empty(),
-        // What identity providers say of their users.
+        // Claims from identity providers.
         Some((provider, rest)) => provider.contains('.') && !rest.is_empty(),
         None => false,
     }

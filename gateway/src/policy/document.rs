@@ -1,21 +1,21 @@
-//! The model of a policy, as the parser makes it and the evaluator reads it.
+//! The policy model that the parser produces and the evaluator reads.
 
 use super::condition::Condition;
 use super::pattern::Pattern;
 use super::principal::Principals;
 
-/// What a policy is attached to: it decides which elements it may have.
+/// What a policy is attached to, which determines the elements that it may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyKind {
-    /// To users, groups and roles, or to a session: no principals.
+    /// Attached to a user, group, role or session. It has no principals.
     Identity,
-    /// To a bucket: principals, and resources of that bucket alone.
+    /// Attached to a bucket. It has principals, and resources only in that bucket.
     Bucket,
-    /// To a role: who may take it on. Principals, no resources.
+    /// Attached to a role, and says who may assume it. It has principals and no resources.
     Trust,
 }
 
-/// What a statement says when it applies.
+/// The effect of a statement that applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "IAM's own names")]
 pub enum Effect {
@@ -26,14 +26,14 @@ pub enum Effect {
 /// What a statement applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope<T> {
-    /// To what one of these matches.
+    /// Anything that one of these matches.
     Only(Vec<T>),
-    /// To what none of these matches (`Not…`).
+    /// Anything that none of these matches (`Not…`).
     AllBut(Vec<T>),
 }
 
 impl<T> Scope<T> {
-    /// The patterns, whichever way they count.
+    /// The patterns, whether negated or not.
     pub fn items(&self) -> &[T] {
         match self {
             Self::Only(items) | Self::AllBut(items) => items,
@@ -41,18 +41,15 @@ impl<T> Scope<T> {
     }
 }
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statement {
-    /// Its name, unique within the policy.
+    /// The statement ID, unique within the policy.
     pub sid: Option<String>,
-    /// What it says.
     pub effect: Effect,
-    /// To whom; `None` in policies that are attached to the caller.
+    /// `None` in policies that are attached to the caller.
     pub principals: Option<Scope<Principals>>,
-    /// Which actions.
     pub actions: Scope<Pattern>,
-    /// Which resources; `None` in trust policies.
+    /// `None` in trust policies.
     pub resources: Option<Scope<Pattern>>,
     /// All of them must hold.
     pub conditions: Vec<Condition>,
@@ -62,7 +59,6 @@ pub struct Statement {
     pub unmatched: Vec<String>,
 }
 
-/// A policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
     /// Statements in the order of the document.
@@ -70,7 +66,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Whether any condition or variable asks for a key that begins with `prefix` (lower case).
+    /// Whether any condition or variable refers to a key that begins with `prefix` (lower case).
     pub fn asks_for(&self, prefix: &str) -> bool {
         let patterns = |statement: &Statement| {
             let resources = statement.resources.iter().flat_map(Scope::items);

@@ -1,4 +1,4 @@
-//! Why a document is no policy: what is wrong, and where.
+//! Policy parse errors: what is wrong, and where.
 
 use super::position::TextPosition;
 use super::review::Issue;
@@ -67,20 +67,20 @@ fn expected(operator: &str) -> &'static str {
     forms.iter().find(|(kind, _)| operator.contains(kind)).map_or("", |(_, form)| form)
 }
 
-/// A document that is no policy.
+/// The error for a document that is not a valid policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}{}", shown(at, *place))]
 pub struct MalformedPolicy {
-    /// The element, as a path: `Statement[0].Action[1]`. Empty: the document.
+    /// The path of the element, such as `Statement[0].Action[1]`; empty for the whole document.
     pub at: String,
-    /// Where that is in the text.
+    /// The element's position in the text.
     pub place: Option<TextPosition>,
     /// What is wrong with it.
     pub problem: PolicyProblem,
 }
 
 impl MalformedPolicy {
-    /// With its place in `document`.
+    /// Adds the position of the element in `document`.
     pub(super) fn placed(self, document: &str) -> Self {
         let value = match &self.problem {
             PolicyProblem::NotJson(_) | PolicyProblem::TooLarge(_) => return self,

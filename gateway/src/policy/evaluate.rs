@@ -1,4 +1,5 @@
-//! The decision: an explicit deny anywhere wins; then somebody has to allow, and a session's own policy has to as well.
+//! Policy evaluation. An explicit deny anywhere wins. Otherwise something has to allow the request, and a session
+//! policy has to allow it as well.
 
 use super::condition::{Condition, ConditionFacts, NoFacts};
 use super::document::{Effect, Policy, Scope, Statement};
@@ -12,89 +13,85 @@ pub const SHOW_BUCKET: &str = "holdfast:ShowBucket";
 /// Denying this action hides a bucket from ListBuckets if the caller may list only some prefixes of it.
 pub const SHOW_BY_PREFIX: &str = "holdfast:ShowBucketByPrefix";
 
-/// What is asked.
+/// The request to evaluate.
 #[derive(Clone, Copy)]
 pub struct AccessQuery<'a> {
-    /// `s3:GetObject`.
+    /// The action, such as `s3:GetObject`.
     pub action: &'a str,
-    /// `arn:aws:s3:::bucket/key`.
+    /// The resource's ARN, such as `arn:aws:s3:::bucket/key`.
     pub resource: &'a str,
-    /// Who asks.
     pub caller: Caller<'a>,
-    /// What is known of the request.
+    /// The values of the condition keys.
     pub facts: &'a dyn ConditionFacts,
 }
 
-/// All that applies to a request: policies, and what owning things and access control lists allow besides.
+/// Everything that applies to a request: policies, ownership and ACLs.
 #[derive(Clone, Copy, Default)]
 pub struct PolicySet<'a> {
     /// Policies of the caller, of its groups, or of its role, each with its name.
     pub identity: &'a [(&'a str, &'a Policy)],
-    /// What the session was limited to when it began.
+    /// The session policy that was set when the session began.
     pub session: &'a [(&'a str, &'a Policy)],
     /// The bucket's policy.
     pub bucket: Option<&'a Policy>,
-    /// Whether the caller owns the bucket, or the object where that is what counts.
+    /// Whether the caller owns the bucket, or the object if object ownership applies.
     pub owner: bool,
-    /// Whether an access control list grants it.
+    /// Whether an ACL grants the action.
     pub granted: bool,
-    /// Whether the bucket's policy lets in nobody anonymous (`RestrictPublicBuckets` on a public policy).
+    /// Whether the bucket policy may not grant anonymous access (`RestrictPublicBuckets` with a public policy).
     pub restricted: bool,
 }
 
-/// Where a statement stands.
+/// The source of a decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementSource {
     /// In a policy of the caller, its groups or its role.
     Identity {
         /// The policy's name.
         policy: String,
-        /// The statement, from 0.
+        /// The index of the statement, from 0.
         statement: usize,
-        /// Its name.
         sid: Option<String>,
     },
     /// In the session's policy.
     Session {
-        /// The statement, from 0.
+        /// The index of the statement, from 0.
         statement: usize,
-        /// Its name.
         sid: Option<String>,
     },
     /// In the bucket's policy.
     Bucket {
-        /// The statement, from 0.
+        /// The index of the statement, from 0.
         statement: usize,
-        /// Its name.
         sid: Option<String>,
     },
     /// The caller owns the bucket, or the object.
     Ownership,
-    /// In an access control list.
+    /// An ACL grants the action.
     List,
 }
 
 /// The decision and its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Allowed by this.
+    /// Allowed by this source.
     Allowed(StatementSource),
     /// Denied by this statement.
     Denied(StatementSource),
-    /// Nobody allows it.
+    /// Nothing allows the request (implicit deny).
     NotAllowed,
-    /// Somebody allows it, but not the session's policy.
+    /// The request would be allowed, but the session policy does not allow it.
     NotInSession,
 }
 
 impl Decision {
-    /// Whether the request may go on.
+    /// Whether the request may proceed.
     pub fn is_allowed(&self) -> bool {
         matches!(self, Self::Allowed(_))
     }
 }
 
-/// Decides.
+/// Evaluates a request against the policies.
 pub fn evaluate(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decision {
     let identity = |effect| {
         let of = |(name, policy): &(&str, &Policy)| {
@@ -138,8 +135,8 @@ pub fn evaluate(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decisio
     }
 }
 
-/// Whether a statement covers `action` only by naming it in full. Policies that say `*` were written for S3, and must neither
-/// grant the administration of the cluster nor affect Holdfast's own actions.
+/// Whether a statement covers `action` only by naming it in full. Policies that say `*` were written for S3, and must
+/// neither grant the administration of the cluster nor affect Holdfast's own actions.
 fn must_be_named(action: &str, effect: Effect) -> bool {
     let service = action.split(':').next().unwrap_or_default();
     service.eq_ignore_ascii_case("holdfast") || (effect == Effect::Allow && service.eq_ignore_ascii_case("admin"))
@@ -153,7 +150,7 @@ fn first(question: &AccessQuery<'_>, policy: &Policy, effect: Effect) -> Option<
 }
 
 impl Statement {
-    /// Whether it says anything about the question.
+    /// Whether the statement applies to the request.
     pub fn applies(&self, question: &AccessQuery<'_>) -> bool {
         self.names(question) && self.covers(question)
     }
@@ -175,7 +172,8 @@ impl Statement {
         self.covers_action(question.action) && self.covers_resource(question) && self.conditions.iter().all(holds)
     }
 
-    /// "AWS account principals" and "NotPrincipal" in the IAM User Guide: the account stands for its users only where it denies.
+    /// "AWS account principals" and "NotPrincipal" in the IAM User Guide: the account stands for its users only where
+    /// it denies.
     fn names(&self, AccessQuery { caller, facts, .. }: &AccessQuery<'_>) -> bool {
         let itself = |principal: &Principals| *principal != Principals::Account && principal.names(caller, *facts);
         match (&self.principals, self.effect) {
@@ -202,7 +200,8 @@ impl Statement {
             Some(Scope::Only(listed)) => {
                 listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(false))
             }
-            // A variable without a value makes unknown what is left out: an allowance then covers nothing, a denial all.
+            // If a variable has no value, the excluded resources are unknown. An Allow then covers nothing, and a Deny
+            // everything.
             Some(Scope::AllBut(listed)) => {
                 let unknown = self.effect == Effect::Allow;
                 !listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(unknown))

@@ -1,16 +1,15 @@
-//! A JSON tree that keeps the order of members and refuses to hold one twice: which of two `Effect`s counts must not
-//! depend on who reads.
+//! A JSON tree that preserves the order of members and rejects duplicates, so that the meaning of two `Effect` members
+//! cannot depend on the parser.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// A value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
     Null,
     Bool(bool),
-    /// As it would be written.
+    /// The number as text.
     Number(String),
     Text(String),
     List(Vec<Json>),

@@ -1,7 +1,7 @@
 //! The condition keys that Holdfast supplies, and the actions for which each has a value.
 //!
-//! The table follows "Actions, resources, and condition keys for Amazon S3" in AWS's Service Authorization Reference, and a test
-//! compares the two. A key that is not listed here never has a value.
+//! The table follows "Actions, resources, and condition keys for Amazon S3" in AWS's Service Authorization Reference,
+//! and a test compares the two. A key that is not listed here never has a value.
 
 /// A condition key that Holdfast knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,9 +19,9 @@ pub enum ConditionKey<'a> {
 /// The claims of an identity token that policies can test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenClaim {
-    /// `sub`
+    /// The `sub` claim.
     Subject,
-    /// `aud`
+    /// The `aud` claim.
     Audience,
     /// `groups`, in trust policies only: a session token has no room for them.
     Groups,

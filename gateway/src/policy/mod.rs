@@ -1,13 +1,13 @@
-//! Policies: IAM's JSON documents, and whether they let a request through. Pure: documents and facts in, a decision with its
-//! reason out; nothing here waits, reads a clock or knows HTTP.
+//! IAM policies and their evaluation. Pure: documents and facts go in, and a decision with its reason comes out.
+//! Nothing in this module waits, reads a clock or depends on HTTP.
 //!
 //! ```text
 //!  text ─▶ json ─▶ parse ─▶ Policy ─┐
 //!                                   ├─▶ evaluate ─▶ Decision (allowed by, denied by, nobody allows)
 //!  caller, action, resource, facts ─┘
 //! ```
-//! The language is that of the "IAM JSON policy reference" (AWS IAM User Guide): explicit deny wins, then somebody has
-//! to allow. What differs is on `docs/access.md`.
+//! The language is that of the "IAM JSON policy reference" (AWS IAM User Guide): an explicit deny wins, and otherwise
+//! something has to allow the request. The differences are listed in `docs/access.md`.
 
 pub mod acl;
 pub mod action;

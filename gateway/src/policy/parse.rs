@@ -1,4 +1,4 @@
-//! The strict parser: every element is known, stands once, and has the type that it must have.
+//! The strict policy parser: every element must be known, occur once and have the correct type.
 
 use super::action::{self, ActionLevel};
 use super::condition::{Condition, ConditionError, Operator, UNSUPPORTED_KEYS, fold, is_known_key};
@@ -11,18 +11,18 @@ use super::principal::{Principals, canonical_arn};
 use super::review::{Finding, review};
 use super::value::arn;
 
-/// The largest document, bytes (AWS: 20 KiB for buckets).
+/// The maximum document size in bytes (AWS allows 20 KiB for bucket policies).
 const MAX: usize = 20 << 10;
 
-/// What a parser is reading for.
+/// The context in which a policy is parsed.
 #[derive(Clone, Copy)]
 struct PolicyParser<'a> {
     kind: PolicyKind,
     /// The bucket, for bucket policies.
     bucket: &'a str,
     variables: bool,
-    /// Whether it was written just now: then an action that is nearly one of S3 is a mistake. Policies that are stored may
-    /// have such actions, and count as they always did.
+    /// Whether the policy is new, in which case a misspelled S3 action is an error. Stored policies may contain such
+    /// actions and keep their meaning.
     new: bool,
 }
 
@@ -61,14 +61,14 @@ impl Policy {
         Self::parse(text, PolicyKind::Identity, "")
     }
 
-    /// Reads a policy that is about to be stored or used for the first time. Unlike [`parse`](Self::parse), this refuses
-    /// misspelt actions and condition keys that can never have a value.
+    /// Reads a policy that is about to be stored or used for the first time. Unlike [`parse`](Self::parse), this
+    /// refuses misspelt actions and condition keys that can never have a value.
     pub fn parse_new(text: &str, kind: PolicyKind, bucket: &str) -> Result<Self, MalformedPolicy> {
         Self::parse_replacing(text, kind, bucket, None)
     }
 
-    /// As [`parse_new`](Self::parse_new), but tolerates what is wrong with the `stored` policy too. Tools write a policy back
-    /// with a statement more or less, and that has to keep working.
+    /// As [`parse_new`](Self::parse_new), but tolerates what is wrong with the `stored` policy too. Tools write a
+    /// policy back with a statement more or less, and that has to keep working.
     pub fn parse_replacing(
         text: &str,
         kind: PolicyKind,
@@ -91,12 +91,12 @@ impl Policy {
         Self::parse(text, PolicyKind::Bucket, bucket)
     }
 
-    /// Reads what says who may take on a role.
+    /// Reads a role's trust policy.
     pub fn trust(text: &str) -> Result<Self, MalformedPolicy> {
         Self::parse(text, PolicyKind::Trust, "")
     }
 
-    /// Reads a policy of any kind; `bucket` counts for bucket policies alone.
+    /// Reads a policy of any kind. `bucket` is used only for bucket policies.
     pub fn parse(text: &str, kind: PolicyKind, bucket: &str) -> Result<Self, MalformedPolicy> {
         Self::read(text, kind, bucket, false).map_err(|error| error.placed(text))
     }
@@ -312,14 +312,14 @@ impl PolicyParser<'_> {
             || names_bucket && text.starts_with("arn:aws:s3:::")
     }
 
-    /// Every action that is said outright must be about one of the resources.
+    /// Checks that every action without a wildcard applies to one of the resources.
     fn check_levels(self, actions: &[String], resources: &[Pattern], at: &str) -> Result<(), MalformedPolicy> {
         if self.kind != PolicyKind::Bucket {
             return Ok(());
         }
         let bucket = format!("arn:aws:s3:::{}", self.bucket);
         let about_bucket = resources.iter().any(|resource| resource.could_match(&bucket));
-        // A pattern for objects goes on behind the bucket's name.
+        // A pattern for objects continues after the bucket name.
         let about_objects = resources.iter().any(|resource| !resource.is_fixed() || !resource.could_match(&bucket));
         for name in actions {
             let Some((_, rest)) = name.split_once(':') else { continue };
@@ -382,7 +382,7 @@ fn known(pattern: &str) -> Vec<ActionLevel> {
     levels
 }
 
-/// What is meant by an action of S3 that is none.
+/// Suggests a replacement for an invalid S3 action.
 fn meant(name: &str) -> Option<&'static str> {
     let (service, action) = name.split_once(':')?;
     let unknown = service.eq_ignore_ascii_case("s3") && known(action).is_empty();
@@ -397,7 +397,7 @@ fn wrong(at: impl Into<String>, problem: PolicyProblem) -> MalformedPolicy {
     MalformedPolicy { at: at.into(), place: None, problem }
 }
 
-/// What the JSON reader says, with the character that it stumbled over.
+/// The JSON parser's error, with the offending character.
 fn no_json(text: &str, error: &serde_json::Error) -> MalformedPolicy {
     let said = error.to_string();
     let reason = said.rsplit_once(" at line ").map_or(said.as_str(), |(reason, _)| reason);
@@ -414,7 +414,7 @@ fn take(members: &mut Vec<(String, Json)>, name: &str) -> Option<Json> {
     Some(members.remove(index).1)
 }
 
-/// The element of one of two names, and whether it is the second.
+/// The element that has one of two names, and whether it has the second.
 fn either(
     members: &mut Vec<(String, Json)>,
     name: &'static str,
@@ -459,7 +459,7 @@ fn texts(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
     list.into_iter().enumerate().map(read).collect()
 }
 
-/// As [`texts`], with truths and numbers as their texts.
+/// Like [`texts`], but also accepts booleans and numbers and converts them to text.
 fn scalars(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
     let list = match tree {
         Json::List(list) => list,

@@ -1,5 +1,6 @@
-//! Patterns: `*` is any run of characters, `?` one character, `${key}` or `${key, 'default'}` what the request says.
-//! `${*}`, `${?}` and `${$}` are the characters themselves. What a variable brings in is never a wildcard.
+//! Patterns: `*` matches any sequence of characters, `?` matches one character, and `${key}` or `${key, 'default'}` is
+//! replaced by the request's value. `${*}`, `${?}` and `${$}` are the literal characters. The value of a variable is
+//! never treated as a wildcard.
 
 use std::borrow::Cow;
 
@@ -25,12 +26,13 @@ pub struct Pattern {
     variables: bool,
 }
 
-/// A `${` without its end, or without a name.
+/// An unterminated `${`, or one without a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PolicyVariableError;
 
 impl Pattern {
-    /// Compiles `text`. Variables exist from policy version 2012-10-17 on; wildcards only where `wild`.
+    /// Compiles `text`. Variables exist since policy version 2012-10-17. Wildcards are recognized only if `wild` is
+    /// set.
     pub fn new(text: &str, variables: bool, wild: bool) -> Result<Self, PolicyVariableError> {
         let mut steps = Vec::with_capacity(text.len());
         let mut rest = text;
@@ -58,7 +60,7 @@ impl Pattern {
         self.steps.iter().all(|step| matches!(step, PatternToken::Char(_)))
     }
 
-    /// The variables that it asks for, in lower case.
+    /// The variables that it uses, in lower case.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
         self.steps.iter().filter_map(|step| match step {
             PatternToken::Variable { key, .. } => Some(key.as_str()),
@@ -71,12 +73,12 @@ impl Pattern {
         Some(run(&self.resolve(facts)?, text, false))
     }
 
-    /// As [`matches`](Self::matches), whatever the case of ASCII letters.
+    /// Like [`matches`](Self::matches), but ignores the case of ASCII letters.
     pub fn matches_any_case(&self, text: &str, facts: &dyn ConditionFacts) -> Option<bool> {
         Some(run(&self.resolve(facts)?, text, true))
     }
 
-    /// Whether it matches `text`, with every variable taken for any text.
+    /// Whether it matches `text` if every variable may stand for any text.
     pub fn could_match(&self, text: &str) -> bool {
         let loose = self
             .steps
@@ -103,7 +105,7 @@ impl Pattern {
         for step in &self.steps {
             match step {
                 PatternToken::Variable { key, default } => {
-                    // Of several values none is the one that is meant.
+                    // A key with several values cannot be substituted.
                     let value = match facts.values(key) {
                         Some(values) if values.len() == 1 => values.into_iter().next()?.into_owned(),
                         Some(_) | None => default.clone()?,
@@ -136,7 +138,7 @@ fn variable(name: &str) -> Result<PatternToken, PolicyVariableError> {
     Ok(PatternToken::Variable { key: fold(key), default })
 }
 
-/// Whether `steps` match all of `text`: one way back to the last `*` is enough.
+/// Whether `steps` match all of `text`. Backtracking to the last `*` is sufficient.
 fn run(steps: &[PatternToken], text: &str, any_case: bool) -> bool {
     let same = |a: char, b: char| a == b || (any_case && a.eq_ignore_ascii_case(&b));
     let (mut step, mut at) = (0, 0);
@@ -160,7 +162,7 @@ fn run(steps: &[PatternToken], text: &str, any_case: bool) -> bool {
             (None, None) => return true,
             _ => {}
         }
-        // Let the last `*` take one character more.
+        // Let the last `*` consume one more character.
         let Some((star, from)) = back else { return false };
         let Some(taken) = text[from..].chars().next() else { return false };
         back = Some((star, from + taken.len_utf8()));

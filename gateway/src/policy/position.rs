@@ -1,13 +1,12 @@
-//! Where in a text something stands, so that whoever wrote it finds it.
+//! Positions in a document, for error messages.
 
 use std::fmt;
 
-/// A place in a text; both count from 1.
+/// A position in a text. Both numbers count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TextPosition {
-    /// Its line.
     pub line: usize,
-    /// Its character in that line.
+    /// The character within the line.
     pub character: usize,
 }
 
@@ -18,15 +17,15 @@ impl fmt::Display for TextPosition {
 }
 
 impl TextPosition {
-    /// The place of the byte at `offset`; of the end, if there is none.
+    /// The position of the byte at `offset`, or of the end if there is no such byte.
     pub fn of(text: &str, offset: usize) -> Self {
         let before = &text[..text.floor_char_boundary(offset)];
         let begin = before.rfind('\n').map_or(0, |at| at + 1);
         Self { line: before.matches('\n').count() + 1, character: before[begin..].chars().count() + 1 }
     }
 
-    /// The place of the element `path` (`Statement[0].Action`) of a JSON document, or of `value` in it; of what is around it
-    /// where it is missing.
+    /// The position of the element `path` (`Statement[0].Action`) of a JSON document, or of `value` within it. If the
+    /// element is missing, the position of its parent.
     pub(super) fn of_element(document: &str, path: &str, value: Option<&str>) -> Self {
         let bytes = document.as_bytes();
         let begin = find(bytes, blank(bytes, 0), path);
@@ -48,7 +47,7 @@ fn find(document: &[u8], at: usize, path: &str) -> usize {
             let item = index.parse().ok().and_then(|index| items(document, at).nth(index));
             item.map(|item| (item, rest))
         }
-        // One value may stand for a list of one.
+        // A single value may replace a list with one item.
         (_, Some((_, rest))) => return find(document, at, rest),
         (Some(b'{'), None) => items(document, at).find_map(|name| {
             let end = skip(document, name);
@@ -75,7 +74,7 @@ fn items(document: &[u8], list: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(Some(first).filter(|first| !matches!(document.get(*first), Some(b']' | b'}') | None)), next)
 }
 
-/// The first byte from `at` on that is no blank.
+/// The first non-whitespace byte at or after `at`.
 fn blank(document: &[u8], at: usize) -> usize {
     let rest = document.get(at..).unwrap_or_default();
     at + rest.iter().position(|byte| !byte.is_ascii_whitespace()).unwrap_or(rest.len())

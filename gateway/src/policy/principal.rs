@@ -1,4 +1,4 @@
-//! Who asks, and whom a policy names.
+//! Callers, and the principals that policies name.
 
 use super::condition::ConditionFacts;
 use super::value;
@@ -6,26 +6,24 @@ use super::value;
 /// The one account of a cluster. ARNs may leave it out.
 pub const ACCOUNT: &str = "000000000000";
 
-/// Who asks.
+/// The caller of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller<'a> {
-    /// Nobody that we know.
+    /// An unauthenticated caller.
     Anonymous,
-    /// A user.
     User(&'a str),
     /// A session of a role.
     Role {
-        /// The role.
         role: &'a str,
-        /// What the session calls itself.
+        /// The session name.
         session: &'a str,
     },
-    /// Somebody whom an identity provider vouches for, asking for a role.
+    /// A federated identity that is assuming a role.
     Federated(&'a str),
 }
 
 impl Caller<'_> {
-    /// `aws:PrincipalArn`, and what logs say.
+    /// The value of `aws:PrincipalArn`, which logs use too.
     pub fn arn(&self) -> Option<String> {
         match self {
             Self::Anonymous => None,
@@ -39,13 +37,14 @@ impl Caller<'_> {
 /// One principal of a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Principals {
-    /// `*`: everybody, the anonymous included.
+    /// `*`: everybody, including anonymous callers.
     Everybody,
     /// The account. A denial applies to all its users and roles. A grant only delegates to their own policies.
     Account,
     /// A user, by name.
     User(String),
-    /// A user or role, by its [canonical id](crate::auth::records::owner_id), which a later holder of the name does not share.
+    /// A user or role, by its [canonical id](crate::auth::records::owner_id), which a later holder of the name does not
+    /// share.
     Canonical(String),
     /// Every session of a role.
     Role(String),
@@ -53,12 +52,12 @@ pub enum Principals {
     Session(String, String),
     /// An identity provider.
     Federated(String),
-    /// An AWS service or another account: nobody who could ask here.
+    /// An AWS service or another account, which can never be a caller here.
     Nobody,
 }
 
 impl Principals {
-    /// Reads what stands under `AWS`.
+    /// Parses a value of the `AWS` element.
     pub fn parse_aws(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(Self::Everybody);
@@ -73,7 +72,7 @@ impl Principals {
         let named = |rest: &str| (!rest.is_empty()).then(|| rest.to_owned());
         let found = match (service, name.split_once('/')) {
             ("iam", None) if name == "root" => Self::Account,
-            // A path before the name means nothing here.
+            // A path before the name is ignored.
             ("iam", Some(("user", rest))) => Self::User(named(rest.rsplit('/').next()?)?),
             ("iam", Some(("role", rest))) => Self::Role(named(rest.rsplit('/').next()?)?),
             ("sts", Some(("assumed-role", rest))) => {
@@ -105,8 +104,8 @@ impl Principals {
     }
 }
 
-/// The ARN of a user or role as requests spell it: in the partition `aws`, with the account, and without a path. `None` if
-/// `text` is no such ARN or is spelled that way already.
+/// The ARN of a user or role as requests spell it: in the partition `aws`, with the account, and without a path. `None`
+/// if `text` is no such ARN or is spelled that way already.
 pub fn canonical_arn(text: &str) -> Option<String> {
     let [_, partition, service @ ("iam" | "sts"), region, account, name] = value::arn(text)? else { return None };
     let has_wildcard = |text: &str| text.contains(['*', '?', '$']);

@@ -4,7 +4,7 @@ use super::condition::{Condition, ConditionCheck, NoFacts, Quantifier, ValueTest
 use super::document::{Effect, Policy, Scope, Statement};
 use super::principal::Principals;
 
-/// Keys whose fixed values tie a statement to somebody.
+/// Keys whose fixed values restrict a statement to known callers.
 const RESTRICTING_KEYS: &[&str] = &[
     "aws:principalarn",
     "aws:principalaccount",
@@ -21,7 +21,7 @@ const RESTRICTING_KEYS: &[&str] = &[
     "s3:dataaccesspointarn",
 ];
 
-/// Whether it lets in people whom nobody knows.
+/// Whether the policy grants public access.
 pub fn is_public(policy: &Policy) -> bool {
     policy.statements.iter().any(lets_everybody_in)
 }
@@ -50,7 +50,7 @@ fn is_fixed(test: &ValueTest) -> bool {
             pattern.is_fixed() && pattern.matches_any_case("anonymous", &NoFacts) == Some(false)
         }
         ValueTest::Address(network) => !network.is_wide(),
-        // The account, at least, has to be said.
+        // At least the account has to be specified.
         ValueTest::Arn(parts) => parts[2..].iter().all(super::pattern::Pattern::is_fixed),
         ValueTest::Number(..) | ValueTest::Date(..) | ValueTest::Truth(_) | ValueTest::Binary(_) => true,
     }

@@ -1,7 +1,7 @@
 //! Finds statements that do not do what they appear to do, or whose meaning was corrected after release 0.1.0.
 //!
-//! A stored policy keeps loading whatever is found here, and `holdfast policy check` reports it. A new policy is refused if
-//! a finding [is an error](Issue::is_error).
+//! A stored policy keeps loading whatever is found here, and `holdfast policy check` reports it. A new policy is
+//! refused if a finding [is an error](Issue::is_error).
 
 use std::collections::BTreeSet;
 
@@ -258,8 +258,8 @@ mod tests {
 
     use super::*;
 
-    /// The messages about a bucket policy whose one statement differs from a plain one by `changes`, and whether a new policy
-    /// like it is refused.
+    /// The messages about a bucket policy whose one statement differs from a plain one by `changes`, and whether a new
+    /// policy like it is refused.
     fn found(changes: &Value) -> (Vec<String>, bool) {
         let mut statement = json!({
             "Effect": "Allow",

@@ -71,7 +71,7 @@ fn rights_about_the_cluster_are_allowed_by_name_alone() {
         assert!(!ask(&allow(wide, r#""*""#), "ADMIN:Read", "*", &none), "{wide}");
     }
     assert!(!may(r#"{"Statement":{"Effect":"Allow","NotAction":"s3:GetObject","Resource":"*"}}"#));
-    // Denials count as always.
+    // A Deny always applies.
     let denied = r#"{"Statement":[{"Effect":"Allow","Action":"admin:Read","Resource":"*"},{"Effect":"Deny","Action":"admin:*","Resource":"*"}]}"#;
     assert!(!may(denied));
 }
@@ -326,7 +326,7 @@ fn public_is_what_aws_calls_public() {
 }
 
 proptest! {
-    /// The matcher against the plain definition by cases.
+    /// Compares the matcher with a naive recursive definition.
     #[test]
     fn patterns_match_as_defined(pattern in "[ab*?]{0,8}", text in "[abä]{0,8}") {
         fn defined(pattern: &[char], text: &[char]) -> bool {
@@ -343,7 +343,7 @@ proptest! {
         prop_assert_eq!(compiled.matches(&text, &Table::default()), Some(defined(&chars(&pattern), &chars(&text))));
     }
 
-    /// No text makes the parser panic, and what it takes, it takes the same way twice.
+    /// No text makes the parser panic, and parsing is deterministic.
     #[test]
     fn any_text_is_a_policy_or_refused(text in "\\PC{0,64}") {
         prop_assert_eq!(Policy::identity(&text), Policy::identity(&text));

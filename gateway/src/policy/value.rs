@@ -6,10 +6,9 @@ use std::net::{IpAddr, Ipv6Addr};
 use time::format_description::well_known::Rfc3339;
 use time::{Date, OffsetDateTime, macros::format_description};
 
-/// A number: exact where it is whole.
+/// A number, which is exact if it is an integer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
-    /// Whole.
     Whole(i128),
     /// With a fraction or an exponent.
     Real(f64),
@@ -26,7 +25,7 @@ impl Number {
         real.filter(|number| number.is_finite()).map(Self::Real)
     }
 
-    /// How it compares.
+    /// Compares two numbers.
     pub fn order(self, other: Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Whole(one), Self::Whole(two)) => Some(one.cmp(&two)),
@@ -42,7 +41,7 @@ impl Number {
     }
 }
 
-/// Nanoseconds since 1970 of an ISO 8601 date or time, or of seconds since 1970.
+/// Parses an ISO 8601 date or time, or seconds since 1970, into nanoseconds since 1970.
 pub fn date(text: &str) -> Option<i128> {
     if let Ok(time) = OffsetDateTime::parse(text, &Rfc3339) {
         return Some(time.unix_timestamp_nanos());
@@ -62,12 +61,12 @@ pub fn truth(text: &str) -> Option<bool> {
     text.eq_ignore_ascii_case("false").then_some(false)
 }
 
-/// A range of addresses, or one.
+/// A CIDR range or a single address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IpNetwork {
-    /// As version 6; version 4 stands in `::ffff:0:0/96`.
+    /// An IPv6 address. IPv4 addresses are mapped into `::ffff:0:0/96`.
     base: u128,
-    /// Bits that count, of 128.
+    /// The prefix length, out of 128 bits.
     prefix: u8,
 }
 
@@ -93,13 +92,13 @@ impl IpNetwork {
         })
     }
 
-    /// Whether it holds an address.
+    /// Whether the range contains an address.
     pub fn contains(&self, address: IpAddr) -> bool {
         number(address) & mask(self.prefix) == self.base
     }
 
-    /// Whether it is too wide to count as a restriction: wider than `/8` of version 4, however that is written, or `/32`
-    /// of version 6.
+    /// Whether the range is too wide to count as a restriction: wider than `/8` for IPv4, in any notation, or `/32` for
+    /// IPv6.
     pub fn is_wide(&self) -> bool {
         let common = mask(self.prefix.min(96));
         let has_version_4 = self.base & common == VERSION_4 & common;

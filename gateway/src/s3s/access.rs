@@ -1,5 +1,5 @@
-//! Where the library asks for permission: after the signature, and again with the parsed input of the operation. It does not
-//! ask when no key provider is set, so the gateway always sets one.
+//! The authorization hooks of s3s, which are called after the signature check and again with the parsed input. s3s
+//! skips them if no key provider is set, so the gateway always sets one.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::call::Call;
 pub async fn admit(access: &AccessChecker, cx: &mut S3AccessContext<'_>) -> S3Result<()> {
     let call = called(cx.extensions_mut())?.clone();
     let (ours, theirs) = (call.operation.name(), cx.s3_op().name());
-    // What was let through as one operation must not be carried out as another.
+    // A request that was admitted as one operation must not be carried out as another.
     if ours != theirs {
         tracing::error!(ours, theirs, "the gateway and s3s resolved a request to different operations; rejecting it");
         return Err(s3_error!(NotImplemented, "{theirs} is not implemented"));
@@ -28,7 +28,7 @@ pub async fn admit(access: &AccessChecker, cx: &mut S3AccessContext<'_>) -> S3Re
     access.admit(&call, cx.credentials().map(|credentials| credentials.access_key.as_str()), named).await
 }
 
-/// Authorizes the very input that the handler will get.
+/// Authorizes the exact input that the handler will receive.
 pub async fn authorize<T: Describe>(access: &AccessChecker, request: &mut S3Request<T>) -> S3Result<()> {
     let call = called(&request.extensions)?;
     let intent = request.input.intent(&request.headers).inspect_err(|error| call.note_argument(error))?;
@@ -36,7 +36,7 @@ pub async fn authorize<T: Describe>(access: &AccessChecker, request: &mut S3Requ
     Ok(())
 }
 
-/// The record that the server hands in with each request.
+/// The record that the server attaches to each request.
 fn called(extensions: &Extensions) -> S3Result<&Arc<Call>> {
     Call::of(extensions).ok_or_else(|| s3_error!(AccessDenied, "Access Denied"))
 }

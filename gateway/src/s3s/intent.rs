@@ -13,8 +13,8 @@ use crate::s3::{delete, tags};
 
 /// The parsed input of an operation.
 pub trait Describe {
-    /// What the operation will do. Where s3s has read something differently from S3, the input is corrected first, so that
-    /// the handler and the access check see the same.
+    /// What the operation will do. Where s3s has read something differently from S3, the input is corrected first, so
+    /// that the handler and the access check see the same.
     fn intent(&mut self, headers: &HeaderMap) -> S3Result<Intent>;
 
     /// Drops the objects of a batch that were refused, so that no handler can delete them.
@@ -105,7 +105,8 @@ fn partial(params: Params) -> Params {
 /// The parameters of a write that creates an object under these conditions.
 fn creating(params: Params, if_match: Option<&ETagCondition>, if_none_match: Option<&ETagCondition>) -> Params {
     let mut params = matching(params.with(Key::CreatesObject, Some("true")), if_match);
-    // Only `*` keeps an object from being replaced, which is what policies with this key rely on. AWS accepts no other value.
+    // Only `*` keeps an object from being replaced, which is what policies with this key rely on. AWS accepts no other
+    // value.
     match if_none_match {
         Some(ETagCondition::Any) => params = params.with(Key::IfNoneMatch, Some("*")),
         Some(ETagCondition::ETag(_)) => params.probes = true,

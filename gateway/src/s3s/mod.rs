@@ -1,6 +1,7 @@
-//! Only what exists because of the library that speaks S3's protocol: how it is set up, where it asks us, and what it must not see as it came.
+//! The adapter for s3s, the library that implements the S3 protocol: its setup, its hooks, and the rewriting of input
+//! that it would misread.
 //!
-//! `crate::s3s` is this module, `s3s` the library.
+//! `crate::s3s` is this module, and `s3s` is the library.
 
 pub mod access;
 pub mod intent;

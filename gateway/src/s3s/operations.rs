@@ -1,4 +1,4 @@
-//! Which function carries out which operation: the library has a method for each.
+//! Dispatches each operation to its handler. s3s has one method per operation.
 
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::*;
@@ -15,8 +15,8 @@ use crate::s3::{
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
 ///
-/// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, `! WHAT` reports a configuration that never
-/// exists, and `- removed` removes one. Operations without a line answer 501 `NotImplemented`.
+/// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, `! WHAT` reports a configuration
+/// that never exists, and `- removed` removes one. Operations without a line answer 501 `NotImplemented`.
 macro_rules! operations {
     ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path ; )*) => {
         #[async_trait::async_trait]
@@ -49,7 +49,7 @@ macro_rules! operations {
             )*
         }
 
-        /// Every operation that is carried out: its method, how, and by what.
+        /// Every implemented operation: its method, how it is handled, and its handler.
         #[cfg(test)]
         pub(crate) const OPERATIONS: &[(&str, &str, &str)] =
             &[$((stringify!($name), stringify!($how), stringify!($what))),*];

@@ -1,4 +1,4 @@
-//! The library set up as this gateway needs it.
+//! Configures s3s for this gateway.
 
 use std::sync::Arc;
 
@@ -16,24 +16,22 @@ const MAX_PUT: u64 = 5 << 30;
 /// A signed chunk is held whole until its signature is checked; SDKs send at most a few hundred KiB.
 const MAX_SIGNED_CHUNK: usize = 16 << 20;
 
-/// What it is made of.
+/// The components of the S3 service.
 pub struct ProtocolConfig {
     /// The region that signatures must name.
     pub region: String,
-    /// The longest document.
+    /// The maximum size of an XML request body.
     pub max_document_bytes: u64,
-    /// Domains under which hosts name buckets.
+    /// The domains for virtual-hosted-style requests.
     pub domains: Domains,
     /// The token service, on the same port.
     pub sts: Sts,
-    /// Whose keys there are.
     pub keyring: Arc<Keyring>,
-    /// Who may do what.
     pub access: AccessChecker,
 }
 
 impl ProtocolConfig {
-    /// The protocol in front of `s3`; `None`: the region's name is none.
+    /// Builds the protocol layer in front of `s3`; `None` if the region name is invalid.
     pub fn build(self, s3: impl s3s::S3) -> Option<S3Service> {
         let mut rules = S3Config::default();
         rules.expected_region = Some(Region::new(self.region.into()).ok()?);
@@ -43,11 +41,11 @@ impl ProtocolConfig {
         rules.post_object_max_file_size = MAX_PUT;
         rules.xml_max_body_size = usize::try_from(self.max_document_bytes).unwrap_or(usize::MAX);
         rules.aws_chunked_stream_max_chunk_size = MAX_SIGNED_CHUNK;
-        // What s3s gets of a form has passed the limits of ours, and names twice what it renames.
+        // The form that s3s receives has passed our own limits, and contains renamed fields twice.
         rules.form_max_fields_size = 2 * FIELDS_MAX;
         rules.form_max_field_size = 4 * FIELD_MAX;
         rules.form_max_parts = 2 * PARTS_MAX;
-        // `x-id` is an undefined parameter: it must not choose the operation past the allow-list.
+        // `x-id` is an undocumented parameter, and must not select an operation that bypasses the allow-list.
         rules.operation_id_routing = false;
         let mut builder = S3ServiceBuilder::new(s3);
         builder.set_config(Arc::new(Rules(Arc::new(rules))));

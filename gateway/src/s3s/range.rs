@@ -1,9 +1,11 @@
-//! `Range` headers that s3s refuses with 400 (or, `bytes=-`, takes for a range of nothing) and S3 does not: one that
-//! cannot be understood is ignored and the whole object is answered; a number beyond every object is just that.
+//! `Range` headers that S3 accepts but s3s rejects with 400 (or, for `bytes=-`, treats as an empty range). An
+//! unparsable range is ignored and the whole object is returned. A number that is too large is treated as beyond the
+//! end of any object.
 
 use http::{HeaderMap, HeaderValue, header};
 
-/// What the `Range` means that s3s does not understand: nothing, or another one that it does. `None` if there is no such.
+/// The replacement for a `Range` that s3s cannot parse: no header, or an equivalent one. `None` if no replacement is
+/// needed.
 pub fn meant(headers: &HeaderMap) -> Option<Option<HeaderValue>> {
     let value = headers.get(header::RANGE).filter(|value| !value.is_empty())?;
     let text = value.to_str().unwrap_or_default();
@@ -13,16 +15,16 @@ pub fn meant(headers: &HeaderMap) -> Option<Option<HeaderValue>> {
     }
 }
 
-/// One range with its numbers cut to what fits; `None` unless it is one range, and not backwards.
+/// A single range with its numbers clamped; `None` unless the text is exactly one range that is not reversed.
 fn clamped(text: &str) -> Option<String> {
     let (unit, ranges) = text.split_once('=')?;
-    // A list may have empty elements (RFC 9110 §5.6.1), and the unit's name any case (§14.1).
+    // A list may have empty elements (RFC 9110 §5.6.1), and the unit is case-insensitive (§14.1).
     let mut ranges = ranges.split(',').map(|range| range.trim_matches([' ', '\t'])).filter(|range| !range.is_empty());
     let (Some(range), None) = (ranges.next(), ranges.next()) else { return None };
     let (first, last) = range.split_once('-').filter(|_| unit.eq_ignore_ascii_case("bytes"))?;
     let number = |digits: &str| {
         let all_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-        // Only overflow is left to fail.
+        // Parsing can now fail only by overflow.
         all_digits.then(|| digits.parse::<u128>().unwrap_or(u128::MAX))
     };
     let cut = |number: u128| number.min(i64::MAX as u128);

@@ -1,5 +1,5 @@
-//! Headers of reads that s3s refuses with 400 and HTTP does not: ranges, dates and entity tags that are written in other ways, or that make no sense and count
-//! as not given (RFC 9110 §13.1.3, §13.1.4, §14.2).
+//! Read headers that HTTP allows but s3s rejects with 400: ranges, dates and ETags in alternative formats, and invalid
+//! values that must be ignored (RFC 9110 §13.1.3, §13.1.4, §14.2).
 
 use std::time::SystemTime;
 
@@ -9,10 +9,10 @@ use s3s::dto::{Timestamp, TimestampFormat};
 use super::range;
 use crate::operation::Operation;
 
-/// Headers to replace, or to leave out.
+/// Headers to replace or remove.
 pub type HeaderOverrides = Vec<(HeaderName, Option<HeaderValue>)>;
 
-/// What s3s does not understand in the headers of a read, as it is meant.
+/// The replacements for the headers of a read that s3s cannot parse.
 pub fn meant(operation: Operation, headers: &HeaderMap) -> HeaderOverrides {
     if !matches!(operation, Operation::GetObject | Operation::HeadObject) {
         return HeaderOverrides::new();
@@ -30,8 +30,8 @@ pub fn meant(operation: Operation, headers: &HeaderMap) -> HeaderOverrides {
     range.into_iter().chain(dates).chain(tags).collect()
 }
 
-/// A list of entity tags without empty elements at its ends (§5.6.1.2), and in ASCII (§8.8.3 allows more, which matches no object
-/// here, and neither does `?`). `None`: it is so already, or has no tag.
+/// Normalizes a list of ETags: no empty elements at the ends (§5.6.1.2), and ASCII only (§8.8.3 allows more, but that
+/// matches no object here, and neither does `?`). `None` if the list is already normalized or has no ETag.
 fn tags(list: &HeaderValue) -> Option<HeaderValue> {
     let text: String =
         list.as_bytes().iter().map(|byte| if byte.is_ascii() { char::from(*byte) } else { '?' }).collect();
@@ -39,7 +39,7 @@ fn tags(list: &HeaderValue) -> Option<HeaderValue> {
     (meant != list && !meant.is_empty()).then_some(meant)
 }
 
-/// A date in the form that all write today; recipients must read two older ones as well (§5.6.7).
+/// Converts a date to the preferred HTTP format. Recipients must also accept two obsolete formats (§5.6.7).
 fn date(text: &str) -> Option<HeaderValue> {
     let date: SystemTime = httpdate::parse_http_date(text.trim()).ok()?;
     HeaderValue::try_from(httpdate::fmt_http_date(date)).ok()

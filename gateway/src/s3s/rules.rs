@@ -1,4 +1,5 @@
-//! The library's rules, but for headers that a query brought: it would refuse them, as no signature covers them by that name.
+//! The s3s configuration, with an exception for headers that were lifted from the query. s3s would reject them, because
+//! the signature does not list them as headers.
 
 use std::sync::Arc;
 
@@ -10,12 +11,12 @@ tokio::task_local! {
     static HOISTED: HoistedHeaders;
 }
 
-/// `work`, on a request with these headers: s3s, which refuses headers that no signature covers, lets them pass.
+/// Runs `work` so that s3s accepts the `lifted` headers although they are not listed as signed.
 pub fn within<F: Future>(lifted: HoistedHeaders, work: F) -> impl Future<Output = F::Output> {
     HOISTED.scope(lifted, work)
 }
 
-/// The rules of s3s, for the request at hand.
+/// The s3s configuration for the current request.
 pub struct Rules(pub Arc<S3Config>);
 
 impl S3ConfigProvider for Rules {

@@ -1,4 +1,4 @@
-//! A customer's key: used for one request and forgotten.
+//! Customer-provided keys (SSE-C), which are used for one request and never stored.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,39 +9,41 @@ use zeroize::Zeroizing;
 
 use super::key::{DataKey, DecryptError, KEY_LEN, WrappingKey};
 
-/// Why a customer's key cannot be used.
+/// The reason why a customer-provided key is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CustomerKeyError {
-    /// Another algorithm.
+    /// The algorithm is not AES256.
     #[error("The encryption request you specified is not valid. Supported value: AES256.")]
     Algorithm,
     /// A key without an algorithm, or the other way round.
     #[error(
-        "Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key and a valid encryption algorithm."
+        "Requests specifying Server Side Encryption with Customer provided keys must provide an \
+         appropriate secret key and a valid encryption algorithm."
     )]
     Incomplete,
     /// Not 32 bytes in base64.
     #[error("The secret key was invalid for the specified algorithm.")]
     Key,
-    /// No MD5 of the key.
+    /// The key's MD5 is missing.
     #[error(
-        "Requests specifying Server Side Encryption with Customer provided keys must provide the client calculated MD5 of the secret key."
+        "Requests specifying Server Side Encryption with Customer provided keys must provide the \
+         client calculated MD5 of the secret key."
     )]
     NoMd5,
-    /// Another MD5.
+    /// The MD5 does not match the key.
     #[error("The calculated MD5 hash of the key did not match the hash that was provided.")]
     Md5,
 }
 
-/// A customer's key.
+/// A customer-provided key.
 pub struct CustomerKey {
     key: WrappingKey,
-    /// MD5 of the key in base64, as the client sent it and gets it back.
+    /// The key's MD5 in base64, which the client sent and the response repeats.
     pub md5: String,
 }
 
 impl CustomerKey {
-    /// From the three headers; `None` if there is none of them.
+    /// Parses the three SSE-C headers; `None` if none is present.
     pub fn of_headers(
         algorithm: Option<&str>,
         key: Option<&str>,
@@ -64,12 +66,12 @@ impl CustomerKey {
         Ok(Some(Self { key: WrappingKey::new(&bytes), md5: computed }))
     }
 
-    /// An object's key, wrapped with this one.
+    /// Wraps an object's data key with this key.
     pub fn seal(&self, key: &DataKey, salt: Salt, random: &dyn Random) -> Encryption {
         Encryption { by: SealedBy::Customer, wrapped: key.wrap(&self.key, random), salt }
     }
 
-    /// The object's key, if this is the key that it is wrapped with.
+    /// Unwraps an object's data key. Fails if it was wrapped with a different key.
     pub fn open(&self, seal: &Encryption) -> Result<DataKey, DecryptError> {
         DataKey::unwrap(&seal.wrapped, &self.key)
     }

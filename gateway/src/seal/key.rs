@@ -1,4 +1,4 @@
-//! Keys: an object's own, wrapped or not, and those of its segments.
+//! Data keys of objects, their wrapping, and the derived segment keys.
 
 use std::fmt;
 
@@ -8,16 +8,16 @@ use ring::aead::{self, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::hmac;
 use zeroize::Zeroizing;
 
-/// Bytes of every key.
+/// The length of every key in bytes.
 pub(super) const KEY_LEN: usize = 32;
-/// Bytes of a wrapped key: nonce, key, tag.
+/// The length of a wrapped key in bytes: nonce, key and tag.
 const WRAPPED_LEN: usize = aead::NONCE_LEN + KEY_LEN + 16;
 /// Binds a wrapped key to this use.
 const WRAP: &[u8] = b"holdfast object key 1";
 const SEGMENT: &[u8] = b"holdfast segment 1";
 const TAG: &[u8] = b"holdfast entity tag 1";
 
-/// A wrapped key, or a chunk, is not what this key made: another key, or damage.
+/// The error for a wrapped key or chunk that cannot be decrypted, because the key is wrong or the data is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("decryption failed: the key is wrong or the data is corrupt")]
 pub struct DecryptError;
@@ -31,7 +31,7 @@ impl WrappingKey {
     }
 }
 
-/// An object's own key. Forgotten when dropped, never printed.
+/// An object's data key. It is zeroed on drop and never printed.
 pub struct DataKey(Zeroizing<[u8; KEY_LEN]>);
 
 impl fmt::Debug for DataKey {
@@ -41,7 +41,7 @@ impl fmt::Debug for DataKey {
 }
 
 impl DataKey {
-    /// A fresh one.
+    /// Generates a random key.
     pub fn draw(random: &dyn Random) -> Self {
         let mut bytes = Zeroizing::new([0; KEY_LEN]);
         random.fill(&mut bytes[..]);
@@ -75,7 +75,7 @@ impl DataKey {
         SegmentKey { cipher: cipher(&bytes), salt }
     }
 
-    /// An entity tag that tells nothing of the bytes to who has not the key: of 32 hex digits like any other.
+    /// An ETag that reveals nothing about the content without the key. It has 32 hex digits like any other.
     pub fn etag(&self, md5: &str) -> String {
         hex::encode(&self.derive(TAG, md5.as_bytes()).as_ref()[..16])
     }
@@ -95,18 +95,18 @@ fn cipher(bytes: &[u8; KEY_LEN]) -> LessSafeKey {
 /// The key of one segment.
 pub struct SegmentKey {
     cipher: LessSafeKey,
-    /// What it was made with.
+    /// The salt from which the key was derived.
     pub salt: Salt,
 }
 
 impl SegmentKey {
-    /// Encrypts a chunk in place and puts its tag behind it.
+    /// Encrypts a chunk in place and appends its tag.
     pub(super) fn seal(&self, chunk: u64, last: bool, bytes: &mut bytes::BytesMut) {
         let tag = self.cipher.seal_in_place_separate_tag(nonce(chunk, last), Aad::empty(), &mut bytes[..]);
         bytes.extend_from_slice(tag.expect("a chunk is within the AES-GCM length limit").as_ref());
     }
 
-    /// Decrypts a chunk in place and cuts its tag off.
+    /// Decrypts a chunk in place and removes its tag.
     pub(super) fn open(&self, chunk: u64, last: bool, bytes: &mut bytes::BytesMut) -> Result<(), DecryptError> {
         let opened = self.cipher.open_in_place(nonce(chunk, last), Aad::empty(), &mut bytes[..]);
         let len = opened.map_err(|_| DecryptError)?.len();

@@ -1,4 +1,4 @@
-//! The cluster's own keys.
+//! The cluster's encryption keys.
 //!
 //! ```text
 //! # newest first: the first line wraps the keys of new objects, all of them unwrap
@@ -16,21 +16,22 @@ use zeroize::Zeroizing;
 
 use super::key::{DataKey, DecryptError, KEY_LEN, WrappingKey};
 
-/// Characters of a key's name.
+/// The maximum length of a key's name.
 const NAME_MAX: usize = 32;
 
-/// Why a key ring cannot be used.
+/// The reason why a key ring is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyRingError {
     /// A line is not `NAME:KEY`.
     #[error(
-        "line {0} of the encryption keys is not NAME:KEY with a name of up to {NAME_MAX} letters, digits, '.', '_' or '-'"
+        "line {0} of the encryption keys is not NAME:KEY with a name of up to \
+         {NAME_MAX} letters, digits, '.', '_' or '-'"
     )]
     Line(usize),
     /// A key is not 32 bytes.
     #[error("line {0} of the encryption keys does not contain a base64-encoded 32-byte key")]
     Key(usize),
-    /// A name comes twice.
+    /// A name occurs twice.
     #[error("the encryption keys contain the name {0:?} twice")]
     Twice(String),
     /// There is no key.
@@ -48,7 +49,7 @@ impl fmt::Debug for KeyRing {
 }
 
 impl KeyRing {
-    /// Reads a ring: one `NAME:KEY` a line (or, between spaces or commas, several), newest first; `#` begins a comment.
+    /// Parses `NAME:KEY` entries, newest first, separated by newlines, spaces or commas. `#` begins a comment.
     pub fn parse(text: &str) -> Result<Self, KeyRingError> {
         let mut keys: Vec<(String, WrappingKey)> = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
@@ -71,7 +72,7 @@ impl KeyRing {
         if keys.is_empty() { Err(KeyRingError::Empty) } else { Ok(Self(keys)) }
     }
 
-    /// A fresh key as it stands in a ring.
+    /// Generates a key in the format of a key ring.
     pub fn draw_key(random: &dyn Random) -> String {
         let mut bytes = Zeroizing::new([0; KEY_LEN]);
         random.fill(&mut bytes[..]);
@@ -83,13 +84,13 @@ impl KeyRing {
         &self.0[0].0
     }
 
-    /// An object's key, wrapped with the newest one.
+    /// Wraps an object's data key with the newest key.
     pub fn seal(&self, key: &DataKey, salt: Salt, random: &dyn Random) -> Encryption {
         let (name, newest) = &self.0[0];
         Encryption { by: SealedBy::Ring(name.clone()), wrapped: key.wrap(newest, random), salt }
     }
 
-    /// The object's key; `None` if the ring has not the key `name` that it is wrapped with.
+    /// Unwraps an object's data key; `None` if the ring does not contain the key `name`.
     pub fn open(&self, name: &str, seal: &Encryption) -> Option<Result<DataKey, DecryptError>> {
         let (_, key) = self.0.iter().find(|(known, _)| known == name)?;
         Some(DataKey::unwrap(&seal.wrapped, key))

@@ -1,4 +1,4 @@
-//! Bytes that become chunks, and chunks that become bytes: memory for one chunk each.
+//! Streaming encryption and decryption, each with memory for one chunk.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use super::key::{DataKey, SegmentKey};
 const CHUNK_LEN: usize = CHUNK as usize;
 const TAG_LEN: usize = TAG as usize;
 
-/// A segment that is here as a whole, sealed.
+/// Encrypts a segment that is entirely in memory.
 pub fn seal(key: &SegmentKey, plain: &[u8]) -> Bytes {
     let mut sealed = BytesMut::with_capacity(stored_len(plain.len() as u64) as usize);
     let count = plain.len().div_ceil(CHUNK_LEN) as u64;
@@ -26,7 +26,7 @@ pub fn seal(key: &SegmentKey, plain: &[u8]) -> Bytes {
     sealed.freeze()
 }
 
-/// A segment of `len` bytes, sealed as it passes. Whoever judges the bytes makes sure that there are as many.
+/// Encrypts a segment of `len` bytes as it is streamed. The code that verifies the body enforces that length.
 pub fn seal_stream(
     key: SegmentKey,
     len: u64,
@@ -47,7 +47,7 @@ struct EncryptingStream {
     waiting: Bytes,
     filled: BytesMut,
     number: u64,
-    /// Plain bytes that are not in a finished chunk.
+    /// The number of plaintext bytes that are not yet in a finished chunk.
     left: u64,
 }
 
@@ -63,7 +63,7 @@ impl EncryptingStream {
             match self.plain.next().await {
                 Some(chunk) => self.waiting = chunk?,
                 None if self.left == 0 => return Ok(None),
-                // Never taken for a whole: the plain stream has ended with an error before.
+                // A truncated segment is never accepted: the plaintext stream has already ended with an error.
                 None => return Err(CallError::Aborted),
             }
         }
@@ -78,8 +78,8 @@ impl EncryptingStream {
     }
 }
 
-/// The plain bytes of `spans` out of the stored chunks that hold them. What was not sealed with `key`, or is damaged,
-/// ends the stream with an error before any byte of that chunk.
+/// Decrypts `spans` from the stored chunks that contain them. A chunk that is corrupt or was not encrypted with `key`
+/// ends the stream with an error before any of its bytes are returned.
 pub fn open(
     key: &DataKey,
     spans: Vec<SegmentSpan>,
@@ -121,7 +121,7 @@ impl<S: Stream<Item = Result<Bytes, CallError>> + Unpin> DecryptingStream<S> {
         Ok(Some(bytes.freeze().slice(begin as usize..end as usize)))
     }
 
-    /// So many stored bytes.
+    /// Reads `len` stored bytes.
     async fn take(&mut self, len: usize) -> Result<BytesMut, CallError> {
         let mut taken = BytesMut::with_capacity(len);
         while taken.len() < len {
@@ -204,7 +204,7 @@ mod tests {
         let swapped = [&sealed[one..2 * one], &sealed[..one], &sealed[2 * one..]].concat();
         assert!(opens(span, &swapped).is_err());
         assert!(opens(span, &sealed[..2 * one]).is_err());
-        // Cut at a chunk's end, by someone who changes the record's size too.
+        // Truncated at a chunk boundary by an attacker who also changes the size in the record.
         let shorter = SegmentSpan { segment: 2 * CHUNK, count: 2 * CHUNK, ..span };
         assert!(opens(shorter, &sealed[..2 * one]).is_err());
         assert!(opens(SegmentSpan { salt: Salt(2), ..span }, &sealed).is_err());

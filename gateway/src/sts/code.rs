@@ -1,5 +1,5 @@
-//! The authorization code flow (OpenID Connect Core 1.0, section 3.1) with PKCE (RFC 7636): where a browser is sent, and who
-//! comes back with a code.
+//! The authorization code flow (OpenID Connect Core 1.0, section 3.1) with PKCE (RFC 7636): redirects a browser to the
+//! provider, and identifies the user from the returned code.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::auth::SigningSecret;
 use crate::auth::sign::parameters;
 use crate::fetch::PostedForm;
 
-/// Endpoints are used without a question for so long.
+/// How long discovered endpoints are cached.
 const CACHE_TTL: Duration = Duration::from_secs(600);
 /// Requested besides `openid` unless scopes are configured, where the provider supports them.
 const SCOPES: [&str; 3] = ["profile", "email", "groups"];
@@ -42,7 +42,7 @@ struct Endpoints {
     token_endpoint_auth_methods_supported: Vec<String>,
 }
 
-/// Where a browser asks for a code, and with what.
+/// The authorization endpoint and the parameters of the request.
 #[derive(Debug, Serialize)]
 pub struct Authorization {
     endpoint: String,
@@ -50,7 +50,7 @@ pub struct Authorization {
     scope: String,
 }
 
-/// What a browser has brought back, and what it had drawn before it left.
+/// The code that a browser returned with, and the random values that were generated before the redirect.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AuthorizationCode {
@@ -66,7 +66,8 @@ struct Tokens {
 }
 
 impl RelyingParty {
-    /// The client `client` of the provider of `config`; a public one has no secret. Without `scopes` the usual ones are requested.
+    /// Creates the client `client` of the provider in `config`. A public client has no secret. Without `scopes` the
+    /// usual ones are requested.
     pub fn new(
         config: OidcConfig,
         nets: OidcNets,
@@ -79,12 +80,12 @@ impl RelyingParty {
         Self { provider, secure, client, secret, scopes, endpoints: Mutex::default() }
     }
 
-    /// What policies call the provider.
+    /// The provider's name in policies.
     pub fn provider(&self) -> &str {
         self.provider.name()
     }
 
-    /// Where a browser is sent.
+    /// The endpoint to which a browser is redirected.
     pub async fn authorization(&self) -> Result<Authorization, StsError> {
         let endpoints = self.endpoints().await?;
         let known = SCOPES.into_iter().filter(|scope| endpoints.scopes_supported.iter().any(|known| known == scope));
@@ -94,7 +95,7 @@ impl RelyingParty {
         Ok(Authorization { endpoint: endpoints.authorization_endpoint.clone(), client_id: self.client.clone(), scope })
     }
 
-    /// Whose code it is. The provider answers that once.
+    /// Exchanges a code for the user's identity. The provider accepts each code only once.
     pub async fn redeem(&self, code: &AuthorizationCode, now_ms: u64) -> Result<FederatedUser, StsError> {
         let endpoints = self.endpoints().await?;
         let answer = self.provider.ask(&endpoints.token_endpoint, Some(self.form(&endpoints, code))).await;
@@ -119,7 +120,7 @@ impl RelyingParty {
         let secret = self.secret.as_ref().map(SigningSecret::key);
         let authorization = match secret.as_ref().map(|secret| secret.expose()) {
             Some(secret) if basic => {
-                // Both are encoded as in a form first: RFC 6749, section 2.3.1.
+                // Both values are form-encoded first: RFC 6749, section 2.3.1.
                 let pair = parameters([(self.client.as_str(), secret)]).replacen('=', ":", 1);
                 Some(format!("Basic {}", STANDARD.encode(pair)))
             }

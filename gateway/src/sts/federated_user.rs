@@ -1,7 +1,8 @@
-//! Somebody whom an identity provider or a proxy vouches for at the console, and which roles trust them. Pure.
+//! Console users who are authenticated by an identity provider or a proxy, and the roles that trust them. Pure.
 //!
-//! Trust policies that were written for programs do not mean everybody who can sign in. So an allowance counts only where it
-//! writes out the console's client as the audience, or the proxy as the principal. Denials count as always.
+//! Trust policies that were written for programs are not meant to admit everybody who can sign in. So an Allow applies
+//! only if it explicitly names the console's client as the audience, or the proxy as the principal. A Deny always
+//! applies.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,15 +17,15 @@ use crate::policy::document::Scope;
 use crate::policy::principal::Principals;
 use crate::policy::{Caller, Effect, Policy, Statement};
 
-/// What policies call the proxy in front of the console.
+/// The name that policies use for the proxy in front of the console.
 pub const PROXY: &str = "oauth-proxy";
 
-/// Somebody who is vouched for.
+/// A user who is authenticated by an identity provider or a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FederatedUser {
     /// The provider, the subject and the audience.
     pub identity: Federation,
-    /// What people know them by. Neither unique nor to be trusted.
+    /// The display name, which is neither unique nor trustworthy.
     pub name: String,
     /// Their groups; `None` if the provider left them out of the token because of their number.
     pub groups: Option<Vec<String>>,
@@ -56,7 +57,7 @@ impl FederatedUser {
             && trust.statements.iter().any(|statement| meant(statement) && statement.applies(&question))
     }
 
-    /// What their sessions are called: their name, and a hash that tells apart two who chose the same.
+    /// The session name: the display name, and a hash that distinguishes users with the same name.
     pub fn session_name(&self) -> String {
         let legal = |c: char| if c.is_ascii_alphanumeric() || "_+=,.@-".contains(c) { c } else { '-' };
         let name: String = self.name.chars().map(legal).take(51).collect();
@@ -64,7 +65,7 @@ impl FederatedUser {
         format!("{name}-{}", hex::encode(&hash[..6]))
     }
 
-    /// A trust policy that lets in this person alone.
+    /// A trust policy that admits only this person.
     pub fn trust_policy(&self) -> Value {
         let mut equals = json!({ self.key("sub"): self.identity.subject });
         if let Some(audience) = &self.identity.audience {

@@ -1,4 +1,4 @@
-//! JSON Web Tokens (RFC 7519) and the keys that check them (RFC 7517). Pure: what is signed by whom, and until when.
+//! JSON Web Tokens (RFC 7519) and the keys that verify them (RFC 7517). Pure.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,34 +9,29 @@ use ring::signature::{
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Clocks of others may be off by so much, seconds.
+/// The allowed clock skew in seconds.
 const LEEWAY_S: i64 = 60;
 
-/// Why a token is not believed.
+/// The reason why a token is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// Not three parts of base64url with JSON in them.
     #[error("the token is malformed")]
     Malformed,
-    /// Signed in a way that is not taken.
+    /// The signing algorithm is not supported.
     #[error("the token's algorithm is not one of RS256, RS384, RS512, ES256, ES384")]
     Algorithm,
-    /// No key of the provider's fits.
+    /// None of the provider's keys matches.
     #[error("the token is not signed by any of the identity provider's keys")]
     UnknownKey,
-    /// The signature is wrong.
     #[error("the token's signature is invalid")]
     Signature,
-    /// Another issuer's.
     #[error("the token has a different issuer")]
     Issuer,
-    /// For another audience.
     #[error("the token has a different audience")]
     Audience,
-    /// Not valid yet.
     #[error("the token is not valid yet")]
     TooEarly,
-    /// No longer valid.
     #[error("the token has expired")]
     Expired,
 }
@@ -78,7 +73,7 @@ enum JwkPublicKey {
         n: Vec<u8>,
         e: Vec<u8>,
     },
-    /// Curve, and the point uncompressed.
+    /// The curve and the uncompressed point.
     Ec(Curve, Vec<u8>),
 }
 
@@ -112,7 +107,7 @@ struct RawKey {
 }
 
 impl KeySet {
-    /// Reads a set. Keys of kinds that are not taken, or not for signatures, are left out.
+    /// Parses a key set. Keys of unsupported types and keys that are not for signing are skipped.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let raw: RawSet = serde_json::from_slice(text).ok()?;
         Some(Self(raw.keys.into_iter().filter_map(RawKey::key).collect()))
@@ -151,7 +146,7 @@ impl Jwk {
         same_id && self.algorithm.as_ref().is_none_or(|algorithm| *algorithm == header.alg)
     }
 
-    /// Whether this key signed `message`; `None`: it is not of the algorithm's kind.
+    /// Whether this key signed `message`; `None` if the key type does not match the algorithm.
     fn signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> Option<bool> {
         Some(match (&self.public, algorithm) {
             (JwkPublicKey::Rsa { n, e }, "RS256" | "RS384" | "RS512") => {
@@ -173,24 +168,24 @@ impl Jwk {
     }
 }
 
-/// Whom a token speaks of.
+/// The identity in a verified token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenIdentity {
-    /// `sub`
+    /// The `sub` claim.
     pub subject: String,
-    /// That of the wanted audiences which it names.
+    /// The accepted audience that the token names.
     pub audience: String,
     claims: Value,
 }
 
 impl TokenIdentity {
-    /// A further claim, if it is text.
+    /// Another claim, if it is a string.
     pub fn text(&self, claim: &str) -> Option<&str> {
         self.claims[claim].as_str()
     }
 
-    /// The `groups` claim. `None` if the provider has left it out and says so: as a distributed claim (OpenID Connect Core 1.0,
-    /// section 5.6.2), or by Entra ID's `hasgroups`.
+    /// The `groups` claim. `None` if the provider has left it out and says so: as a distributed claim (OpenID Connect
+    /// Core 1.0, section 5.6.2), or by Entra ID's `hasgroups`.
     pub fn groups(&self) -> Option<Vec<String>> {
         let value = &self.claims["groups"];
         let has_groups = matches!(&self.claims["hasgroups"], Value::Bool(true) | Value::String(_));
@@ -212,7 +207,7 @@ fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, TokenError> {
     serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
 }
 
-/// Checks a token: signature first, then what it says.
+/// Verifies a token: first the signature, then the claims.
 pub fn verify(
     token: &str,
     keys: &KeySet,

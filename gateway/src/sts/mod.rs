@@ -1,6 +1,6 @@
-//! STS on the S3 port: keys for a while, for roles. `POST /` with a form, or `/?Action=…`, as AWS's "Security Token Service API Reference"
-//! has it: `AssumeRole` (signed for the service `sts`), `AssumeRoleWithWebIdentity` (with the token of an identity
-//! provider, unsigned), `GetCallerIdentity`.
+//! STS on the S3 port: temporary credentials for roles. Requests are `POST /` with a form, or `/?Action=…`, as in AWS's
+//! "Security Token Service API Reference": `AssumeRole` (signed for the service `sts`), `AssumeRoleWithWebIdentity`
+//! (unsigned, with an identity provider's token) and `GetCallerIdentity`.
 //!
 //! ```text
 //! form ─▶ Ask ─▶ may the caller take on the role? (its trust policy) ─▶ Claims ─▶ a key that nobody has to store
@@ -37,19 +37,19 @@ use crate::guard::{query, selection};
 use crate::operation::Operation;
 use crate::policy::{Policy, PolicyKind};
 
-/// The largest form, bytes.
+/// The maximum form size in bytes.
 const FORM_MAX: usize = 64 << 10;
-/// The shortest session, and the one that is meant when none is said, seconds.
+/// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;
 const SESSION_S: u32 = 3600;
-/// The longest session that another one takes on, seconds.
+/// The maximum duration of a session from role chaining, in seconds.
 const CHAINED_MAX_S: u32 = 3600;
-/// The longest session policy, bytes.
+/// The maximum size of a session policy in bytes.
 const POLICY_MAX: usize = 2048;
 /// How many different roles a chain of sessions may pass through. Their names are in the token.
 const CHAIN_MAX: usize = 16;
 
-/// Answers STS.
+/// Handles STS requests.
 pub struct Sts {
     keyring: Arc<Keyring>,
     random: Arc<dyn Random>,
@@ -57,31 +57,31 @@ pub struct Sts {
     region: String,
 }
 
-/// Why a request is refused.
+/// The reason why an STS request is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StsError {
-    /// Who asks may not.
+    /// The caller is not authorized.
     #[error("{0}")]
     AccessDenied(String),
-    /// A parameter that cannot be used.
+    /// A parameter is invalid.
     #[error("{0}")]
     Validation(String),
-    /// A parameter that is needed.
+    /// A required parameter is missing.
     #[error("The required parameter {0} is missing")]
     Missing(&'static str),
-    /// No such action.
+    /// The action is unknown.
     #[error("Could not find operation {0}")]
     Action(String),
-    /// A session policy that is none.
+    /// The session policy is invalid.
     #[error("{0}")]
     MalformedPolicy(String),
-    /// A web identity token that is not to be believed.
+    /// The web identity token is invalid.
     #[error("{0}")]
     InvalidIdentityToken(String),
-    /// A web identity token that was good once.
+    /// The web identity token has expired.
     #[error("Token expired")]
     ExpiredToken,
-    /// The identity provider's keys cannot be had.
+    /// The identity provider's keys cannot be fetched.
     #[error("{0}")]
     IdpCommunication(String),
 }
@@ -120,7 +120,7 @@ impl StsParams {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty()).ok_or(StsError::Missing(name))
     }
 
-    /// What would narrow or widen a session and is not understood must not be passed over.
+    /// Rejects unsupported parameters, because ignoring one could narrow or widen the session unexpectedly.
     fn refuse_others(&self, known: &[&str]) -> Result<(), StsError> {
         let common = ["Action", "Version", "RoleArn", "RoleSessionName", "DurationSeconds", "Policy"];
         match self.0.keys().find(|name| !common.contains(&name.as_str()) && !known.contains(&name.as_str())) {
@@ -131,7 +131,7 @@ impl StsParams {
 }
 
 impl Sts {
-    /// For the roles that `keyring` knows; `providers` authenticate web identities.
+    /// Creates the service for the roles in `keyring`. `providers` authenticate web identities.
     pub fn new(keyring: Arc<Keyring>, random: Arc<dyn Random>, providers: Vec<OidcProvider>, region: String) -> Self {
         Self { keyring, random, providers, region }
     }
@@ -152,7 +152,7 @@ impl Sts {
             ("AssumeRoleWithWebIdentity", _) => {
                 form.refuse_others(&["WebIdentityToken", "ProviderId"])?;
                 let person = self.verify(form.get("WebIdentityToken")?).await?;
-                // The token alone decides, whoever else has signed the request.
+                // Only the token matters, even if the request is also signed.
                 self.assume(&form, &CallerContext { who: &CallerIdentity::Anonymous, ..context }, Some(&person))
             }
             ("AssumeRole" | "GetCallerIdentity", CallerIdentity::Anonymous) => {
@@ -184,7 +184,7 @@ impl Sts {
         Ok(FederatedUser::of_token(provider.name(), provider.verify(token, self.keyring.now_ms()).await?))
     }
 
-    /// A key for the role that the form names, if the caller may assume it.
+    /// Issues credentials for the role that the form names, if the caller may assume it.
     fn assume(
         &self,
         form: &StsParams,
@@ -250,8 +250,8 @@ fn descend(who: &CallerIdentity, mut fresh: Provenance) -> Result<Provenance, St
     }
 }
 
-/// Seconds that a session of a role lasts: as long as is asked for and the role allows. One that another session takes on lasts an hour at most,
-/// or who holds it could go on for ever.
+/// The session duration in seconds: as requested, within the role's maximum. Role chaining is limited to one hour,
+/// because the holder could otherwise continue forever.
 fn duration(asked: Option<&str>, of_role: u32, who: Option<&CallerIdentity>) -> Result<u32, StsError> {
     let chained = matches!(who, Some(CallerIdentity::Session { .. }));
     let most = if chained { of_role.min(CHAINED_MAX_S) } else { of_role };
@@ -282,7 +282,7 @@ impl S3Route for Sts {
         Call::of(extensions).is_some_and(|call| call.operation == Operation::SecurityToken)
     }
 
-    /// Who may do what is decided per action.
+    /// Authorization is done per action.
     async fn check_access(&self, _: &mut S3Request<Body>) -> S3Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The identity provider: whose tokens count, for which audience, and its keys, fetched when they are needed and kept.
+//! An OpenID Connect provider: its issuer, the accepted audiences, and its keys, which are fetched on demand and
+//! cached.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,33 +16,32 @@ use super::StsError;
 use super::jwt::{self, KeySet, TokenError, TokenIdentity};
 use crate::fetch;
 
-/// Keys are used without a question for so long.
+/// How long keys are cached before they are refreshed.
 const CACHE_TTL: Duration = Duration::from_secs(600);
 /// The same for keys in a file, which is cheap to read again.
 const FILE_CACHE_TTL: Duration = Duration::from_secs(5);
-/// Keys that cannot be fetched anew are used for so long.
+/// How long cached keys are still used if they cannot be refreshed.
 const STALE_KEYS_TTL: Duration = Duration::from_secs(24 * 3600);
-/// Between two fetches because of keys that are not there.
+/// The minimum interval between fetches that are triggered by unknown keys.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is configured.
+/// The configuration of an OpenID Connect provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OidcConfig {
-    /// `iss` of its tokens, as they have it: `https://…`.
+    /// The exact `iss` claim of its tokens: `https://…`.
     pub issuer: String,
-    /// Accepted `aud`.
+    /// The accepted values of the `aud` claim.
     pub audiences: Vec<String>,
-    /// Where its keys are.
     pub jwks: Jwks,
 }
 
-/// Where a provider's keys are.
+/// The location of a provider's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Jwks {
-    /// Where the issuer's discovery document says.
+    /// At the URL in the issuer's discovery document.
     Discovered,
-    /// There.
+    /// At this URL.
     Url(String),
     /// In this file, which may be replaced at any time.
     File(PathBuf),
@@ -50,14 +50,14 @@ pub enum Jwks {
 /// Reads a key set from a file.
 pub type KeyFiles = Arc<dyn Fn(&Path) -> Result<KeySet, String> + Send + Sync>;
 
-/// How providers are reached.
+/// The means of reaching providers.
 #[derive(Clone)]
 pub struct OidcNets {
-    /// Where their URLs are http.
+    /// The network for HTTP URLs.
     pub plain: Arc<dyn Net>,
-    /// Where they are https: connections are TLS. `None`: no authorities are known.
+    /// The TLS network for HTTPS URLs; `None` if no CA certificates are configured.
     pub https: Option<Arc<dyn Net>>,
-    /// Where their keys are in files.
+    /// The reader for keys in files.
     pub key_files: Option<KeyFiles>,
 }
 
@@ -67,7 +67,6 @@ impl std::fmt::Debug for OidcNets {
     }
 }
 
-/// A provider.
 pub struct OidcProvider {
     config: OidcConfig,
     nets: OidcNets,
@@ -100,7 +99,7 @@ impl OidcProvider {
         Self { config, nets, kept: Mutex::new(None), fetching: tokio::sync::Mutex::new(()) }
     }
 
-    /// What policies call it: the issuer without its scheme.
+    /// The provider's name in policies: the issuer without its scheme.
     pub fn name(&self) -> &str {
         let issuer = &self.config.issuer;
         issuer.split_once("://").map_or(issuer.as_str(), |(_, rest)| rest).trim_end_matches('/')
@@ -111,13 +110,13 @@ impl OidcProvider {
         &self.config.issuer
     }
 
-    /// Whom a token speaks of, if it is to be believed.
+    /// Verifies a token and returns its identity.
     pub async fn verify(&self, token: &str, now_ms: u64) -> Result<TokenIdentity, StsError> {
         let check = |keys: &KeySet| jwt::verify(token, keys, &self.config.issuer, &self.config.audiences, now_ms);
         let fresh_for = if matches!(self.config.jwks, Jwks::File(_)) { FILE_CACHE_TTL } else { CACHE_TTL };
         let mut kept = self.keys(fresh_for).await?;
         let mut verdict = check(&kept.keys);
-        // Providers change keys: one that is not known may be new.
+        // Providers rotate keys, so an unknown key may be new.
         if matches!(verdict, Err(TokenError::UnknownKey | TokenError::Signature)) && kept.tried.elapsed() >= RETRY_DELAY
         {
             kept = self.keys(Duration::ZERO).await?;
@@ -139,7 +138,7 @@ impl OidcProvider {
         let began = Instant::now();
         let _one_at_a_time = self.fetching.lock().await;
         let known = self.kept.lock().clone();
-        // Somebody else fetched them meanwhile.
+        // Another request has fetched them in the meantime.
         if let Some(kept) = known.clone().filter(|kept| kept.tried >= began || fresh(kept)) {
             return Ok(kept);
         }

@@ -1,4 +1,4 @@
-//! STS's documents.
+//! STS response documents.
 
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -11,20 +11,18 @@ use crate::policy::principal::ACCOUNT;
 
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 
-/// What is answered.
+/// The result of an STS action.
 pub enum StsResponse {
-    /// A key for a role.
+    /// Temporary credentials for a role.
     Role {
-        /// The action.
         action: &'static str,
-        /// Whose key, until when.
+        /// The role, session and expiry of the credentials.
         claims: Box<SessionClaims>,
-        /// The key.
         key: SessionKey,
         /// Subject and audience of a web identity.
         subject: Option<(String, String)>,
     },
-    /// Who asks.
+    /// The caller's identity.
     Caller(CallerIdentity),
 }
 
@@ -37,7 +35,7 @@ fn document(action: &str, request_id: &str, fill: impl FnOnce(&mut String)) -> S
 }
 
 impl StsResponse {
-    /// As XML.
+    /// Serializes the response as XML.
     pub fn xml(&self, request_id: &str) -> String {
         match self {
             Self::Role { action, claims, key, subject } => document(action, request_id, |xml| {

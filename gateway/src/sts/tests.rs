@@ -13,7 +13,7 @@ use super::jwt::{KeySet, TokenError, verify};
 use super::oidc::{Jwks, OidcConfig, OidcNets};
 use super::*;
 
-/// A key of 2048 bits that was forgotten after it had signed [`RSA_TOKEN`].
+/// The modulus of a 2048-bit key that was discarded after it signed [`RSA_TOKEN`].
 const RSA_N: &str = "wBiyzDr_zlSgRU1Ndj3snUQu3Ju32qUyHv1dX6UX7AqnfB2rAFVvtp_QL-DQIpMXxaEMK0_dM9xJOoUN_h_R8hn2qDE4In2i8ymjxD3le1eO7RedwblW3pE0uCvMbZounfN6Sh9HhGkzmSTBmp3JD8nf8RBW9JthATT1pCfG6BA4thIwJ-Fj4E6X_85eB4wbsChYS7kMUvwOeGcmz3AL3c4-kyZaS-s2G7E4bEiJLJmC6Rk3H1XlT9vrVxn0ujvs7_dvNIfmtVaBMSPm5trKY8fnZTEwIEX8ZEPSsCydI12mfInI5NLdbOR9OVKPA01FNc5eMLg5NFcFMDHLz0bdcw";
 /// As Kubernetes issues them for service accounts; valid until 2100.
 const RSA_TOKEN: &str = "eyJhbGciOiJSUzI1NiIsImtpZCI6ImsxIn0.eyJpc3MiOiJodHRwczovL2t1YmVybmV0ZXMuZGVmYXVsdC5zdmMiLCJzdWIiOiJzeXN0ZW06c2VydmljZWFjY291bnQ6dGVhbTphcHAiLCJhdWQiOlsiaG9sZGZhc3QiXSwiZXhwIjo0MTAyNDQ0ODAwLCJpYXQiOjE3MDAwMDAwMDB9.uLBLiXN47oGXD9MNI25Yh7xMi_LfOPHOS4Sab9F1WGDhhxNI-URpPZ08IWDhKH262SoKTVb4BCvG6GqnZV_VQrBSzCgPKhcop_j7qHAytpaaivM2Qg_3WOHKMsiq4bmNlclrtlupMN6tASCgQ4AMWDtx4Wfj8Oab2UntiAJs5GgDIXEFXeTIbyHjCaVQS2G1r4x6CpmKoscFdDhIl012KPW6Gn3FhtygZ5NQiL_yD_z14cH4kSEJVeF2VFJVsfryuauDwy_UVfNFL4VqwjVGp4s479HQgHYuxrpjYFnOYTEv8YiZ0remgt0q9zVt9SeX1IYrNgTLZihwNNwZF5UQ9w";

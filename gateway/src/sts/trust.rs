@@ -19,9 +19,9 @@ pub const ASSUME_WITH_TOKEN: &str = "sts:AssumeRoleWithWebIdentity";
 pub struct RoleAssumption<'a> {
     /// The caller and the connection. The caller is anonymous if there is a `person`.
     pub context: &'a CallerContext<'a>,
-    /// The web identity that asks.
+    /// The web identity that makes the request.
     pub person: Option<&'a FederatedUser>,
-    /// The name of the session to be.
+    /// The name of the new session.
     pub session_name: &'a str,
     /// The parameter `ExternalId`.
     pub external_id: Option<&'a str>,
@@ -38,14 +38,14 @@ impl RoleAssumption<'_> {
         if self.person.is_some() { ASSUME_WITH_TOKEN } else { ASSUME_ROLE }
     }
 
-    /// What the policies are asked about the role with this ARN.
+    /// The policy query for the role with this ARN.
     pub fn question<'a>(&'a self, resource: &'a str) -> AccessQuery<'a> {
         let caller = self.person.map_or(self.context.who.caller(), FederatedUser::caller);
         AccessQuery { action: self.action(), resource, caller, facts: self }
     }
 
-    /// The trust policy has to allow the caller. If it only names the account, the caller's own policies have to allow it as
-    /// well. So does the policy of a key or session, which the new session would otherwise shed.
+    /// The trust policy has to allow the caller. If it only names the account, the caller's own policies have to allow
+    /// it as well. So does the policy of a key or session, which the new session would otherwise shed.
     pub fn decide(&self, role: &str, trust: &Policy) -> Decision {
         let resource = role_arn(role);
         let question = self.question(&resource);

@@ -1,17 +1,18 @@
-//! The text of a document, whatever encoding it came in: XML 1.0 §4.3.3 and appendix F, RFC 8259 §8.1. Pure.
+//! Decodes a document from its character encoding: XML 1.0 §4.3.3 and appendix F, RFC 8259 §8.1. Pure.
 
 use std::borrow::Cow;
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-/// Why the text of a document cannot be told. Each message names the encoding, for that is what is to be changed.
+/// The reason why a document cannot be decoded. Each message names the encoding, because that is what the client must
+/// change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum XmlEncodingError {
-    /// It says so itself, or its first bytes do.
+    /// The declaration or the first bytes indicate an unsupported encoding.
     #[error("The document is encoded in {0}, which is not supported: encode it in UTF-8")]
     Unsupported(String),
-    /// It is said to be, or must be, and is not.
+    /// The bytes are not valid in the declared or required encoding.
     #[error("The document is not encoded in {0}, which is required unless it declares another encoding")]
     Not(&'static str),
 }
@@ -27,12 +28,12 @@ pub fn of_xml(document: &[u8]) -> Result<Cow<'_, str>, XmlEncodingError> {
     }
 }
 
-/// The text of a JSON document: UTF-8, or what a byte order mark says.
+/// The text of a JSON document, in UTF-8 or the encoding that a byte order mark indicates.
 pub fn of_json(document: &[u8]) -> Result<Cow<'_, str>, XmlEncodingError> {
     marked(document)?.map_or_else(|| utf8(document), Ok)
 }
 
-/// The text of a document whose first bytes tell the encoding, whatever it declares.
+/// Decodes a document whose first bytes identify the encoding, regardless of its declaration.
 fn marked(document: &[u8]) -> Result<Option<Cow<'_, str>>, XmlEncodingError> {
     let four = document.first_chunk::<4>();
     Ok(Some(match document {
@@ -62,7 +63,8 @@ fn declared(document: &[u8]) -> Option<String> {
 
 fn decoded<'a>(document: &'a [u8], name: &str) -> Result<Cow<'a, str>, XmlEncodingError> {
     match name.to_ascii_uppercase().as_str() {
-        // In UTF-16 the declaration could not have been read: writers that make text first, and bytes of it later, leave it behind.
+        // The declaration would not have been readable in real UTF-16. Writers that build a string and encode it later
+        // leave such a declaration behind.
         "UTF-8" | "UTF8" | "UTF-16" | "UTF-16LE" | "UTF-16BE" | "UNICODE" => utf8(document),
         "US-ASCII" | "ASCII" if document.is_ascii() => utf8(document),
         "US-ASCII" | "ASCII" => Err(XmlEncodingError::Not("US-ASCII")),
@@ -86,7 +88,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'static, str>, Xm
     text.ok().filter(|_| rest.is_empty()).map(Cow::Owned).ok_or(XmlEncodingError::Not("UTF-16"))
 }
 
-/// As the WHATWG's encoding standard has it: what Microsoft left free are control characters.
+/// Follows the WHATWG Encoding Standard: bytes that Microsoft left unassigned are control characters.
 fn windows_1252(byte: u8) -> char {
     const HIGH: [char; 32] = [
         '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘',

@@ -1,7 +1,7 @@
-//! XML that clients send, read as XML 1.0 says, once and for all documents and forms.
+//! Parses the XML that clients send according to XML 1.0, in one place for all documents and forms.
 //!
-//! s3s's own reader drops CDATA sections, knows half of the character references, ignores encodings, and skips elements that it does not know.
-//! It gets documents from here instead, in the one form that it cannot misread:
+//! The parser of s3s drops CDATA sections, supports only half of the character references, ignores encodings and skips
+//! unknown elements. So it receives documents from this module, normalized to a form that it cannot misread:
 //!
 //! ```text
 //!  bytes ─▶ encoding: text ─▶ reading: elements and text, each known to the schema ─▶ a plain document ─▶ s3s
@@ -21,10 +21,10 @@ use crate::guard::malformed;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
 
-/// What S3 says of a document that it cannot read.
+/// S3's message for a document that it cannot parse.
 pub const MALFORMED: &str = "The XML you provided was not well-formed or did not validate against our published schema";
 
-/// The document of `operation` in the form that s3s reads, or why it is refused.
+/// Normalizes the document of `operation` for s3s, or rejects it.
 pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefusal> {
     match schema::of(operation) {
         Some(Schema::Xml(known)) => {

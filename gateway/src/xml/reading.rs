@@ -1,4 +1,4 @@
-//! From any well-formed document to one of elements and text alone, without losing or joining anything. Pure.
+//! Normalizes any well-formed document to elements and text only, without losing or merging anything. Pure.
 
 use std::borrow::Cow;
 
@@ -6,31 +6,31 @@ use roxmltree::{Document, Node, NodeType, ParsingOptions};
 
 use super::schema::SchemaElement;
 
-/// Elements and texts of one document: those of the longest list of parts, with a checksum each, are a third of it.
+/// The maximum number of elements and text nodes. The longest list of parts, with a checksum each, needs a third of it.
 const NODES_MAX: u32 = 500_000;
-/// Of the one attribute that documents of S3 have, `xsi:type`.
+/// The namespace of `xsi:type`, the only attribute in S3 documents.
 const INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 
-/// Why a document is not read.
+/// The reason why a document is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum XmlReadError {
     /// It is not well-formed.
     Malformed,
-    /// It has an element that nothing here reads; its path below the root.
+    /// It has an unsupported element, whose path below the root is given.
     Unknown(String),
 }
 
-/// The same document for a reader that knows elements, text and the predefined entities, and no more.
+/// Rewrites the document for a parser that supports only elements, text and the predefined entities.
 pub fn plain(text: &str, known: &'static [SchemaElement]) -> Result<String, XmlReadError> {
     let text = &*lines(text);
-    // Without entities of its own a document type says nothing about the text.
+    // A document type without its own entities does not affect the text.
     let options =
         ParsingOptions { allow_dtd: !text.contains("<!ENTITY"), nodes_limit: NODES_MAX, ..ParsingOptions::default() };
     let document = Document::parse_with_options(text, options).map_err(|_| XmlReadError::Malformed)?;
     let root = document.root_element();
     let mut writer = NormalizedXmlWriter { xml: String::with_capacity(text.len()), known, open: Vec::new() };
     let mut node = root;
-    // Step by step rather than function by function: documents may be deeper than stacks.
+    // Iterative rather than recursive, because deep documents could overflow the stack.
     loop {
         writer.enter(&node)?;
         let mut next = node.first_child();
@@ -47,8 +47,8 @@ pub fn plain(text: &str, known: &'static [SchemaElement]) -> Result<String, XmlR
     }
 }
 
-/// Every end of a line as a line feed, before anything is parsed (XML 1.0 §2.11): what is a carriage return then stood there as a reference. The
-/// parser would do it by itself, but not where a reference follows.
+/// Normalizes line endings to line feeds before parsing (XML 1.0 §2.11), so that any remaining carriage return came
+/// from a character reference. The parser does this too, except where a reference follows.
 fn lines(text: &str) -> Cow<'_, str> {
     match text.contains('\r') {
         true => Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n")),
@@ -56,12 +56,12 @@ fn lines(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// The document that comes to be.
+/// Builds the normalized document.
 struct NormalizedXmlWriter<'a> {
     xml: String,
-    /// What may stand in the root.
+    /// The elements that are allowed in the root.
     known: &'static [SchemaElement],
-    /// What may stand in each element that is open, and its name.
+    /// The allowed children and the name of each open element.
     open: Vec<(&'static [SchemaElement], &'a str)>,
 }
 
@@ -114,7 +114,7 @@ fn escape(xml: &mut String, text: &str) {
             '<' => xml.push_str("&lt;"),
             '>' => xml.push_str("&gt;"),
             '"' => xml.push_str("&quot;"),
-            // Raw, it would be the end of a line.
+            // An unescaped carriage return would be read as a line ending.
             '\r' => xml.push_str("&#13;"),
             other => xml.push(other),
         }

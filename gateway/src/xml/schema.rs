@@ -1,37 +1,37 @@
-//! Which elements the documents of S3's operations have here. What stands in none of these lists is refused: s3s would skip it, and the
-//! client would be told that something was done which was not.
+//! The supported elements of each operation's XML document. Any other element is rejected, because s3s would skip it
+//! and the client would be told that something was done which was not.
 //!
-//! A test holds this against the newest model of S3 that there is.
+//! A test compares these lists with the latest S3 API model.
 
 use crate::operation::Operation;
 
-/// An element, and those that may stand in it.
+/// An element and its allowed children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SchemaElement {
-    /// Its name, without a prefix.
+    /// The name, without a namespace prefix.
     pub name: &'static str,
-    /// What may stand in it.
+    /// The allowed children.
     pub within: &'static [SchemaElement],
 }
 
 impl SchemaElement {
-    /// What may stand in an element `name` that stands among `these`; `None`: it must not.
+    /// The allowed children of the element `name` among `these`; `None` if that element is not allowed.
     pub fn within(these: &'static [Self], name: &str) -> Option<&'static [Self]> {
         let found = these.iter().find(|element| element.name == name || element.name == ANY)?;
         Some(if found.name == ANY { these } else { found.within })
     }
 }
 
-/// What the body of an operation is.
+/// The format of an operation's body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Schema {
     /// A document with these elements below its root.
     Xml(&'static [SchemaElement]),
-    /// A policy.
+    /// A policy document.
     Json,
 }
 
-/// In a list of elements: every other, however deep. The operation refuses what holds them, in words of its own.
+/// In a list of elements, allows any other element at any depth. The operation rejects the parent with its own message.
 pub const ANY: &str = "ANY";
 
 macro_rules! elements {
@@ -42,7 +42,7 @@ macro_rules! elements {
 
 macro_rules! documents {
     ($($operation:ident { $($elements:tt)* })*) => {
-        /// The operations whose bodies are XML that is read, with the elements below the root.
+        /// The operations whose XML bodies are parsed, with the elements below the root.
         pub const DOCUMENTS: &[(Operation, &[SchemaElement])] = &[$((Operation::$operation, elements!($($elements)*))),*];
     };
 }
@@ -113,7 +113,7 @@ documents! {
     PutPublicAccessBlock { BlockPublicAcls IgnorePublicAcls BlockPublicPolicy RestrictPublicBuckets }
 }
 
-/// What the body of `operation` is; `None`: it has none that is read.
+/// The format of the body of `operation`; `None` if it has no body that is parsed.
 pub fn of(operation: Operation) -> Option<Schema> {
     if operation == Operation::PutBucketPolicy {
         return Some(Schema::Json);

@@ -165,7 +165,7 @@ fn by_another_parser(document: &str) -> Vec<String> {
     }
 }
 
-/// One way to write some characters, and things between them that are no text.
+/// One way to write some characters, with non-text nodes between them.
 fn piece() -> impl Strategy<Value = String> {
     let any = || {
         any::<char>().prop_filter(
@@ -202,7 +202,7 @@ proptest! {
         prop_assert_eq!(keys(&bytes), Ok(by_another_parser(&document)));
     }
 
-    /// Whatever comes, what is handed on is read by s3s, or refused by it as another document.
+    /// For any input, s3s either parses the normalized document or rejects it as the wrong kind of document.
     #[test]
     fn no_bytes_do_any_harm(bytes in proptest::collection::vec(any::<u8>(), 0..64), document in "[<>/a&;#x\\[\\]!CDATA\"' =?-]{0,40}") {
         let _ = plain(Operation::PutBucketTagging, &bytes);

@@ -1,4 +1,4 @@
-//! Documents that are sent, after s3s wrote them: what S3 does and s3s does not. Pure.
+//! Adjusts the response documents that s3s wrote to match those of S3. Pure.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 const DECLARATION: &str = "?>";
 
-/// Whether XML 1.0 has every character of `text` (§2.2).
+/// Whether XML 1.0 allows every character of `text` (§2.2).
 pub fn is_writable(text: &str) -> bool {
     text.chars().all(|character| !is_unwritable(character))
 }
@@ -16,8 +16,8 @@ fn is_unwritable(character: char) -> bool {
     matches!(character, '\0'..='\u{8}' | '\u{b}' | '\u{c}' | '\u{e}'..='\u{1f}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// The document with its root on a line of its own, which some clients rely on, and with references for characters that would not come back:
-/// a carriage return, which readers take for the end of a line, and those that XML 1.0 does not have, as S3 writes them.
+/// Puts the root element on its own line, which some clients rely on. Like S3, also escapes characters that would not
+/// survive parsing: carriage returns, which parsers treat as line endings, and characters that XML 1.0 does not allow.
 pub fn finished(document: &[u8]) -> Bytes {
     let text = String::from_utf8_lossy(document);
     let (declaration, rest) = match text.split_once(DECLARATION) {

@@ -128,7 +128,7 @@ async fn keys_that_do_not_work_take_as_long_as_keys_that_are_not_there() {
         known.change(vec![ann(true), key]);
         assert_eq!(took("AKANN").await, stranger);
     }
-    // Enabled, but nobody has asked root since.
+    // The key is enabled, but the copy has not been refreshed since.
     known.change(vec![key(true, None)]);
     assert_eq!(code(&ring, "AKANN").await, "ann-secret", "it works at once");
 }

@@ -1,4 +1,4 @@
-//! A client that sends what no SDK would: raw sockets, and a signer of its own (SigV4 as in the AWS API reference).
+//! A client that sends what no SDK would. It uses raw sockets and its own signer (SigV4, as in the AWS API reference).
 
 use std::time::Duration;
 
@@ -102,7 +102,7 @@ impl Request {
             .filter(|pair| !pair.is_empty() && !pair.starts_with("X-Amz-Signature="))
             .map(|pair| if pair.contains('=') { pair.to_owned() } else { format!("{pair}=") })
             .collect();
-        // By name first: `select` stands before `select-type`.
+        // Sort by name first, so that `select` precedes `select-type`.
         pairs.sort_by(|one, other| one.split_once('=').cmp(&other.split_once('=')));
         let headers: String = signed.iter().map(|name| format!("{name}:{}\n", self.value(name).trim())).collect();
         format!("{}\n{path}\n{}\n{headers}\n{}\n{payload}", self.method, pairs.join("&"), signed.join(";"))
@@ -272,7 +272,7 @@ impl Connection {
         Some(response)
     }
 
-    /// Reads up to `length` bytes behind what was answered; how many came before the end.
+    /// Reads up to `length` bytes after the response, and returns how many arrived before the connection ended.
     pub async fn rest(&mut self, length: usize) -> usize {
         while self.buffer.len() < length && self.fill().await {}
         self.buffer.len().min(length)

@@ -1,4 +1,5 @@
-//! Documents in request bodies are what their heads say, or nothing is done; one that a handler wrote is the answer.
+//! XML request bodies must match their headers, or the request has no effect. A document that a handler wrote is
+//! returned as the response.
 
 use holdfast_wire::object::ChecksumAlgorithm;
 

@@ -1,5 +1,5 @@
-//! A bucket in another store that does everything wrong: what clients see of it. Never a short object or listing with a 200, never a 404 for what may
-//! be there.
+//! What clients see of a bucket in a misbehaving remote store: never a truncated object or listing with a 200, and
+//! never a 404 for an object that may exist.
 
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ use crate::remote::{AllBuckets, RemoteNets, RemoteRegistry, RemoteShared, regist
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
 
-/// What the other store does with a request.
+/// How the remote store handles a request.
 #[derive(Clone)]
 enum Act {
-    /// Says this, and closes the connection.
+    /// Sends this response and closes the connection.
     Say(String),
-    /// Reads, and says nothing.
+    /// Reads the request and never responds.
     Stall,
     /// Closes the connection.
     Hang,
@@ -33,11 +33,11 @@ enum Act {
 
 type Script = Arc<Mutex<Box<dyn FnMut(&str) -> Act + Send>>>;
 
-/// Another store that does as a test says.
+/// A scripted remote store.
 struct Hostile {
     address: String,
     script: Script,
-    /// The head of each request, with what came of its body.
+    /// The head of each request, with the part of its body that arrived.
     asked: Arc<Mutex<Vec<String>>>,
     _tasks: JoinSet<()>,
 }
@@ -163,7 +163,7 @@ impl Stand {
         Request::new(method, target, &self.gateway.local_addr().to_string())
     }
 
-    /// `None`: the connection broke before all of the answer had come.
+    /// `None` if the connection was interrupted before the response was complete.
     async fn send(&self, request: Request) -> Option<Response> {
         let mut connection = Connection::open(&self.gateway.local_addr().to_string()).await;
         let request = request.sign();
@@ -223,7 +223,7 @@ async fn what_no_s3_would_say_is_a_503_and_what_it_says_is_passed_on() {
         (("GET", "/bucket/a/../b", ""), String::new(), (400, "InvalidArgument")),
     ];
     for ((method, target, body), says, expected) in cases {
-        // Success in between: what fails five times in a row is left alone.
+        // Interleave a success, because five consecutive failures open the circuit breaker.
         stand.there.says(&answer("204 No Content", &[], ""));
         assert_eq!(stand.ask("DELETE", "/bucket/key", "").await.0, 204);
         stand.there.says(&says);

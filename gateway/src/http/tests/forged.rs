@@ -1,6 +1,6 @@
-//! Forged requests, as a table: every way to carry credentials, to the operations that S3 is made of, each first as it
-//! should be (and then it is accepted), then with one thing wrong at a time (and then it is refused, with the right code,
-//! and has done nothing). The operations are the real ones, over a replica in memory.
+//! Table-driven tests of forged requests, for every way to send credentials and for the core S3 operations. Each
+//! request is first sent unmodified and must be accepted. It is then sent with one defect at a time and must be
+//! rejected with the correct code and no effect. The real operations run against an in-memory replica.
 
 mod chunked;
 mod form;
@@ -52,7 +52,7 @@ pub struct Stand {
     gateway: Gateway,
     pub replica: Replica,
     keyring: Arc<Keyring>,
-    /// Mutations that were tried, by name, and how many requests that were.
+    /// The names of the mutations that were tried, and the number of requests.
     tried: parking_lot::Mutex<(BTreeSet<String>, usize)>,
 }
 
@@ -99,14 +99,14 @@ impl Stand {
         self.keyring.sessions().issue(&OsRandom, &claims)
     }
 
-    /// The request as it should be is accepted.
+    /// Asserts that the valid request is accepted.
     async fn accepts(&self, way: &str, request: &Request) -> Option<String> {
         self.replica.set("key", "hello");
         let answer = self.send(request).await;
         (answer.status >= 300).then(|| format!("{way}, unchanged: {} {}", answer.status, answer.text()))
     }
 
-    /// The request with something wrong is refused so, and does nothing.
+    /// Asserts that the mutated request is rejected as expected and has no effect.
     async fn refuses(&self, way: &str, mutation: &str, request: &Request, expected: &[Refusal]) -> Option<String> {
         let before = self.replica.writes();
         let answer = self.send(request).await;
@@ -143,10 +143,10 @@ fn request(host: &str, operation: &(&str, &str, &str)) -> Request {
     Request::new(method, target, host).header("x-amz-meta-colour", "green").body(body)
 }
 
-/// One way to be wrong: what it is called, what it does to a request that was right, and how that must end.
+/// A defect: its name, how it changes a valid request, and the expected result.
 struct Mutation {
     name: &'static str,
-    /// Before it is signed, or after.
+    /// Whether it is applied before or after signing.
     signed: bool,
     change: fn(&mut Request),
     expected: &'static [Refusal],

@@ -121,7 +121,7 @@ fn flip(request: &mut Request, marker: &str, place: usize) {
     });
 }
 
-/// Requests that are signed well, but not as they must be.
+/// Requests that have a valid signature, but not of the required kind.
 const BEFORE: &[(&str, Change)] = &[
     ("other secret", |r| r.secret_key = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEZ".into()),
     ("other access key", |r| r.access_key = "AKIAHOLDFASTROO".into()),
@@ -188,7 +188,7 @@ async fn a_mismatch_shows_what_was_expected_to_be_signed() {
     let mut url = harness.request("GET", "/bucket/key").presign(60);
     url.target.pop();
     url.target.push('x');
-    // Not even hexadecimal: nothing to explain, and no accident either.
+    // The signature is not even hexadecimal: there is nothing to explain, and it must not cause an internal error.
     assert_eq!(harness.send(&url).await.status, 400);
 }
 

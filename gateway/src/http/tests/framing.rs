@@ -85,7 +85,7 @@ async fn heads_are_bounded() {
         let answer = harness.send(&request).await;
         assert_eq!((answer.status, answer.code().as_str()), (status, code));
     }
-    // Far too long for an answer in XML, but an answer all the same, and never a handler.
+    // Far too long for an XML error, but it still gets a response and never reaches a handler.
     for request in [
         harness.request("GET", "/bucket").header("x-amz-meta-a", &"v".repeat(200 << 10)),
         (0..200).fold(harness.request("GET", "/bucket"), |request, n| request.header(&format!("x-amz-meta-{n}"), "v")),
@@ -145,7 +145,7 @@ async fn an_object_that_looks_like_such_an_answer_is_left_alone() {
     harness.fake.put("key", bytes);
     let get = harness.request("GET", "/bucket/key").sign();
     let mut connection = harness.connect().await;
-    // One after the other, and then with what is no head right behind it.
+    // Send them one at a time, then with garbage immediately after the head.
     for behind in ["", "", "nonsense\r\n\r\n"] {
         connection.write(&[&get.head()[..], behind.as_bytes()].concat()).await;
         let answer = connection.response(false).await.unwrap();
@@ -235,10 +235,10 @@ async fn hostile_xml_is_refused_quickly() {
         let begun = tokio::time::Instant::now();
         let answer = harness.send(&deletion(&harness, &xml)).await;
         assert_eq!(answer.status, 400, "{name}: {answer:?}");
-        // What grows with every level never ends; a busy machine takes seconds.
+        // A cost that grows with every level would never finish, whereas a busy machine takes seconds.
         assert!(begun.elapsed() < Duration::from_secs(15), "{name}");
     }
-    // In chunks, nobody knows how long it will be.
+    // With chunked encoding the length is not known in advance.
     let xml = key(&"k".repeat(2 << 20));
     let mut chunked = harness.request("POST", "/bucket?delete").presign(60).header("transfer-encoding", "chunked");
     chunked.body = format!("{:x}\r\n{xml}\r\n0\r\n\r\n", xml.len()).into_bytes();

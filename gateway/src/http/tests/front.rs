@@ -1,4 +1,4 @@
-//! Another door: it answers by itself, or sends on to S3.
+//! An additional listener, which either responds itself or forwards to S3.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::*;
 use crate::auth::KeyringSigner;
 use crate::auth::sign::SigningIdentity;
 
-/// Signs and sends on what is for a bucket; refuses everything else unread.
+/// Signs and forwards bucket requests, and rejects everything else without reading it.
 struct Door(KeyringSigner);
 
 impl Frontend for Arc<Door> {

@@ -197,7 +197,7 @@ async fn too_many_requests_are_told_to_slow_down() {
     assert_eq!((second.status, second.code().as_str()), (503, "SlowDown"));
     assert_eq!(second.header("retry-after"), Some("1"));
     assert_eq!(harness.metrics.refusals(RefusalCause::InFlight), 1);
-    // Health is told all the same.
+    // The health check still responds.
     assert_eq!(harness.send(&harness.request("GET", READY_PATH)).await.status, 200);
     harness.fake.release();
     assert_eq!(first.response(false).await.unwrap().text(), "value");

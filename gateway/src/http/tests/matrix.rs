@@ -1,6 +1,7 @@
-//! Every operation of the access table, asked for in every way: with the root key, with exactly what it requires, with
-//! everything but one requirement, by nobody, through the bucket's policy, against it, within a session, and with keys that
-//! do not work. Generated from the table: an operation without an example here fails the test.
+//! Every operation of the access table, requested in every way: with the root key, with exactly the required
+//! permissions, with all but one of them, anonymously, allowed by the bucket policy, denied by it, within a session,
+//! and with invalid keys. The cases are generated from the table, so an operation without an example here fails the
+//! test.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -38,7 +39,7 @@ fn examples(operation: &str) -> Vec<Example> {
     ];
     const BYPASS: &[(&str, &str)] = &[("x-amz-bypass-governance-retention", "true")];
     const RENAME: &[(&str, &str)] = &[("x-amz-rename-source", "/bucket/source")];
-    // What another operation would read stands beside what this one reads.
+    // Headers that another operation would read are sent along with those of this one.
     const RENAME_ONLY: &[(&str, &str)] =
         &[("x-amz-rename-source", "/bucket/source"), ("x-amz-copy-source", "/bucket/other")];
     const LOCKED: &[(&str, &str)] = &[("x-amz-bucket-object-lock-enabled", "true")];
@@ -165,7 +166,7 @@ impl IdentitySource for Known {
     }
 }
 
-/// Users in the making: one key and at most one policy each.
+/// Users under construction, each with one key and at most one policy.
 #[derive(Default)]
 struct Users(Vec<IdentityChange>);
 
@@ -311,7 +312,7 @@ async fn every_operation_in_every_way() {
     keyring.refresh().await;
     let config = GatewayConfig { keyring: Some(keyring.clone()), ..config(Limits::default()) };
     let harness = Harness::with(config).await;
-    // Whoever may not list gets a 403 for what is not there.
+    // A caller who may not list gets a 403 for a missing object.
     harness.fake.put("key", "bytes");
     let matrix = Matrix { harness, failures: RefCell::default() };
     let session = |policy: Option<String>| -> SessionKey {
@@ -325,7 +326,7 @@ async fn every_operation_in_every_way() {
         keyring.sessions().issue(&OsRandom, &claims)
     };
 
-    // A key that is unknown is waited for, in case it was just made: all of these at once.
+    // An unknown key is waited for in case it was just created, so send all of these concurrently.
     let (matrix_ref, whole) = (&matrix, session(None));
     let dead = [
         ("AKdisabled", SECRET, "InvalidAccessKeyId"),
@@ -367,7 +368,7 @@ async fn every_operation_in_every_way() {
             let key = Some((key.access_key.as_str(), key.secret.expose(), Some(key.token.as_str())));
             matrix.expect(case, how, key, allowed).await;
         }
-        // Nobody's permission to list or make buckets comes from a bucket.
+        // A bucket cannot grant the permission to list or create buckets.
         if matches!(case.operation, Operation::ListBuckets | Operation::CreateBucket) {
             continue;
         }

@@ -1,4 +1,5 @@
-//! What is asked for is done as it is meant, or refused without a trace. The operations are the real ones, over a replica in memory.
+//! A request is either carried out as intended or rejected without any effect. The real operations run against an
+//! in-memory replica.
 
 use super::forged::Stand;
 use super::*;

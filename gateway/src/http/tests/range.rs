@@ -1,4 +1,4 @@
-//! A `Range` that cannot be understood is ignored, and does not open what a signature keeps shut.
+//! An unparsable `Range` is ignored, and does not bypass the signature check.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What is never carried out is refused before its body is read.
+//! Unimplemented operations are rejected before their bodies are read.
 
 use super::*;
 use crate::operation::{Operation, OperationSupport};

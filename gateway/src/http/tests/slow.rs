@@ -1,4 +1,4 @@
-//! Slow clients: cut, whichever way they are slow; others are not touched.
+//! Clients that are slow in any phase are disconnected, and other clients are unaffected.
 
 use std::time::Duration;
 

@@ -45,7 +45,7 @@ async fn a_gateway_that_leaves_serves_on_and_sends_clients_elsewhere() {
     harness.gateway.leave();
     let said = harness.send(&harness.request("GET", READY_PATH)).await;
     assert_eq!((said.status, said.text().as_str()), (503, "stopping\n"));
-    // Both who was there and who comes now is served, and then let go.
+    // Both existing and new connections are served, and then closed.
     let mut new = harness.connect().await;
     for connection in [&mut kept, &mut new] {
         connection.write(&harness.request("GET", "/bucket/key").sign().bytes()).await;

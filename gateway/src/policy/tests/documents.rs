@@ -1,4 +1,4 @@
-//! Which documents are policies, of which kind, and where those that are none are wrong.
+//! Which documents are valid policies of each kind, and the error positions of those that are not.
 
 use super::*;
 

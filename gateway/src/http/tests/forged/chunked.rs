@@ -9,7 +9,7 @@ use super::*;
 const EMPTY: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 const FIRST: usize = 8 << 10;
 
-/// A body in the making: the head is signed when it is sent.
+/// A body under construction. The head is signed when it is sent.
 #[derive(Clone)]
 struct Upload {
     request: Request,
@@ -17,7 +17,7 @@ struct Upload {
     chunks: Vec<(Vec<u8>, Option<String>)>,
     trailer: Vec<(String, String)>,
     trailer_signature: Option<String>,
-    /// What the frames themselves look like, where something is wrong with them.
+    /// The raw frames, if the framing itself is defective.
     raw: Option<Vec<u8>>,
 }
 
@@ -30,7 +30,7 @@ fn body() -> Vec<u8> {
 }
 
 impl Upload {
-    /// As it should be; `kind` is what `x-amz-content-sha256` says.
+    /// A valid upload. `kind` is the value of `x-amz-content-sha256`.
     fn new(host: &str, kind: &str) -> Self {
         let signed = kind.starts_with("STREAMING-AWS4");
         let with_trailer = kind.ends_with("-TRAILER");
@@ -118,7 +118,7 @@ type Change = fn(&mut Upload);
 
 const BROKEN: &[Refusal] = &[(400, "IncompleteBody"), REQUEST];
 
-/// Those of frames, whatever is signed.
+/// Mutations of the framing, which apply whatever is signed.
 const FRAMES: &[(&str, Change, &[Refusal])] = &[
     (
         "broken off in a chunk",
@@ -332,7 +332,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
             let mut upload = good.clone();
             change(&mut upload);
             let mut request = upload.request();
-            // A connection that ends where the body should go on is told by its length alone.
+            // A connection that ends in the middle of the body is detected only by the length.
             request.drop("content-length");
             wrong.extend(stand.refuses(way, name, &request, expected).await);
         }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::*;
 
-/// A form in the making.
+/// A form under construction.
 #[derive(Clone)]
 struct Form {
     request: Request,
@@ -13,7 +13,7 @@ struct Form {
     conditions: Vec<String>,
     fields: Vec<(String, String)>,
     file: String,
-    /// The policy as it is sent, where it is another than the one that is signed.
+    /// The policy that is sent, if it differs from the one that is signed.
     sent_policy: Option<String>,
     signature: Option<String>,
 }

@@ -26,10 +26,10 @@ fn joint(request: &mut Request, pair: &str) {
     request.target += &format!("{joint}{pair}");
 }
 
-/// What a request for another thing ends with: a wrong signature, where it is a thing at all.
+/// The expected errors for a changed target: a signature mismatch, provided that the target is valid.
 const ELSEWHERE: &[Refusal] = &[MISMATCH, UNKNOWN, REQUEST, ARGUMENT, (405, "MethodNotAllowed")];
 
-/// A header that s3s cannot read. AWS says the former.
+/// The errors for a header that s3s cannot parse. AWS returns the first.
 const UNREADABLE: &[Refusal] = &[MALFORMED, REQUEST];
 
 const MUTATIONS: &[Mutation] = &[
@@ -102,7 +102,7 @@ const MUTATIONS: &[Mutation] = &[
     after("hash dropped", |r| r.drop("x-amz-content-sha256"), &[MISMATCH, REQUEST, DENIED, MALFORMED]),
 ];
 
-/// Those that change a body, where there is one.
+/// Mutations of the body, for requests that have one.
 const BODIES: &[Mutation] = &[
     after("body changed", |r| r.body[0] ^= 1, &[HASH]),
     after("body cut", |r| r.body.truncate(r.body.len() - 1), &[HASH]),

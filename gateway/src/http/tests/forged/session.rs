@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// How a session's request is wrong: given the request before it is signed, the token and another session's.
+/// A mutation of a session's request. It receives the unsigned request, the token and another session.
 type Change = fn(&mut Request, &str, &SessionKey);
 
 const MUTATIONS: &[(&str, bool, Change, &[Refusal])] = &[
