@@ -32,7 +32,7 @@ pub async fn open(
             CacheTier::Folder(path, bytes) => match FolderTier::open(files.clone(), path.clone(), *bytes).await {
                 Ok(folder) => beyond.push(Arc::new(folder)),
                 Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "failed to open the cache directory; skipping this tier")
+                    tracing::warn!(path = %path.display(), %error, "failed to open the cache directory; skipping")
                 }
             },
             CacheTier::Redis(url) => match RedisTier::new(url.reveal(), &**files) {

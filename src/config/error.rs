@@ -37,11 +37,7 @@ pub enum ConfigError {
     #[error("{name}: {found:?}: {error}")]
     Bucket { name: String, found: String, error: BucketNameError },
     #[error("{name}: expected ADDRESS or ADDRESS/BITS, found {found:?}")]
-    Network {
-        name: String,
-        /// What stands there.
-        found: String,
-    },
+    Network { name: String, found: String },
     /// The cluster secret is wrapped in characters that may or may not be part of it.
     #[error(
         "{name}: the secret is wrapped in quotation marks or prefixed with NAME=; remove them from the file. To join \
@@ -65,12 +61,7 @@ pub enum ConfigError {
     Cache { name: String, error: CacheConfigError },
     /// The memory budget is malformed or too small.
     #[error("{name}: expected a size like 2GiB, at least {least_mib}MiB with the caches that are set; found {found:?}")]
-    Memory {
-        name: String,
-        least_mib: u64,
-        /// What stands there.
-        found: String,
-    },
+    Memory { name: String, least_mib: u64, found: String },
     #[error("{field} is required: {why} (set --{flag} or {variable})")]
     Required { field: String, flag: String, variable: String, why: &'static str },
     /// The peer port is reachable from other machines, but no cluster secret is set.

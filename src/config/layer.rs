@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::ConfigError;
 use super::error::like;
-use super::key::{KEYS, ConfigKey};
+use super::key::{ConfigKey, KEYS};
 use crate::text::{self, TextProblem};
 
 /// Where a setting was made.

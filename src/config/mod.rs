@@ -38,7 +38,7 @@ pub use client::{ClientConfig, ImportConfig, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use error::ConfigError;
 pub use example::example;
-use key::{ConfigKey, CommandRole};
+use key::{CommandRole, ConfigKey};
 use layer::{Layer, Setting, Value};
 pub use log::{LogConfig, LogFormat};
 pub use memory::MemoryBudget;

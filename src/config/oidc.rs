@@ -7,7 +7,7 @@ use holdfast_gateway::sts::jwt::KeySet;
 use holdfast_gateway::sts::oidc::{Jwks, OidcConfig};
 
 use super::{ConfigError, ConfigReader};
-use crate::text::{self, TextFileError, TextProblem, Markup, ReadFile};
+use crate::text::{self, Markup, ReadFile, TextFileError, TextProblem};
 
 const DEFAULT_AUDIENCE: &str = "sts.amazonaws.com";
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::key::{KEYS, CommandRole};
+use super::key::{CommandRole, KEYS};
 
 /// The table of `docs/configuration.md`.
 pub fn markdown() -> String {

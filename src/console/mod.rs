@@ -1,9 +1,9 @@
 //! The web console: serves the page, manages sessions, and forwards requests with the signed-in user's permissions.
 //!
 //! ```text
-//! browser ─▶ site: our name? our page? ─▶ page files
-//!                                      ─▶ session: whose call? ─▶ s3?bucket=B&key=K ─▶ signed with the user's key ─▶ S3
-//!                                                              ─▶ v1/…  ─▶ rights ─▶ the admin API
+//! browser ─▶ site: host and origin ─▶ page files
+//!                                  ─▶ session: which user? ─▶ s3?bucket=B&key=K ─▶ signed as the user ─▶ S3
+//!                                                          ─▶ v1/…  ─▶ rights ─▶ the admin API
 //! ```
 //! Read [`site`], [`session`] and [`reply`] first: they contain the security checks.
 

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::json as object;
 
 use super::reply::ConsoleError;
-use super::session::{Session, ConsoleSessions};
+use super::session::{ConsoleSessions, Session};
 use crate::http::{HttpBody, json};
 
 /// The error when no public S3 URL is known.

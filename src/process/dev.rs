@@ -215,7 +215,7 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
         ),
         // Only published ports are reachable from the host.
         DataLocation::Volume | DataLocation::Container => format!(
-            "\x20 console  {console}        (started with `-p {console_port}:{console_port}`; sign in with the keys below)\n\
+            "\x20 console  {console}        (needs `-p {console_port}:{console_port}`; sign in with the keys below)\n\
              \x20 status   docker exec CONTAINER holdfast cluster status{status}\n"
         ),
     };

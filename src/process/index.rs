@@ -9,7 +9,7 @@ use std::sync::Arc;
 use holdfast_replica::file::Files;
 use holdfast_replica::index::engine::dump::{self, DumpHeader};
 use holdfast_replica::index::engine::{
-    Durability, Engine, EngineError, Lsm, LsmOptions, RedisTimeouts, RedisEngine, RedisOptions, dump_path,
+    Durability, Engine, EngineError, Lsm, LsmOptions, RedisEngine, RedisOptions, RedisTimeouts, dump_path,
 };
 use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::Random;

@@ -11,7 +11,7 @@ use holdfast_replica::node::NodeMetrics;
 use holdfast_wire::usage::{Quota, Usage};
 
 pub use self::process::ProcessStats;
-use crate::status::{Health, ClusterStatus};
+use crate::status::{ClusterStatus, Health};
 
 /// Renders the metrics of one component, such as a node or the gateway.
 pub type MetricsSource = Box<dyn Fn() -> String + Send + Sync>;

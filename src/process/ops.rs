@@ -24,7 +24,7 @@ use crate::cluster::Cluster;
 use crate::http::{HttpBody, HttpHandler, error, json, text};
 use crate::process::metrics::{self, ProcessStats};
 use crate::process::profile::Profiles;
-use crate::status::{Health, ClusterStatus};
+use crate::status::{ClusterStatus, Health};
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 

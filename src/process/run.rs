@@ -169,7 +169,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     );
     let home = DataLocation::of(&RealFiles, &config.data);
     if home == DataLocation::Container && matches!(config.role, CommandRole::Server | CommandRole::Replica) {
-        tracing::warn!(data = %config.data.display(), "no volume is mounted; the data will be deleted with the container");
+        tracing::warn!(data = %config.data.display(), "no volume is mounted; data is deleted with the container");
     }
     let ready = async {
         process.ready().await;
@@ -234,7 +234,7 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
             config.console.listen = match sockets.bind(&config.console.listen, "the web console").await {
                 // Only one process per machine gets the default port; the others must still start after an upgrade.
                 Err(taken) if !config.console.chosen => {
-                    tracing::info!(%taken, "the default console port is unavailable; console disabled (set console-listen)");
+                    tracing::info!(%taken, "cannot bind the console port; console disabled (set console-listen)");
                     String::new()
                 }
                 bound => bound?,

@@ -43,7 +43,6 @@ pub enum TlsError {
 /// A chain with its key.
 #[derive(Clone, Debug)]
 pub struct CertificateMaterial {
-    /// For the TLS library.
     pub key: Arc<CertifiedKey>,
     /// Last second of the chain's validity, Unix time.
     pub not_after: i64,

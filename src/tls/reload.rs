@@ -80,18 +80,18 @@ impl Tls {
         Ok(Tls { server: server.transpose()?, peers: peers.transpose()?, sources })
     }
 
-    /// For one of the listeners of clients.
+    /// The acceptor of a client-facing port.
     pub fn server(&self, port: Port) -> Option<Arc<Acceptor>> {
         let server = self.server.as_ref()?;
         Some(if matches!(port, Port::S3 | Port::Console) { &server.s3 } else { &server.http1 }.clone())
     }
 
-    /// For the peer port.
+    /// The acceptor of the peer port.
     pub fn peers(&self) -> Option<Arc<Acceptor>> {
         self.peers.as_ref().map(|peers| peers.acceptor.clone())
     }
 
-    /// For connections to peers.
+    /// The dialer for connections to peers.
     pub fn dialer(&self) -> Option<Arc<Dialer>> {
         self.peers.as_ref().map(|peers| peers.dialer.clone())
     }

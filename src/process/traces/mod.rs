@@ -68,7 +68,10 @@ impl Exporter {
                 match sent.unwrap_or_else(|_| Err(format!("no response within {limit:?}"))) {
                     Ok(()) => self.complaints.settle("collector"),
                     Err(why) if self.complaints.is_news("collector", &why) => {
-                        tracing::warn!(endpoint = %self.settings.url, spans = batch.len(), why, "failed to export spans; dropping them");
+                        tracing::warn!(
+                            endpoint = %self.settings.url, spans = batch.len(), why,
+                            "failed to export spans; dropping them"
+                        );
                     }
                     Err(_) => {}
                 }

@@ -4,8 +4,8 @@
 //! request        1 resource spans
 //! resource spans 1 resource (1 attribute …) · 2 scope spans
 //! scope spans    1 scope (1 name) · 2 span …
-//! span           1 trace id (16 bytes) · 2 span id (8) · 4 parent (8) · 5 name · 6 kind · 7 start · 8 end (fixed64, ns)
-//!                9 attribute … · 15 status (3 code)
+//! span           1 trace id (16 bytes) · 2 span id (8) · 4 parent (8) · 5 name · 6 kind
+//!                7 start · 8 end (fixed64, ns) · 9 attribute … · 15 status (3 code)
 //! attribute      1 key · 2 value (1 text, 3 number)
 //! ```
 

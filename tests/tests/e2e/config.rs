@@ -65,7 +65,7 @@ const TABLE: &[Row] = &[
     row(&[], "SERVER --config type.toml", 2, "`shards` must be a string, a number"),
     row(&[], "SERVER --config binary.toml", 2, "not encoded in UTF-16"),
     row(&[], "SERVER --config latin.toml", 2, "latin.toml, line 2, character 10: byte F6 ('ö' in Windows-1252)"),
-    row(&[], "SERVER --config curly.toml", 2, "curly.toml, line 1, character 8: '“' (U+201C) cannot stand here"),
+    row(&[], "SERVER --config curly.toml", 2, "curly.toml, line 1, character 8: '“' (U+201C) is not allowed here"),
     row(&[], "SERVER --config nowhere.toml", 2, "nowhere.toml"),
     row(&[], "SERVER --config directory", 2, "directory"),
     row(&[("HOLDFAST_CONFIG", "nowhere.toml")], "SERVER", 2, "HOLDFAST_CONFIG = nowhere.toml"),
