@@ -1,4 +1,4 @@
-// Which page is shown, by what stands behind the # of the address.
+// Routes to a page by the URL fragment.
 
 import { onLost } from "./lib/api.js";
 import { el } from "./lib/dom.js";

@@ -1,4 +1,4 @@
-// During an upgrade another version may answer for the rest of this page's files: it begins anew.
+// During a rolling upgrade, another version may serve this page's files. Reload if one fails to load.
 addEventListener("error", (event) => {
   if (event.target instanceof HTMLScriptElement || event.target instanceof HTMLLinkElement) {
     setTimeout(() => location.reload(), 1000);

@@ -1,4 +1,4 @@
-// Everything that the page asks for goes through here. Who is asked for a sign-in waits, and goes on when it was given.
+// The client for all requests. A request that needs a new sign-in waits for it and is then retried.
 
 /** @typedef {{name: string, kind: string, via: string, person: string | null, access_key: string, until_ms: number, may_read_cluster: boolean,
  *   may_change_cluster: boolean, region: string, s3_url: string | null, version: string, header?: string}} User */
@@ -7,7 +7,7 @@
 const HEADER = "x-holdfast-console";
 const KEPT = "holdfast-console";
 
-/** What this page sends with every call; another tab may have another by now. */
+/** The session header value, sent with every request. Another tab may have replaced it. */
 let header = localStorage.getItem(KEPT) ?? "";
 /** @type {User | null} */
 let user = null;
@@ -16,7 +16,7 @@ let returning = null;
 /** @type {(before: User) => Promise<unknown>} */
 let ask = () => new Promise(() => {});
 
-/** Something that was refused or failed. */
+/** A request that was denied or failed. */
 export class Failure extends Error {
   /** @param {string} message @param {{status?: number, code?: string, request?: string, trust?: object}} facts */
   constructor(message, { status = 0, code = "", request = "", trust } = {}) {
@@ -28,13 +28,13 @@ export class Failure extends Error {
   }
 }
 
-/** Who has signed in. */
+/** The signed-in user. */
 export function me() {
-  if (!user) throw new Failure("Nobody has signed in");
+  if (!user) throw new Failure("Not signed in");
   return user;
 }
 
-/** How a lost session is asked for again.
+/** Sets the handler that prompts for a sign-in when the session has expired.
  * @param {typeof ask} how */
 export function onLost(how) {
   ask = how;
@@ -47,16 +47,16 @@ async function send(method, path, body, value = header) {
   try {
     response = await fetch(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body), redirect: "manual" });
   } catch {
-    throw new Failure("The server does not answer");
+    throw new Failure("The server is not responding");
   }
-  // A page in the place of an answer is that of a proxy, which wants a sign-in.
+  // A response that is not JSON comes from a proxy that requires a sign-in.
   const ours = response.headers.get("content-type")?.startsWith("application/json");
-  if (response.type === "opaqueredirect" || (!ours && response.status < 500)) return { status: 401, body: { error: "sign in first" } };
+  if (response.type === "opaqueredirect" || (!ours && response.status < 500)) return { status: 401, body: { error: "not signed in" } };
   const answer = ours ? await response.json().catch(() => null) : null;
-  return { status: response.status, body: answer ?? { error: `The server answers ${response.status}` } };
+  return { status: response.status, body: answer ?? { error: `The server returned HTTP ${response.status}` } };
 }
 
-/** Asks the console's own routes and those of the admin API.
+/** Calls a route of the console or the admin API.
  * @param {string} method @param {string} path @param {unknown} [body] @returns {Promise<any>} */
 export async function call(method, path, body) {
   for (;;) {
@@ -76,18 +76,18 @@ function accepted({ status, body }) {
   return body;
 }
 
-/** Asks for what needs no session.
+/** Calls a route that needs no session.
  * @param {string} method @param {string} path @param {unknown} [body] */
 export async function open(method, path, body) {
   return accepted(await send(method, path, body));
 }
 
-/** Lines of JSON as they come, until `left`.
+/** Streams JSON lines until `left` is aborted.
  * @param {string} path @param {AbortSignal} left @param {(line: any) => void} take @param {(gateway: string | null) => void} begun */
 export async function follow(path, left, take, begun) {
   await call("GET", "session");
   const response = await fetch(path, { headers: { [HEADER]: header }, signal: left });
-  if (!response.ok || !response.body) throw new Failure(`The server answers ${response.status}`, { status: response.status });
+  if (!response.ok || !response.body) throw new Failure(`The server returned HTTP ${response.status}`, { status: response.status });
   begun(response.headers.get("x-holdfast-gateway"));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -100,7 +100,7 @@ export async function follow(path, left, take, begun) {
   }
 }
 
-/** Leaves nothing of this user's lists and uploads.
+/** Reloads the page, discarding the user's listings and uploads.
  * @returns {Promise<never>} */
 function anew(target = location.pathname) {
   header = "";
@@ -110,7 +110,7 @@ function anew(target = location.pathname) {
   return new Promise(() => {});
 }
 
-/** The same user goes on with a new session. For another one the page begins anew, before anything is sent in their name.
+/** Switches to a new session. If the user changed, reloads the page before anything is sent in their name.
  * @param {User} next @param {string} value */
 async function adopt(next, value) {
   if (user && (user.name !== next.name || user.kind !== next.kind)) await anew();
@@ -129,7 +129,7 @@ export async function signIn(proof) {
   return answer;
 }
 
-/** Takes up this browser's session; says whether there is one. */
+/** Resumes this browser's session, and returns whether there is one. */
 export async function resume() {
   const value = localStorage.getItem(KEPT);
   if (!value) return false;
@@ -139,19 +139,19 @@ export async function resume() {
   return true;
 }
 
-/** Ends the session; nothing of it stays. */
+/** Ends the session and clears all local state. */
 export async function signOut() {
-  await send("DELETE", "session").catch(() => {}); // Without the header's value the cookie is worth nothing.
+  await send("DELETE", "session").catch(() => {}); // The cookie is useless without the header value.
   localStorage.clear();
   sessionStorage.clear();
   await anew(me().via === "proxy" ? "/oauth/sign_out" : undefined);
 }
 
 /** Waits until the same user is signed in again.
- * @param {string} used what the refused call had sent */
+ * @param {string} used the header value that the rejected request used */
 function again(used) {
   const back = async () => {
-    // Another call has found out already, or another tab.
+    // Another request or another tab may already have renewed the session.
     if (used !== header || (localStorage.getItem(KEPT) !== header && (await resume()))) return;
     await ask(me());
   };
@@ -161,7 +161,7 @@ function again(used) {
   return returning;
 }
 
-// Somebody has signed in or out in another tab.
+// The user signed in or out in another tab.
 addEventListener("storage", () => user && (localStorage.getItem(KEPT) ? resume() : anew()));
 
 /** @param {string} path @param {Record<string, string | number | undefined>} [parameters] */
@@ -173,7 +173,7 @@ export function url(path, parameters = {}) {
 
 const TEXT = /** @type {const} */ ({ "&lt;": "<", "&gt;": ">", "&quot;": '"', "&apos;": "'", "&amp;": "&" });
 
-/** What an error document says, which may have come as text.
+/** Parses an S3 error document, which may have been received as text.
  * @param {XMLHttpRequest} request */
 function fault(request) {
   const said = request.responseType === "document" ? request.responseXML : request.responseType === "text" ? request.responseText : "";
@@ -183,7 +183,7 @@ function fault(request) {
     return (found?.[1] ?? "").replace(/&(lt|gt|quot|apos|amp);/g, (c) => TEXT[/** @type {keyof typeof TEXT} */ (c)]);
   };
   const status = request.status;
-  const message = part("Message") || (status === 404 ? "There is no such object" : status === 403 ? "You may not do that" : status === 503 ? "The cluster does not answer now: try again" : `S3 answers ${status}`);
+  const message = part("Message") || (status === 404 ? "The object does not exist" : status === 403 ? "Access denied" : status === 503 ? "The cluster is temporarily unavailable. Try again." : `S3 returned HTTP ${status}`);
   return new Failure(message, { status, code: part("Code"), request: request.getResponseHeader("x-amz-request-id") ?? "" });
 }
 
@@ -191,7 +191,7 @@ function fault(request) {
  *   onprogress?: (sent: number) => void, signal?: AbortSignal}} Sent */
 /** @typedef {{status: number, header: (name: string) => string | null, xml: Document, text: string, bytes: ArrayBuffer}} Answer */
 
-/** One request to S3. `fetch` tells no progress, and a document that a request reads needs no parser of ours.
+/** Sends one S3 request. Uses XMLHttpRequest, because `fetch` reports no upload progress and parses no XML.
  * @param {string} method @param {Named} named @param {Sent} sent @returns {Promise<XMLHttpRequest>} */
 function once(method, named, { headers = {}, body, as = "document", onprogress, signal }) {
   return new Promise((resolve, reject) => {
@@ -203,7 +203,7 @@ function once(method, named, { headers = {}, body, as = "document", onprogress, 
     for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
     if (onprogress) request.upload.onprogress = (event) => onprogress(event.loaded);
     request.onload = () => resolve(request);
-    request.onerror = () => reject(new Failure("The connection broke off"));
+    request.onerror = () => reject(new Failure("The connection was lost"));
     request.onabort = () => reject(new DOMException("stopped", "AbortError"));
     if (signal?.aborted) return reject(new DOMException("stopped", "AbortError"));
     signal?.addEventListener("abort", () => request.abort());
@@ -211,7 +211,7 @@ function once(method, named, { headers = {}, body, as = "document", onprogress, 
   });
 }
 
-/** Asks S3. An error is a {@link Failure} with S3's code.
+/** Calls S3. Throws a {@link Failure} with the S3 error code.
  * @param {string} method @param {Named} named @param {Sent} [sent] @returns {Promise<Answer>} */
 export async function s3(method, named, sent = {}) {
   for (;;) {
@@ -250,7 +250,7 @@ export function child(parent, name) {
   return "";
 }
 
-/** A name in a listing that was asked for with `encoding-type=url`.
+/** Decodes a name from a listing requested with `encoding-type=url`.
  * @param {string} text */
 export function decoded(text) {
   return decodeURIComponent(text.replace(/\+/g, "%20"));

@@ -1,4 +1,4 @@
-// CRC-32 as S3 takes it: eight bytes at a time, and of two pieces together.
+// CRC-32 for S3 checksums: computed eight bytes at a time, and combined across parts.
 
 const TABLES = Array.from({ length: 8 }, () => new Int32Array(256));
 for (let byte = 0; byte < 256; byte++) {
@@ -27,7 +27,7 @@ export function crc32(bytes) {
   return (crc ^ -1) >>> 0;
 }
 
-/** A matrix over bits times a vector.
+/** Multiplies a matrix over GF(2) by a vector.
  * @param {Uint32Array} matrix @param {number} vector */
 function times(matrix, vector) {
   let sum = 0;
@@ -38,7 +38,7 @@ function times(matrix, vector) {
 /** @param {Uint32Array} matrix */
 const squared = (matrix) => matrix.map((row) => times(matrix, row));
 
-/** The CRC-32 of two pieces, the second of `length` bytes, from theirs: what zeros as long as the second do to the first.
+/** Combines the CRC-32s of two consecutive pieces, the second of `length` bytes.
  * @param {number} first @param {number} second @param {number} length */
 export function joined(first, second, length) {
   let matrix = Uint32Array.from({ length: 32 }, (_, row) => (row ? 2 ** (row - 1) : 0xedb88320));
@@ -50,7 +50,7 @@ export function joined(first, second, length) {
   return (first ^ second) >>> 0;
 }
 
-/** As S3 writes it.
+/** Encodes a CRC-32 as S3 does.
  * @param {number} crc */
 export function base64(crc) {
   return btoa(String.fromCharCode(crc >>> 24, (crc >>> 16) & 255, (crc >>> 8) & 255, crc & 255));

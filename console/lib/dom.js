@@ -1,15 +1,15 @@
-// The one place where elements are made. Text becomes text, whatever it says.
+// The only module that creates elements. Strings always become text nodes, never markup.
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
-/** However deep they are nested.
+/** Children, nested to any depth.
  * @typedef {Child | readonly any[]} Children */
 
 const SVG = "http://www.w3.org/2000/svg";
 
-/** What controls text or reverses it, but for line ends and tabs. */
+/** Control and bidirectional override characters, except line breaks and tabs. */
 const HIDDEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
-/** Text as it is written: a name cannot pretend to be another one.
+/** Makes hidden characters visible, so that one name cannot impersonate another.
  * @param {string} text */
 export function visible(text) {
   return text.replace(HIDDEN, (c) => `[U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}]`);
@@ -36,7 +36,7 @@ export function append(parent, ...children) {
   }
 }
 
-/** Makes an element; what begins with `on` listens, what is null or false is left out.
+/** Creates an element. `on…` attributes become listeners; null and false values are skipped.
  * @template {keyof HTMLElementTagNameMap} T
  * @param {T} tag @param {Record<string, any>} [attributes] @param {Children[]} children
  * @returns {HTMLElementTagNameMap[T]} */
@@ -44,13 +44,13 @@ export function el(tag, attributes = {}, ...children) {
   return /** @type {any} */ (fill(document.createElement(tag), attributes, children));
 }
 
-/** The same for pictures.
+/** Creates an SVG element.
  * @param {string} tag @param {Record<string, any>} [attributes] @param {Children[]} children */
 export function svg(tag, attributes = {}, ...children) {
   return /** @type {SVGElement} */ (fill(document.createElementNS(SVG, tag), attributes, children));
 }
 
-/** Puts something else into an element.
+/** Replaces the children of an element.
  * @param {Element} parent @param {Children[]} children */
 export function replace(parent, ...children) {
   parent.replaceChildren();

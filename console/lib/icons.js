@@ -1,4 +1,4 @@
-// Small pictures, drawn with one stroke.
+// Icons, each a single SVG path.
 
 import { svg } from "./dom.js";
 

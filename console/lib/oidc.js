@@ -1,4 +1,4 @@
-// To the identity provider and back. State, nonce and PKCE's secret wait in this tab: no code counts that it did not ask for.
+// The OIDC authorization code flow. State, nonce and PKCE verifier stay in this tab, so unsolicited codes are rejected.
 
 import { Failure, open } from "./api.js";
 
@@ -7,8 +7,8 @@ const KEPT = "holdfast-sign-in";
 const text = (/** @type {Uint8Array} */ bytes) => btoa(String.fromCharCode(...bytes)).replace(/\+/g, "-").replace(/\//g, "_").replace(/=/g, "");
 const drawn = () => text(crypto.getRandomValues(new Uint8Array(32)));
 
-/** Leaves for the provider.
- * @param {string} role the one to take afterwards, if there is a choice */
+/** Redirects to the identity provider.
+ * @param {string} role the role to assume afterwards, if several match */
 export async function leave(role) {
   const { endpoint, client_id, scope } = await open("GET", "sign-in/provider");
   const [state, nonce, verifier, redirect_uri] = [drawn(), drawn(), drawn(), location.origin + location.pathname];
@@ -20,14 +20,14 @@ export async function leave(role) {
   location.assign(target);
 }
 
-/** What the provider has sent back.
+/** Validates the provider's redirect and extracts the code.
  * @param {URLSearchParams} query @returns {{oidc: object, role: string}} */
 export function brought(query) {
   const kept = JSON.parse(sessionStorage.getItem(KEPT) ?? "null");
   sessionStorage.removeItem(KEPT);
-  if (!kept || kept.state !== query.get("state")) throw new Failure("This sign-in did not begin here. Begin again.");
+  if (!kept || kept.state !== query.get("state")) throw new Failure("This sign-in was not started in this tab. Sign in again.");
   history.replaceState(null, "", location.pathname + kept.page);
   const code = query.get("code");
-  if (!code) throw new Failure(`The identity provider says: ${query.get("error_description") ?? query.get("error")}`);
+  if (!code) throw new Failure(`The identity provider returned an error: ${query.get("error_description") ?? query.get("error")}`);
   return { oidc: { code, ...kept.secrets }, role: kept.role };
 }

@@ -1,8 +1,8 @@
-// What a lifecycle rule would delete, before there is one.
+// Previews what a lifecycle rule would delete, before it is added.
 
 import { list, versions } from "./s3.js";
 
-/** The most keys that are looked at, and the longest time, milliseconds. */
+/** Limits of a preview: keys scanned, and milliseconds. */
 const [KEYS, TIME] = [100_000, 10_000];
 const DAY = 86_400_000;
 
@@ -32,7 +32,7 @@ export async function preview(bucket, prefix, kind, days) {
     } else {
       const page = await versions(bucket, prefix, next);
       for (const version of page.found) {
-        // It counts as replaced since the next newer one was written.
+        // A version becomes noncurrent when the next newer one is written.
         if (newer?.key === version.key) goes(version.key, version.size || 0, newer.modified);
         newer = version;
       }

@@ -1,4 +1,4 @@
-// What the pages ask S3 for, as plain values.
+// S3 operations used by the pages, with their results as plain values.
 
 import { child, decoded, s3 } from "./api.js";
 import { base64, crc32 } from "./crc32.js";
@@ -57,7 +57,7 @@ export async function versions(bucket, prefix, { key, id, delimiter } = {}) {
   return { found, next };
 }
 
-/** Text within a document.
+/** Escapes text for XML.
  * @param {string} text */
 export function escaped(text) {
   const hidden = (/** @type {string} */ c) => `&#${c.charCodeAt(0)};`;
@@ -71,10 +71,10 @@ export function put(method, named, text, headers = {}) {
   return s3(method, named, { body, headers: { "content-type": "application/xml", "x-amz-checksum-crc32": base64(crc32(body)), ...headers } });
 }
 
-/** What no document can say. */
+/** Characters that cannot be sent in XML. */
 const UNSPEAKABLE = /[\u0000-\u001f\ufffe\uffff]/;
 
-/** Deletes up to 1,000 objects or versions; says which delete markers that made, and what stayed.
+/** Deletes up to 1,000 objects or versions. Returns the delete markers created and the failures.
  * @param {string} bucket @param {{key: string, id?: string}[]} objects
  * @returns {Promise<{markers: {key: string, id: string}[], kept: Kept[]}>} */
 export async function remove(bucket, objects) {

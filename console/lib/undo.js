@@ -1,15 +1,15 @@
-// Deleting, and taking that back: by what the cluster keeps for a while, or by removing delete markers.
+// Delete and undo. Undo uses the cluster's undelete window, or removes delete markers.
 
 import { call } from "./api.js";
 import { list, remove } from "./s3.js";
 
-/** What can be taken back.
+/** What is needed to undo a deletion.
  * @typedef {{bucket: string, keys: string[], markers: {key: string, id: string}[]}} Deleted */
 
-/** Most keys of one request. */
+/** Maximum number of keys in one request. */
 const AT_ONCE = 1000;
 
-/** Deletes objects and whole folders; `moved` hears how many are gone.
+/** Deletes objects and whole folders. `moved` receives the number deleted so far.
  * @param {string} bucket @param {string[]} names keys; folders end with a slash @param {string[]} folders
  * @param {boolean} versioned @param {(count: number) => void} [moved] */
 export async function erase(bucket, names, folders, versioned, moved = () => {}) {
@@ -42,7 +42,7 @@ export async function erase(bucket, names, folders, versioned, moved = () => {})
   return { gone, kept, count: gone.markers.length + gone.keys.length };
 }
 
-/** Brings back what was deleted; gives how many of them are back, and why the others are not.
+/** Restores deleted objects. Returns the number restored and the errors of the others.
  * @param {Deleted} deleted */
 export async function undo({ bucket, keys, markers }) {
   let back = 0;

@@ -1,24 +1,25 @@
-// One file on its way: whole, or in parts that need not be sent twice. Every piece has its checksum, and nothing is replaced unasked.
+// Uploads one file, in one request or as a resumable multipart upload. Every part has a checksum, and nothing is
+// overwritten without confirmation.
 
 import { Failure, child, decoded, s3 } from "./api.js";
 import { base64, crc32, joined } from "./crc32.js";
 import { put } from "./s3.js";
 
-/** The least that a part has, bytes; there are 10,000 at most. */
+/** Minimum part size in bytes. An upload has at most 10,000 parts. */
 const PART = 8 << 20;
-/** Requests with bodies at once, over all files. */
+/** Concurrent upload requests, across all files. */
 const PLACES = 4;
-/** How often a piece is sent that does not arrive. */
+/** Maximum number of attempts for each request. */
 const ATTEMPTS = 6;
 
-/** The key has another object already. */
+/** A different object already exists under the key. */
 export class Taken extends Error {}
 
 let free = PLACES;
 /** @type {(() => void)[]} */
 const queue = [];
 
-/** Does something that moves bytes, when there is room for it.
+/** Runs `work` when an upload slot is free.
  * @template T @param {() => Promise<T>} work @returns {Promise<T>} */
 async function placed(work) {
   if (free > 0) free -= 1;
@@ -32,7 +33,7 @@ async function placed(work) {
   }
 }
 
-/** Tries again what may work the next time.
+/** Retries transient failures with exponential backoff.
  * @template T @param {() => Promise<T>} work @param {AbortSignal} signal @returns {Promise<T>} */
 async function patiently(work, signal) {
   for (let attempt = 1; ; attempt++) {
@@ -46,7 +47,7 @@ async function patiently(work, signal) {
   }
 }
 
-/** The CRC-32 of an object that is there; `null`: there is none.
+/** Size and CRC-32 of an existing object, or `null` if there is none.
  * @param {string} bucket @param {string} key @returns {Promise<{size: number, crc: string | null} | null>} */
 async function there(bucket, key) {
   try {
@@ -54,7 +55,7 @@ async function there(bucket, key) {
     const whole = answer.header("x-amz-checksum-type") !== "COMPOSITE";
     return { size: Number(answer.header("content-length")), crc: whole ? answer.header("x-amz-checksum-crc32") : null };
   } catch (error) {
-    // Whoever may not look may still write.
+    // A user without read permission may still be allowed to write.
     if (error instanceof Failure && (error.status === 404 || error.status === 403)) return null;
     throw error;
   }
@@ -62,7 +63,7 @@ async function there(bucket, key) {
 
 /** @typedef {{replace: boolean, moved: (sent: number) => void, signal: AbortSignal}} How */
 
-/** Sends a file; says whether it was there already.
+/** Uploads a file. Returns "same" if an identical object already exists.
  * @param {string} bucket @param {string} key @param {File} file @param {How} how @returns {Promise<"done" | "same">} */
 export function send(bucket, key, file, how) {
   return file.size <= PART ? whole(bucket, key, file, how) : inParts(bucket, key, file, how);
@@ -83,14 +84,14 @@ async function whole(bucket, key, file, { replace, moved, signal }) {
       return "done";
     } catch (error) {
       if (!(error instanceof Failure) || error.status !== 412) throw error;
-      // Also after an answer that was lost.
+      // This also covers a retry after a lost response.
       if ((await there(bucket, key))?.crc === crc) return "same";
       throw new Taken();
     }
   });
 }
 
-/** Parts that have arrived before, by number, of the newest upload of this key that nobody finished.
+/** The parts already uploaded, by number, in the newest incomplete upload of this key.
  * @param {string} bucket @param {string} key */
 async function begun(bucket, key) {
   /** @type {Map<number, {size: number, crc: string, etag: string}>} */
@@ -109,7 +110,7 @@ async function begun(bucket, key) {
       }
       after = child(xml.documentElement, "IsTruncated") === "true" ? child(xml.documentElement, "NextPartNumberMarker") : "";
     }
-    // Another client's has other checksums, or none.
+    // An upload by another client has different checksums, or none.
     const ours = child(newest, "ChecksumAlgorithm") === "CRC32" && child(newest, "ChecksumType") !== "COMPOSITE";
     return ours ? { id, parts } : { id: "", parts: new Map() };
   } catch (error) {
@@ -129,7 +130,7 @@ async function inParts(bucket, key, file, { replace, moved, signal }) {
   };
   const before = replace ? null : await there(bucket, key);
   if (before) {
-    // Worth reading all of it only if it can be the same.
+    // Read the whole file only if it could be identical.
     if (before.size !== file.size || !before.crc) throw new Taken();
     let crc = 0;
     for (let at = 0; at < count; at++) crc = joined(crc, (await read(at)).crc, slice(at).size);
@@ -164,7 +165,7 @@ async function inParts(bucket, key, file, { replace, moved, signal }) {
     }
     progress(at, body.length);
   });
-  // A few ask for a place at a time: other files get some of them.
+  // Queue only a few parts at a time, so that other files get slots too.
   let following = 0;
   const lane = async () => {
     while (following < count) await part(following++);

@@ -1,4 +1,4 @@
-// What was changed and refused at all gateways, and the requests of one as they end.
+// The audit log of all gateways, and the live requests of one gateway.
 
 import { call, follow, me, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -10,7 +10,7 @@ import { empty, page, to, waiting } from "../parts/frame.js";
  *   needed?: {action: string, resource: string}, source?: string, request_id: string, gateway: string}} Line */
 
 const TABS = { activity: "Audit log", why: "Why denied", live: "Live requests" };
-/** Lines of live requests that stay. */
+/** Number of live requests shown. */
 const LIVE = 50;
 
 /** Shows one of these pages.
@@ -18,7 +18,7 @@ const LIVE = 50;
 export function tab(shown, ...children) {
   const tabs = Object.entries(TABS).filter(([id]) => id !== "live" || me().may_read_cluster);
   page("activity", TABS[shown], el("div", { class: "head" }, el("h1", {}, me().may_read_cluster ? "Activity" : "Your activity")),
-    el("nav", { class: "tabs", "aria-label": "Kinds" }, tabs.map(([id, label]) => el("a", { href: to(id), "aria-current": id === shown && "page" }, label))), children);
+    el("nav", { class: "tabs", "aria-label": "Sections" }, tabs.map(([id, label]) => el("a", { href: to(id), "aria-current": id === shown && "page" }, label))), children);
 }
 
 /** The name in an ARN. */
@@ -30,10 +30,10 @@ export async function activity() {
   const load = () => attempt(body, async () => {
     replace(body, waiting());
     const { records, everywhere } = await call("GET", url("activity", { refused: refused.checked ? "" : undefined }));
-    replace(body, !everywhere && el("p", { class: "trouble" }, "No node answers: these are the records of one gateway."),
-      records.length ? el("ul", { class: "lines" }, records.map(entry)) : empty("check", refused.checked ? "Nothing was refused lately" : "Nothing was changed or refused lately"));
+    replace(body, !everywhere && el("p", { class: "trouble" }, "No storage node is responding, so only this gateway's records are shown."),
+      records.length ? el("ul", { class: "lines" }, records.map(entry)) : empty("check", refused.checked ? "No recent denied requests" : "No recent changes or denied requests"));
   });
-  tab("activity", el("div", { class: "head" }, el("label", { class: "check" }, refused, el("span", {}, "Only refusals")), el("button", { type: "button", onclick: load }, "Refresh")), body);
+  tab("activity", el("div", { class: "head" }, el("label", { class: "check" }, refused, el("span", {}, "Denied only")), el("button", { type: "button", onclick: load }, "Refresh")), body);
   await load();
 }
 
@@ -59,7 +59,7 @@ export async function live(_, __, left) {
   tab("live", head, body);
   await follow("v1/trace", left, take, (gateway) => {
     replace(state, "Gateway ", el("strong", {}, gateway));
-    replace(body, empty("search", "Waiting for a request"));
+    replace(body, empty("search", "Waiting for requests"));
   }).then(() => replace(state, "The gateway has stopped"), (error) => {
     head.remove();
     replace(body, trouble(error));

@@ -1,4 +1,4 @@
-// A folder: what is in it, and all that can be done with that.
+// The object browser for one folder.
 
 import { Failure } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -23,7 +23,7 @@ export async function browse(bucket, prefix, left) {
   const begun = el("section", { class: "card", hidden: true });
   const links = el("div", { class: "acts links" });
   const tools = el("div", { class: "tools" });
-  const find = el("input", { type: "search", placeholder: "Begins with…", "aria-label": "Names that begin with", oninput: () => {
+  const find = el("input", { type: "search", placeholder: "Filter by prefix…", "aria-label": "Filter by prefix", oninput: () => {
     clearTimeout(typing);
     typing = setTimeout(load, 250);
   } });
@@ -43,7 +43,7 @@ export async function browse(bucket, prefix, left) {
       const names = [...chosen];
       const [keys, folders] = [names.filter((name) => !name.endsWith("/")), names.filter((name) => name.endsWith("/"))];
       const one = keys.length === 1 && !folders.length ? keys[0] : null;
-      replace(tools, el("strong", { role: "status" }, `${several(names.length, "item")} chosen`),
+      replace(tools, el("strong", { role: "status" }, `${several(names.length, "item")} selected`),
         one && el("button", { type: "button", onclick: () => attempt(wrong, () => download(bucket, one)) }, icon("download"), "Download"),
         one && el("button", { type: "button", onclick: () => share(bucket, one) }, icon("share"), "Share"),
         may?.delete && there && el("button", { type: "button", class: "danger", onclick: () => there && destroy(bucket, { keys, folders }, there, load) }, icon("trash"), "Delete"),
@@ -51,7 +51,7 @@ export async function browse(bucket, prefix, left) {
           chosen.clear();
           for (const box of body.querySelectorAll("input")) box.checked = false;
           toolbar();
-        } }, "Choose none"));
+        } }, "Clear selection"));
       return;
     }
     const upload = may?.write && [
@@ -75,13 +75,13 @@ export async function browse(bucket, prefix, left) {
       location.hash = to("browse", bucket, `${prefix}${called.value.replace(/^\/+|\/+$/g, "")}/`);
     };
     const dialog = show("New folder", el("form", { onsubmit: submit },
-      el("label", {}, "Name", called, el("small", {}, "A folder is there as soon as something is in it: you can upload into it right away.")),
-      el("footer", {}, el("button", { class: "primary" }, "Open it"))));
+      el("label", {}, "Name", called, el("small", {}, "The folder is created when you upload the first file into it.")),
+      el("footer", {}, el("button", { class: "primary" }, "Open folder"))));
   }
 
   /** @param {string} key @param {Node[]} cells @param {string} href @param {Parameters<typeof icon>[0]} picture @param {string} [facts] */
   const row = (key, cells, href, picture, facts) => el("tr", {},
-    el("td", { class: "pick" }, el("input", { type: "checkbox", "aria-label": `Choose ${name(key)}`, checked: chosen.has(key), onchange: (/** @type {Event} */ event) => {
+    el("td", { class: "pick" }, el("input", { type: "checkbox", "aria-label": `Select ${name(key)}`, checked: chosen.has(key), onchange: (/** @type {Event} */ event) => {
       if (/** @type {HTMLInputElement} */ (event.target).checked) chosen.add(key);
       else chosen.delete(key);
       toolbar();
@@ -101,7 +101,7 @@ export async function browse(bucket, prefix, left) {
   const inner = (key) => row(key, [el("td", { class: "number" }), el("td", { class: "minor" }), el("td", {}, el("div", { class: "acts" },
     el("button", { type: "button", class: "quiet icon-only", "aria-label": `Download ${name(key)} as zip`, title: "Download as zip", onclick: () => zip(key) }, icon("download"))))], to("browse", bucket, key), "folder");
 
-  /** Adds what was found: at once as much as a screen shows, the rest while somebody looks at that.
+  /** Renders one screenful of rows immediately, and the rest in the background.
    * @param {HTMLElement} into @param {Awaited<ReturnType<typeof list>>} found */
   const fill = (into, { folders, objects }) => {
     const makers = [...folders.map((key) => () => inner(key)), ...objects.filter(({ key }) => key !== prefix).map((one) => () => file(one))];
@@ -124,8 +124,8 @@ export async function browse(bucket, prefix, left) {
       fill(rest, found);
       if (!rest.childElementCount) {
         await rights;
-        const hint = there?.may.write ? "Drop files here, or use the buttons above." : "Nothing is here that you may see.";
-        replace(body, find.value ? empty("search", `No name here begins with ${find.value}`) : empty("folder", "Nothing here yet", el("p", {}, hint)));
+        const hint = there?.may.write ? "Drop files here, or use the buttons above." : "This folder has no files that you can list.";
+        replace(body, find.value ? empty("search", `No names start with ${find.value}`) : empty("folder", "Nothing here yet", el("p", {}, hint)));
         return;
       }
       const more = el("button", { type: "button", class: "wide" }, "Show more");
@@ -138,15 +138,15 @@ export async function browse(bucket, prefix, left) {
         more.hidden = !next;
       }));
       replace(body, el("table", { class: "files" }, el("thead", {}, el("tr", {}, el("td", { class: "pick" }), el("th", { scope: "col" }, "Name"),
-        el("th", { scope: "col", class: "number" }, "Size"), el("th", { scope: "col", class: "minor" }, "Changed"), el("td", {}))), rest), more);
+        el("th", { scope: "col", class: "number" }, "Size"), el("th", { scope: "col", class: "minor" }, "Last modified"), el("td", {}))), rest), more);
     } catch (error) {
       if (mine !== turn || left.aborted) return;
       const lost = error instanceof Failure && error.code === "NoSuchBucket";
-      replace(body, lost ? empty("bucket", `There is no bucket ${bucket}`) : trouble(error));
+      replace(body, lost ? empty("bucket", `The bucket ${bucket} does not exist`) : trouble(error));
     }
   }
 
-  // Rows do not wait for what buttons go by.
+  // Load permissions in parallel, so that the rows do not wait for them.
   const rights = place(bucket, prefix).then((found) => {
     there = found;
     toolbar();

@@ -1,4 +1,4 @@
-// The buckets that somebody may list, and the way to those of which they may not.
+// The bucket list. Buckets that are not listed can be opened by name.
 
 import { call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -19,7 +19,7 @@ export async function buckets() {
     const wanted = find.value.trim();
     const shown = all.filter(({ name }) => name.includes(wanted.split("/")[0]));
     if (shown.length) replace(table, list(shown));
-    else if (wanted) replace(table, empty("search", "No such bucket is listed"), go(wanted));
+    else if (wanted) replace(table, empty("search", "No matching buckets"), go(wanted));
     else replace(table, nothing());
   };
   const find = el("input", { type: "search", placeholder: "Find a bucket, or open bucket/folder", "aria-label": "Find a bucket, or open a folder by its name", oninput: draw });
@@ -52,7 +52,7 @@ function go(wanted) {
 }
 
 function nothing() {
-  const hint = me().kind === "root" ? "Buckets hold files. Make the first one." : "Make one, or type the name of a folder that somebody has given you access to.";
+  const hint = me().kind === "root" ? "Create a bucket to start storing files." : "Create a bucket, or enter a bucket/folder path that you have access to.";
   return empty("bucket", "No buckets yet", el("p", {}, hint));
 }
 
@@ -60,7 +60,7 @@ function nothing() {
 function list(shown) {
   const row = (/** @type {Bucket} */ { name, created, versioning, usage }) => el("tr", {},
     el("th", { scope: "row" }, el("a", { href: to("browse", name), class: "entry" }, icon("bucket"), el("span", {}, name)),
-      versioning === "enabled" && el("span", { class: "badge" }, "keeps versions")),
+      versioning === "enabled" && el("span", { class: "badge" }, "versioned")),
     el("td", { class: "number" }, usage ? count(usage.objects) : "?"),
     el("td", { class: "number" }, usage ? size(usage.bytes) : "?", usage?.quota_bytes ? quota(usage.bytes, usage.quota_bytes) : null),
     el("td", { class: "minor" }, el("time", { datetime: created, title: exact(created) }, moment(created))));
@@ -80,7 +80,7 @@ function create(done) {
   const name = el("input", { required: true, minlength: 3, maxlength: 63, pattern: "[a-z0-9][a-z0-9.\\-]+[a-z0-9]", autofocus: true, spellcheck: "false", autocapitalize: "off" });
   const versions = el("input", { type: "checkbox" });
   const wrong = el("div", {});
-  const go = el("button", { class: "primary" }, "Make bucket");
+  const go = el("button", { class: "primary" }, "Create bucket");
   const submit = async (/** @type {Event} */ event) => {
     event.preventDefault();
     go.focus();
@@ -89,12 +89,12 @@ function create(done) {
       await s3("PUT", { bucket });
       if (versions.checked) await put("PUT", { bucket, versioning: "" }, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>");
       dialog.close();
-      note(`Bucket ${bucket} is there`);
+      note(`Bucket ${bucket} created`);
       done();
     });
   };
   const dialog = show("New bucket", el("form", { onsubmit: submit },
-    el("label", {}, "Name", name, el("small", {}, "Lower-case letters, digits, hyphens and dots; at least 3.")),
-    el("label", { class: "check" }, versions, el("span", {}, "Keep versions", el("small", {}, "What is deleted or replaced stays until you remove it, and counts as used space."))),
+    el("label", {}, "Name", name, el("small", {}, "3 to 63 lowercase letters, digits, hyphens and dots.")),
+    el("label", { class: "check" }, versions, el("span", {}, "Enable versioning", el("small", {}, "Deleted and overwritten objects are kept as noncurrent versions, which count as used storage."))),
     wrong, el("footer", {}, go)));
 }

@@ -1,4 +1,4 @@
-// The cluster: what is wrong, what is done about it, and how busy the nodes are.
+// Cluster health: problems, repairs in progress and node load.
 
 import { call, me } from "../lib/api.js";
 import { el, replace, svg } from "../lib/dom.js";
@@ -7,9 +7,9 @@ import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
 import { page, waiting } from "../parts/frame.js";
 
-/** Between two looks, milliseconds. */
+/** Polling interval in milliseconds. */
 const EVERY = 2000;
-/** Looks that a plot shows: five minutes. */
+/** Samples in a plot: five minutes. */
 const KEPT = 150;
 
 /** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number}} Load */
@@ -17,9 +17,10 @@ const KEPT = 150;
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number}} Group */
 /** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[]}} Status */
 
-const HEALTH = /** @type {const} */ ({ ok: "Everything is well", degraded: "Everything is served, but something needs care", unavailable: "Some objects cannot be written" });
+const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: all data is available, but the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
+const STATES = /** @type {const} */ ({ silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
 
-/** What each node has used of its processors since the page was opened.
+/** CPU usage of each node since the page was opened.
  * @type {Map<string, number[]>} */
 const seen = new Map();
 
@@ -36,7 +37,7 @@ export async function cluster(left) {
       replace(wrong);
       replace(body, shown(status));
     } catch (error) {
-      // What was seen last stays.
+      // Keep showing the last known status.
       body.querySelector(".waiting")?.remove();
       replace(wrong, trouble(error));
     }
@@ -51,11 +52,11 @@ function shown({ health, problems, doing, todo, nodes, groups }) {
   const whole = groups.filter(({ copies, copies_wanted }) => copies >= copies_wanted).length;
   return [
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
-    el("div", { class: "troubles" }, part("What is wrong", problems), part("What the cluster does", doing), part("What is left for you", todo)),
-    el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Node"), el("th", { scope: "col" }, "Processors"),
-      el("th", { scope: "col", class: "minor number" }, "Memory"), el("th", { scope: "col" }, "Disk"), el("th", { scope: "col", class: "minor number" }, "Leads"))),
+    el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
+    el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Node"), el("th", { scope: "col" }, "CPU"),
+      el("th", { scope: "col", class: "minor number" }, "Memory"), el("th", { scope: "col" }, "Disk"), el("th", { scope: "col", class: "minor number" }, "Groups led"))),
     el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length)))),
-    el("p", { class: "hint" }, `${several(shards.length, "shard")}; ${whole === groups.length ? "every copy is there" : `${whole} of ${groups.length} groups have all their copies`}.`),
+    el("p", { class: "hint" }, `${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
   ];
 }
 
@@ -63,7 +64,7 @@ function shown({ health, problems, doing, todo, nodes, groups }) {
 function row({ name, alive, draining, not_ready, version, load }, leads) {
   const state = !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : "well";
   const used = load ? load.disk_total_bytes - load.disk_free_bytes : 0;
-  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${state} · ${version}`)),
+  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`)),
     el("td", {}, load && alive ? [plot(seen.get(name) ?? []), `${(load.cpu_millis / 1000).toFixed(1)} cores`] : "–"),
     el("td", { class: "minor number" }, load && alive ? size(load.memory_bytes) : "–"),
     el("td", {}, load && load.disk_total_bytes ? [el("meter", { min: 0, max: load.disk_total_bytes, high: 0.85 * load.disk_total_bytes, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(load.disk_total_bytes)} used` }), `${size(load.disk_free_bytes)} free`] : "–"),
@@ -82,11 +83,11 @@ function plot(values) {
 async function scrub(into) {
   const told = await call("GET", "v1/scrub");
   const wrong = el("div", {});
-  const state = told.running ? `It reads everything again now: ${told.percent} % so far.`
-    : told.all_read_ms ? `Everything was read again by ${exact(told.all_read_ms)}.` : "Not every node has read everything again yet.";
-  const found = told.bad ? `${several(told.bad, "bad copy", "bad copies")} found, ${told.repaired} repaired.` : "No bad copies found.";
+  const state = told.running ? `A scrub is running: ${told.percent}% complete.`
+    : told.all_read_ms ? `All nodes had verified their data by ${exact(told.all_read_ms)}.` : "Some nodes have not completed a scrub yet.";
+  const found = told.bad ? `${several(told.bad, "corrupt copy", "corrupt copies")} found, ${told.repaired} repaired.` : "No corrupt copies found.";
   replace(into, el("header", {}, el("h2", {}, "Scrub"), !told.running && me().may_change_cluster && el("button", { type: "button", onclick: () => attempt(wrong, async () => {
     await call("POST", "v1/scrub");
     await scrub(into);
-  }) }, "Start one now")), el("p", {}, `${state} ${found}`), wrong);
+  }) }, "Start scrub")), el("p", {}, `${state} ${found}`), wrong);
 }

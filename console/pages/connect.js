@@ -1,4 +1,4 @@
-// How other programs reach this cluster: to be copied, without a secret.
+// Client configuration snippets. They never include a secret key.
 
 import { me } from "../lib/api.js";
 import { el } from "../lib/dom.js";
@@ -8,12 +8,12 @@ import { page } from "../parts/frame.js";
 /** @param {import("../lib/api.js").User} user @param {string} endpoint @returns {[string, string, string][]} */
 function ways({ access_key, region }, endpoint) {
   return [
-    ["AWS command line", "Paste into a shell. It asks for your secret key.", `export AWS_ENDPOINT_URL=${endpoint} AWS_REGION=${region} AWS_DEFAULT_REGION=${region}
+    ["AWS CLI", "Paste into a shell. You will be prompted for your secret key.", `export AWS_ENDPOINT_URL=${endpoint} AWS_REGION=${region} AWS_DEFAULT_REGION=${region}
 export AWS_ACCESS_KEY_ID=${access_key}
 read -rs -p "Secret key: " AWS_SECRET_ACCESS_KEY && export AWS_SECRET_ACCESS_KEY
 aws configure set default.s3.signature_version s3v4
 aws s3 ls`],
-    ["Python", "With boto3, which takes the keys from the variables above.", `import boto3
+    ["Python", "boto3 reads the credentials from the environment variables above.", `import boto3
 from botocore.config import Config
 
 s3 = boto3.client(
@@ -23,7 +23,7 @@ s3 = boto3.client(
     config=Config(signature_version="s3v4"),
 )
 print(s3.list_buckets()["Buckets"])`],
-    ["rclone", "It asks for your secret key.", `rclone config create holdfast s3 provider=Other env_auth=false \\
+    ["rclone", "You will be prompted for your secret key.", `rclone config create holdfast s3 provider=Other env_auth=false \\
   endpoint=${endpoint} region=${region} access_key_id=${access_key} \\
   secret_access_key="$(read -rs -p 'Secret key: ' key && echo "$key")"
 rclone lsd holdfast:`],
@@ -31,13 +31,13 @@ rclone lsd holdfast:`],
 }
 
 export function connect() {
-  // Nobody has the secret of a key that the console has made for a role.
+  // The user does not know the secret of a temporary key that the console created for a role.
   const user = me().person ? { ...me(), access_key: "YOUR-ACCESS-KEY" } : me();
   const endpoint = user.s3_url ?? "https://S3-HOST";
   const fact = (/** @type {string} */ label, /** @type {string} */ value) => el("div", {}, el("dt", {}, label), el("dd", {}, el("code", {}, value)));
-  const unknown = !user.s3_url && el("p", { class: "trouble" }, "Nobody has told the console where others reach S3. An operator sets ", el("code", {}, "HOLDFAST_S3_URL"), "; until then put the right host in the place of S3-HOST.");
+  const unknown = !user.s3_url && el("p", { class: "trouble" }, "The public S3 endpoint is not configured. Ask an administrator to set ", el("code", {}, "HOLDFAST_S3_URL"), ". Until then, replace S3-HOST with the correct host.");
   const way = (/** @type {[string, string, string]} */ [title, about, text]) => el("section", { class: "card" },
     el("header", {}, el("h2", {}, title), copier(() => text)), el("p", { class: "hint" }, about), el("pre", { tabindex: "0", "aria-label": `Commands: ${title}` }, text));
-  page("connect", "Connect", el("div", { class: "head" }, el("h1", {}, "Connect a program")), unknown,
+  page("connect", "Connect", el("div", { class: "head" }, el("h1", {}, "Connect a client")), unknown,
     el("dl", { class: "facts line" }, fact("Endpoint", endpoint), fact("Region", user.region), fact("Access key", user.access_key)), ways(user, endpoint).map(way));
 }

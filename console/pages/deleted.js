@@ -1,4 +1,4 @@
-// What is gone from a folder and can still be brought back.
+// Deleted objects of a folder that can still be restored.
 
 import { call, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -13,7 +13,7 @@ import { empty, page, trail, waiting } from "../parts/frame.js";
 
 const PAGE = 1000;
 
-/** A page of what the cluster keeps for a while, or of what lies under delete markers.
+/** One page of objects in the undelete window or, in a versioned bucket, behind delete markers.
  * @param {string} bucket @param {string} prefix @param {boolean} versioned @param {any} [after]
  * @returns {Promise<{found: Gone[], next?: any}>} */
 async function look(bucket, prefix, versioned, after) {
@@ -50,9 +50,9 @@ export async function deleted(bucket, prefix, left) {
         el("small", { class: "narrow" }, one.size < 0 ? moment(one.gone) : `${size(one.size)} · ${moment(one.gone)}`)),
       el("td", { class: "number" }, one.size < 0 ? "" : size(one.size)),
       el("td", { class: "minor" }, el("time", { datetime: one.gone, title: exact(one.gone) }, moment(one.gone)), one.why !== "deleted" && ` (${one.why})`),
-      el("td", {}, el("div", { class: "acts" }, one.replaced ? el("span", { class: "hint" }, "has a newer one")
-        : may && el("button", { type: "button", onclick: () => back([one]) }, icon("undo"), "Bring back"))));
-    const more = el("button", { type: "button", class: "wide", onclick: () => attempt(wrong, () => further()) }, "Look further");
+      el("td", {}, el("div", { class: "acts" }, one.replaced ? el("span", { class: "hint" }, "newer object exists")
+        : may && el("button", { type: "button", onclick: () => back([one]) }, icon("undo"), "Restore"))));
+    const more = el("button", { type: "button", class: "wide", onclick: () => attempt(wrong, () => further()) }, "Show more");
     /** @type {any} */
     let next;
     const further = async () => {
@@ -65,8 +65,8 @@ export async function deleted(bucket, prefix, left) {
     await further();
     if (left.aborted) return;
     const free = all.filter(({ replaced }) => !replaced);
-    replace(acts, may && free.length > 1 && el("button", { type: "button", class: "primary", onclick: () => back(free) }, icon("undo"), `Bring back ${several(free.length, "file")}`));
-    const hint = versioned ? "In a bucket that keeps versions, deleted files stay until somebody removes their versions." : "Deleted and replaced files are kept for an hour, unless an operator has set another time.";
+    replace(acts, may && free.length > 1 && el("button", { type: "button", class: "primary", onclick: () => back(free) }, icon("undo"), `Restore ${several(free.length, "file")}`));
+    const hint = versioned ? "In a versioned bucket, deleted files can be restored until their versions are deleted." : "Deleted and overwritten files can be restored for a limited time (one hour by default).";
     replace(body, el("p", { class: "hint" }, hint), all.length || next
       ? [el("table", { class: "files gone" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Name"), el("th", { scope: "col", class: "number" }, versioned ? el("span", { class: "unseen" }, "Size") : "Size"),
         el("th", { scope: "col", class: "minor" }, "Deleted"), el("td", {}))), rows), more]

@@ -1,4 +1,4 @@
-// One object: what it looks like, what is known of it, and its versions.
+// One object: preview, metadata and versions.
 
 import { Failure, address, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -9,7 +9,7 @@ import { destroy, download, place, share } from "../parts/actions.js";
 import { attempt, confirm, note, trouble } from "../parts/dialog.js";
 import { empty, page, to, trail, waiting } from "../parts/frame.js";
 
-/** How much text is shown, bytes. */
+/** Maximum size of a text preview, in bytes. */
 const TEXT = 256 << 10;
 const WRITTEN = /\.(txt|md|csv|tsv|log|json|jsonl|ndjson|xml|html?|svg|css|m?js|ts|py|rs|go|java|c|h|cpp|sh|ya?ml|toml|ini|conf|sql|rb|php)$/i;
 
@@ -37,7 +37,7 @@ export async function object(bucket, key, left) {
   } catch (error) {
     if (left.aborted) return;
     replace(view, error instanceof Failure && error.status === 404
-      ? empty("file", "This object is not there", el("p", {}, el("a", { href: to("deleted", bucket, folder) }, "Look among the deleted ones")))
+      ? empty("file", "Object not found", el("p", {}, el("a", { href: to("deleted", bucket, folder) }, "View deleted files")))
       : trouble(error));
   }
 }
@@ -49,7 +49,7 @@ function known(head, bytes, kind) {
   const facts = [
     ["Size", `${size(bytes)}${bytes >= 1024 ? ` (${bytes.toLocaleString("en")} bytes)` : ""}`],
     ["Type", kind],
-    ["Changed", exact(modified)],
+    ["Last modified", exact(modified)],
     ["ETag", (head.header("etag") ?? "").replace(/"/g, "")],
     ["Version", head.header("x-amz-version-id")],
     ["Encryption", head.header("x-amz-server-side-encryption")],
@@ -65,7 +65,7 @@ async function look(bucket, key, bytes, kind, version) {
   const family = silent ? ending : kind.split("/")[0];
   if (["image", "audio", "video"].includes(family) && !kind.includes("svg")) {
     const src = await address({ bucket, key, version, view: true });
-    const none = () => replace(shown, empty("file", "Your browser cannot show this"));
+    const none = () => replace(shown, empty("file", "Your browser cannot display this file"));
     const shown = el("div", {});
     if (family === "image") shown.append(el("img", { src, alt: name(key), onerror: none }));
     else shown.append(el(/** @type {"audio"} */ (family), { src, controls: true, preload: "metadata", onerror: none }));
@@ -73,12 +73,12 @@ async function look(bucket, key, bytes, kind, version) {
   }
   if (!bytes) return empty("file", "This file is empty");
   if (!WRITTEN.test(key) && !/^text\/|json|xml|yaml|javascript|toml|sql|csv/.test(kind)) {
-    return empty("file", "No preview", el("p", {}, "Download it to look inside."));
+    return empty("file", "No preview", el("p", {}, "Download the file to view it."));
   }
   const answer = await s3("GET", { bucket, key, versionId: version }, { as: "arraybuffer", headers: { range: `bytes=0-${TEXT - 1}` } });
   const text = new TextDecoder().decode(answer.bytes);
-  if (text.includes("\0")) return empty("file", "No preview", el("p", {}, "Download it to look inside."));
-  return [el("pre", { tabindex: "0", "aria-label": `The text of ${name(key)}` }, text), bytes > TEXT && el("p", { class: "hint" }, `The first ${size(TEXT)} of ${size(bytes)}.`)];
+  if (text.includes("\0")) return empty("file", "No preview", el("p", {}, "Download the file to view it."));
+  return [el("pre", { tabindex: "0", "aria-label": `Content of ${name(key)}` }, text), bytes > TEXT && el("p", { class: "hint" }, `Showing the first ${size(TEXT)} of ${size(bytes)}.`)];
 }
 
 /** @param {HTMLElement} into @param {string} bucket @param {string} key @param {import("../parts/actions.js").Place} there */
@@ -91,11 +91,11 @@ async function past(into, bucket, key, there) {
   const revive = (/** @type {string} */ id) => attempt(wrong, async () => {
     const path = [bucket, ...key.split("/")].map(encodeURIComponent).join("/");
     await s3("PUT", { bucket, key }, { headers: { "x-amz-copy-source": `/${path}?versionId=${encodeURIComponent(id)}` } });
-    note("The older version is the current one again");
+    note("Version restored");
     dispatchEvent(new HashChangeEvent("hashchange"));
   });
   const drop = async (/** @type {string} */ id) => {
-    if (!(await confirm("Delete this version for good?", "Nobody can bring it back.", "Delete", { danger: true }))) return;
+    if (!(await confirm("Permanently delete this version?", "You cannot undo this.", "Delete", { danger: true }))) return;
     await attempt(wrong, async () => {
       const { kept } = await remove(bucket, [{ key, id }]);
       if (kept.length) throw new Failure(kept[0].message, { code: kept[0].code });
@@ -104,11 +104,11 @@ async function past(into, bucket, key, there) {
   };
   const row = (/** @type {import("../lib/s3.js").Version} */ { id, latest, marker, size: bytes, modified }) => el("tr", {},
     el("th", { scope: "row" }, el("time", { datetime: modified, title: exact(modified) }, moment(modified)), latest && el("span", { class: "badge" }, "current")),
-    el("td", { class: "number" }, marker ? "deleted" : size(bytes)),
+    el("td", { class: "number" }, marker ? "delete marker" : size(bytes)),
     el("td", {}, el("div", { class: "acts" },
       !marker && el("button", { type: "button", class: "quiet folds", title: "Download", "aria-label": "Download this version", onclick: () => attempt(wrong, () => download(bucket, key, id)) }, icon("download"), el("span", {}, "Download")),
       !marker && !latest && there.may.write && there.may.read_version && el("button", { type: "button", class: "quiet folds", title: "Make current", onclick: () => revive(id) }, icon("undo"), el("span", {}, "Make current")),
       !latest && there.may.delete_version && el("button", { type: "button", class: "quiet icon-only", "aria-label": "Delete this version", title: "Delete this version", onclick: () => drop(id) }, icon("trash")))));
   replace(into, el("h2", {}, "Versions"), wrong, el("table", {},
-    el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Written"), el("th", { scope: "col", class: "number" }, "Size"), el("td", {}))), el("tbody", {}, own.map(row))));
+    el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Last modified"), el("th", { scope: "col", class: "number" }, "Size"), el("td", {}))), el("tbody", {}, own.map(row))));
 }

@@ -1,4 +1,4 @@
-// Who may ask: users with their keys, groups, roles and policies.
+// Identity and access management: users, access keys, groups, roles and policies.
 
 import { call, me } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -17,7 +17,7 @@ import { empty, page, to, waiting } from "../parts/frame.js";
 const KINDS = /** @type {const} */ ({ users: "Users", groups: "Groups", roles: "Roles", policies: "Policies" });
 const PAGES = Object.keys(KINDS);
 
-/** What most people need: to be changed at the name of the bucket. */
+/** A read-write policy for one bucket. The user replaces BUCKET. */
 const TEMPLATE = {
   Version: "2012-10-17",
   Statement: [
@@ -35,7 +35,7 @@ export async function people(kind, _, left) {
   const shown = /** @type {keyof typeof KINDS} */ (PAGES.includes(kind) ? kind : "users");
   const body = el("div", { class: "stack" }, waiting());
   const head = el("div", { class: "acts" });
-  const tabs = el("nav", { class: "tabs", "aria-label": "Kinds" }, Object.entries(KINDS).map(([id, label]) => el("a", { href: to("people", id), "aria-current": id === shown && "page" }, label)));
+  const tabs = el("nav", { class: "tabs", "aria-label": "Sections" }, Object.entries(KINDS).map(([id, label]) => el("a", { href: to("people", id), "aria-current": id === shown && "page" }, label)));
   page("people", KINDS[shown], el("div", { class: "head" }, el("h1", {}, "People"), head), tabs, body);
   const load = async () => {
     const [users, groups, roles, policies, keys] = await Promise.all(["users", "groups", "roles", "policies", "keys"].map((what) => call("GET", `v1/${what}`)));
@@ -60,11 +60,11 @@ function table(heads, rows, none) {
 const list = (/** @type {string[]} */ names) => names.join(", ") || "–";
 const opener = (/** @type {string} */ name, /** @type {() => void} */ open) => el("button", { type: "button", class: "link", onclick: open }, name);
 
-/** Several of a list.
+/** A group of checkboxes.
  * @param {string} title @param {string[]} all @param {string[]} chosen */
 function choice(title, all, chosen) {
   const boxes = all.map((name) => ({ name, box: el("input", { type: "checkbox", checked: chosen.includes(name) }) }));
-  const field = el("fieldset", {}, el("legend", {}, title), boxes.length ? boxes.map(({ name, box }) => el("label", { class: "check" }, box, el("span", {}, name))) : el("small", {}, "There are none yet."));
+  const field = el("fieldset", {}, el("legend", {}, title), boxes.length ? boxes.map(({ name, box }) => el("label", { class: "check" }, box, el("span", {}, name))) : el("small", {}, "None yet."));
   return { field, value: () => boxes.filter(({ box }) => box.checked).map(({ name }) => name) };
 }
 
@@ -110,7 +110,7 @@ function usersOf({ users, policies, keys }, done) {
       dialog.close();
       done();
     }));
-    const dialog = edit("User", user?.name ?? null, [el("label", { class: "check" }, enabled, el("span", {}, "May sign in", el("small", {}, "Without this all keys of the user stop working."))), chosen.field, own],
+    const dialog = edit("User", user?.name ?? null, [el("label", { class: "check" }, enabled, el("span", {}, "Enabled", el("small", {}, "Disabling a user disables all of their access keys."))), chosen.field, own],
       async (name) => {
         await call("PUT", way("users", name), { enabled: enabled.checked, policies: chosen.value() });
         if (!user) await newKey(name);
@@ -129,7 +129,7 @@ function keysOf(user, keys, done) {
     done();
   });
   const line = (/** @type {Key} */ { access_key, enabled, created, expires, policy }) => el("li", {}, el("code", {}, access_key),
-    el("small", { title: exact(created) }, `since ${moment(created)}${expires ? `, until ${moment(expires)}` : ""}${policy ? ", has its own policy" : ""}${enabled ? "" : ", disabled"}`),
+    el("small", { title: exact(created) }, `created ${moment(created)}${expires ? `, expires ${moment(expires)}` : ""}${policy ? ", has its own policy" : ""}${enabled ? "" : ", disabled"}`),
     (may || !!policy) && el("span", { class: "acts" }, el("button", { type: "button", class: "quiet", "aria-label": `Policy of ${access_key}`, onclick: () => keyPolicy(access_key, policy, done) }, "Policy"),
       may && el("button", { type: "button", class: "quiet", onclick: () => act(() => call("PUT", way("keys", access_key), { enabled: !enabled })) }, enabled ? "Disable" : "Enable"),
       may && el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove ${access_key}`, onclick: () => act(() => call("DELETE", way("keys", access_key))) }, icon("trash"))));
@@ -145,7 +145,7 @@ function keysOf(user, keys, done) {
  * @param {string} key @param {unknown} policy @param {() => void} done */
 function keyPolicy(key, policy, done) {
   const text = json("Document", policy ?? TEMPLATE);
-  const hint = el("small", {}, "The key may do only what both this policy and its user's policies allow. Without a policy it has all rights of its user.");
+  const hint = el("small", {}, "The key may do only what both this policy and its user's policies allow. Without a policy, the key has all of its user's permissions.");
   edit("Key policy", `the policy of ${key}`, [text.field, hint], () => call("PUT", way("keys", key), { policy: text.value() }),
     policy ? () => call("PUT", way("keys", key), { remove_policy: true }) : null, done, `Policy of ${key}`).classList.add("large");
 }
@@ -155,7 +155,7 @@ function keyPolicy(key, policy, done) {
 async function newKey(user) {
   const { access_key, secret_key } = await call("POST", "v1/keys", { user });
   const field = (/** @type {string} */ label, /** @type {string} */ value) => el("label", {}, label, el("div", { class: "joined" }, el("input", { readonly: true, value }), copier(() => value)));
-  show(`A key for ${user}`, el("p", {}, "The secret is shown this once. Whoever loses it needs a new key."), field("Access key", access_key), field("Secret key", secret_key));
+  show(`New access key for ${user}`, el("p", {}, "The secret key is shown only once. If you lose it, create a new key."), field("Access key", access_key), field("Secret key", secret_key));
 }
 
 /** @param {All} all @param {() => void} done @returns {[Node, () => void]} */
@@ -181,21 +181,21 @@ function rolesOf({ roles, policies }, done) {
   const nobody = { Version: "2012-10-17", Statement: [{ Effect: "Allow", Principal: { AWS: "arn:aws:iam:::user/NAME" }, Action: "sts:AssumeRole" }] };
   const open = (/** @type {Role | null} */ role) => {
     const chosen = choice("Policies", policies.map(({ name }) => name), role?.policies ?? []);
-    const trust = json("Who may take it on", role?.trust ?? nobody);
+    const trust = json("Trust policy", role?.trust ?? nobody);
     const longest = el("input", { type: "number", min: 900, max: 43_200, value: String(role?.session_max_s ?? 3600), required: true });
-    edit("Role", role?.name ?? null, [chosen.field, trust.field, el("label", {}, "Longest session, seconds", longest)],
+    edit("Role", role?.name ?? null, [chosen.field, trust.field, el("label", {}, "Maximum session duration (seconds)", longest)],
       (name) => call("PUT", way("roles", name), { policies: chosen.value(), trust: trust.value(), session_max_s: Number(longest.value) }),
       role && (() => removePrincipal("roles", role.name)), done);
   };
   const rows = roles.map((role) => [opener(role.name, () => open(role)), list(role.policies), `${role.session_max_s / 60} min`]);
-  return [table(["Name", "Policies", "Longest session"], rows, "No roles yet"), () => open(null)];
+  return [table(["Name", "Policies", "Maximum session"], rows, "No roles yet"), () => open(null)];
 }
 
 /** @param {All} all @param {() => void} done @returns {[Node, () => void]} */
 function policiesOf({ policies, users, groups, roles }, done) {
   const open = (/** @type {Policy | null} */ policy) => {
     const text = json("Document", policy?.document ?? TEMPLATE);
-    const hint = el("small", {}, "admin:Read shows the cluster and its users; admin:Write changes them, and whoever has it can give himself every other right. Both must be written out, on the resource *.");
+    const hint = el("small", {}, "admin:Read allows viewing the cluster and its users. admin:Write allows changing them, and so granting any other permission. Both must be named explicitly, on the resource *.");
     edit("Policy", policy?.name ?? null, [text.field, hint], (name) => call("PUT", way("policies", name), { document: text.value() }),
       policy && (() => call("DELETE", way("policies", policy.name))), done).classList.add("large");
   };

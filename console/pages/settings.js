@@ -1,4 +1,4 @@
-// What holds for a bucket: versions, quota, what goes by itself, and who gets in.
+// Bucket settings: versioning, quota, lifecycle rules and bucket policy.
 
 import { Failure, call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -15,7 +15,7 @@ import { grant } from "../parts/policy.js";
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versions: versions, Space: quota, "Lifecycle rules": lifecycle, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));
@@ -31,9 +31,9 @@ async function versions(box, bucket) {
     await versions(box, bucket);
   });
   const on = state === "Enabled";
-  const about = on ? "What is deleted or replaced stays until somebody removes it, and counts as used space."
-    : state ? "Versions that were kept are still there; new ones are not kept." : "Deleted and replaced objects are gone after a while.";
-  replace(box, el("header", {}, el("h2", {}, on ? "Versions are kept" : "Versions are not kept"), el("button", { type: "button", onclick: () => set(on ? "Suspended" : "Enabled") }, on ? "Stop keeping them" : "Keep versions")),
+  const about = on ? "Deleted and overwritten objects are kept as noncurrent versions, which count as used storage."
+    : state ? "Versioning is suspended. Existing versions are kept, but no new ones are created." : "Deleted and overwritten objects can be restored only for a limited time.";
+  replace(box, el("header", {}, el("h2", {}, on ? "Versioning is on" : "Versioning is off"), el("button", { type: "button", onclick: () => set(on ? "Suspended" : "Enabled") }, on ? "Suspend versioning" : "Enable versioning")),
     el("p", { class: "hint" }, about), wrong);
 }
 
@@ -48,14 +48,14 @@ async function quota(box, bucket, own) {
     event.preventDefault();
     attempt(wrong, async () => {
       await call("PUT", `${own}/quota`, { bytes: most.value.trim() || "none", objects: many.value.trim() || "none" });
-      note("The quota is set");
+      note("Quota saved");
       await quota(box, bucket, own);
     });
   };
-  const used = `${size(usage.bytes + usage.part_bytes)} in ${several(usage.objects, "object")}${usage.versions ? ` and ${several(usage.versions, "older version")}` : ""}${usage.uploads ? `; ${several(usage.uploads, "unfinished upload")}` : ""}.`;
-  replace(box, el("h2", {}, "Space"), el("p", {}, used), me().may_change_cluster
+  const used = `${size(usage.bytes + usage.part_bytes)} in ${several(usage.objects, "object")}${usage.versions ? ` and ${several(usage.versions, "noncurrent version")}` : ""}${usage.uploads ? `; ${several(usage.uploads, "incomplete upload")}` : ""}.`;
+  replace(box, el("h2", {}, "Usage and quota"), el("p", {}, used), me().may_change_cluster
     ? el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Size limit", most), el("label", {}, "Object limit", many), el("button", {}, "Set quota")), wrong)
-    : (bytes || objects) && el("p", { class: "hint" }, `At most ${[bytes && size(bytes), objects && several(objects, "object")].filter(Boolean).join(" and ")}.`));
+    : (bytes || objects) && el("p", { class: "hint" }, `Quota: ${[bytes && size(bytes), objects && several(objects, "object")].filter(Boolean).join(" and ")}.`));
 }
 
 /** A rule in words.
@@ -64,14 +64,14 @@ function told(rule) {
   const days = (/** @type {number} */ number) => several(number, "day");
   const where = rule.prefix ? `in ${rule.prefix}` : "in the whole bucket";
   const what = [
-    rule.expire_days && `objects go ${days(rule.expire_days)} after they were written`,
-    rule.expire_at && `objects go at ${exact(rule.expire_at)}`,
-    rule.noncurrent_days && `older versions go ${days(rule.noncurrent_days)} after they were replaced${rule.noncurrent_keep ? `, but for the newest ${count(rule.noncurrent_keep)}` : ""}`,
-    rule.expired_markers && "delete markers go that hide nothing",
-    rule.abort_uploads_days && `unfinished uploads go after ${days(rule.abort_uploads_days)}`,
+    rule.expire_days && `objects expire ${days(rule.expire_days)} after creation`,
+    rule.expire_at && `objects expire on ${exact(rule.expire_at)}`,
+    rule.noncurrent_days && `noncurrent versions expire ${days(rule.noncurrent_days)} after being replaced${rule.noncurrent_keep ? `, except the newest ${count(rule.noncurrent_keep)}` : ""}`,
+    rule.expired_markers && "expired delete markers are removed",
+    rule.abort_uploads_days && `incomplete uploads are aborted after ${days(rule.abort_uploads_days)}`,
   ].filter(Boolean).join("; ");
-  const also = rule.tags || rule.larger_than || rule.smaller_than ? " (only some objects: by tags or size)" : "";
-  return `${where[0].toUpperCase()}${where.slice(1)}: ${what}${also}${rule.enabled === false ? " (switched off)" : ""}`;
+  const also = rule.tags || rule.larger_than || rule.smaller_than ? " (filtered by tags or size)" : "";
+  return `${where[0].toUpperCase()}${where.slice(1)}: ${what}${also}${rule.enabled === false ? " (disabled)" : ""}`;
 }
 
 /** @param {HTMLElement} box @param {string} bucket @param {string} own */
@@ -79,8 +79,8 @@ async function lifecycle(box, bucket, own) {
   const { rules } = /** @type {{rules: Rule[]}} */ (await call("GET", `${own}/lifecycle`));
   const wrong = el("div", {});
   const [prefix, days] = [el("input", { placeholder: "all, or folder/", spellcheck: "false" }), el("input", { type: "number", min: 1, max: 36_500, value: "30", required: true })];
-  const what = el("select", {}, el("option", { value: "objects" }, "Delete objects"), el("option", { value: "versions" }, "Delete older versions"), el("option", { value: "uploads" }, "End unfinished uploads"));
-  // What is there stays as S3 has it: the page knows only some of what rules can say.
+  const what = el("select", {}, el("option", { value: "objects" }, "Delete objects"), el("option", { value: "versions" }, "Delete noncurrent versions"), el("option", { value: "uploads" }, "Abort incomplete uploads"));
+  // Keep existing rules as XML, because the form supports only some rule options.
   const change = async (/** @type {(rule: Element) => boolean} */ stays, /** @type {string} */ more) => {
     /** @type {Element[]} */
     let there = [];
@@ -111,19 +111,19 @@ async function lifecycle(box, bucket, own) {
     });
   };
   replace(box, el("h2", {}, "Lifecycle rules"),
-    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : el("p", { class: "hint" }, "None: every object stays until somebody deletes it."),
-    el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Action", what), el("label", {}, "Where", prefix), el("label", {}, "After days", days), el("button", {}, "Add rule")), wrong),
+    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : el("p", { class: "hint" }, "No rules. Objects never expire."),
+    el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Action", what), el("label", {}, "Prefix", prefix), el("label", {}, "Days", days), el("button", {}, "Add rule")), wrong),
     rules.length > 0 && el("details", {}, el("summary", {}, "As JSON"), el("pre", { tabindex: "0" }, JSON.stringify(rules, null, 2))));
 }
 
-/** Says what a rule would delete, before it does.
+/** Previews what a rule would delete, and asks for confirmation.
  * @param {string} bucket @param {string} prefix @param {"objects" | "versions"} kind @param {number} days */
 async function sure(bucket, prefix, kind, days) {
   const { count: number, bytes, first, whole, seen } = await preview(bucket, prefix, kind, days);
-  const what = several(number, kind === "objects" ? "object" : "older version");
-  const text = number ? `${whole ? "" : "At least "}${what} with ${size(bytes)} would go within a day, ${first} among them.`
-    : "Nothing is that old now.";
-  return confirm("Add this rule?", [text, !whole && ` Only the first ${count(seen)} keys were looked at.`], "Add rule", { danger: number > 0 });
+  const what = several(number, kind === "objects" ? "object" : "noncurrent version");
+  const text = number ? `${whole ? "" : "At least "}${what} (${size(bytes)}) would be deleted within a day, including ${first}.`
+    : "No objects match this rule yet.";
+  return confirm("Add this rule?", [text, !whole && ` Only the first ${count(seen)} keys were checked.`], "Add rule", { danger: number > 0 });
 }
 
 /** @param {HTMLElement} box @param {string} bucket */
@@ -134,14 +134,14 @@ async function policy(box, bucket) {
   } catch (error) {
     if (!(error instanceof Failure) || error.status !== 404) throw error;
   }
-  const area = el("textarea", { rows: 9, value: text, spellcheck: "false", placeholder: "None: its owner gets in, and whoever has a policy that says so." });
+  const area = el("textarea", { rows: 9, value: text, spellcheck: "false", placeholder: "No bucket policy. The owner has access, as do users and roles whose policies allow it." });
   const wrong = el("div", {});
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     attempt(wrong, async () => {
       if (area.value.trim()) await put("PUT", { bucket, policy: "" }, area.value, { "content-type": "application/json" });
       else await s3("DELETE", { bucket, policy: "" });
-      note("The policy is set");
+      note("Policy saved");
       await policy(box, bucket);
     });
   };
@@ -152,11 +152,11 @@ async function policy(box, bucket) {
 function removal(bucket) {
   const wrong = el("div", {});
   const remove = async () => {
-    if (!(await confirm(`Remove the bucket ${bucket}?`, "It must be empty.", "Remove", { danger: true }))) return;
+    if (!(await confirm(`Delete the bucket ${bucket}?`, "The bucket must be empty.", "Delete", { danger: true }))) return;
     await attempt(wrong, async () => {
       await s3("DELETE", { bucket });
       location.hash = to("buckets");
     });
   };
-  return [wrong, el("div", {}, el("button", { type: "button", class: "danger", onclick: remove }, icon("trash"), "Remove this bucket"))];
+  return [wrong, el("div", {}, el("button", { type: "button", class: "danger", onclick: remove }, icon("trash"), "Delete bucket"))];
 }

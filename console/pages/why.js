@@ -1,4 +1,4 @@
-// From a request's id, or from who, action and resource, to the statement that decides.
+// Finds the policy statement that decides a request, by request ID or by principal, action and resource.
 
 import { call, me, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -8,13 +8,13 @@ import { attempt, trouble } from "../parts/dialog.js";
 import { empty, to, waiting } from "../parts/frame.js";
 import { caller, tab } from "./activity.js";
 
-/** Another gateway tells of a request within a second: so often it is asked for, a second apart. */
+/** Lookups of a request ID, one second apart. Other gateways' records arrive within a second. */
 const LOOKS = 3;
 
 /** @param {string} request a request's id, or nothing @param {string} _ @param {AbortSignal} left */
 export async function why(request, _, left) {
   const body = el("div", { class: "stack" }, request ? waiting() : null);
-  const id = el("input", { value: request, required: true, placeholder: "Request id, from an error", "aria-label": "Request id", spellcheck: "false" });
+  const id = el("input", { value: request, required: true, placeholder: "Request ID from an error message", "aria-label": "Request ID", spellcheck: "false" });
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     location.hash = to("why", id.value.trim());
@@ -30,32 +30,32 @@ async function lookUp(request, left) {
     const { records } = await call("GET", url("activity", { request }));
     if (records.length) return Promise.all(records.slice(0, 5).map(explained));
   }
-  return empty("search", "No refusal with this id", el("p", {}, "It failed for another reason, was somebody else's, or is too long ago."));
+  return empty("search", "No denied request with this ID", el("p", {}, "The request failed for another reason, was made by another user, or is too old."));
 }
 
 /** @param {import("./activity.js").Line} line */
 async function explained({ time_ms, who, what, resource, result, code, why, needed, source, access_key, gateway }) {
-  const facts = { Who: caller(who), When: exact(time_ms), From: source, Gateway: gateway, Answer: code ?? result };
+  const facts = { Principal: caller(who), Time: exact(time_ms), "Source IP": source, Gateway: gateway, Result: code ?? result };
   const asker = who.includes(":assumed-role/") ? { role: caller(who) } : { key: access_key };
   return el("section", { class: "card" }, el("h2", {}, `${what} ${resource}`),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => value && el("div", {}, el("dt", {}, label), el("dd", {}, value)))),
     needed ? await decided({ ...asker, ...needed, facts: source && { "aws:SourceIp": source } }, why).catch((error) => [el("p", {}, why), trouble(error)]) : why && el("p", {}, why));
 }
 
-/** What decides, as it stands now.
+/** Evaluates the request against the current policies.
  * @param {{action: string, resource: string, [more: string]: unknown}} asked @param {string} [then] what the audit log says */
 async function decided(asked, then) {
   const { decision, why, policies, statement } = await call("POST", "explain", asked);
   const allowed = decision === "allowed";
   const verdict = allowed ? "Allowed" : "Denied";
-  return [then && !then.endsWith(why) && [el("p", {}, then), el("h3", {}, "By today's policies, without the request's headers and parameters")],
+  return [then && !then.endsWith(why) && [el("p", {}, then), el("h3", {}, "Result under the current policies, without the request's headers and parameters")],
     el("div", { class: allowed ? "health" : "health unavailable" }, icon(allowed ? "check" : "warning"), el("div", {},
       el("strong", {}, why.startsWith(decision) ? verdict + why.slice(decision.length) : `${verdict}: ${why}`),
       el("p", { class: "hint" }, `${asked.action} on ${asked.resource} · policies: ${policies.join(", ") || "none"}`))),
-    statement && el("pre", { tabindex: "0", "aria-label": "The statement that decides" }, JSON.stringify(statement, null, 2))];
+    statement && el("pre", { tabindex: "0", "aria-label": "Deciding statement" }, JSON.stringify(statement, null, 2))];
 }
 
-/** Asks about something that nobody has tried yet. */
+/** The policy simulator form. */
 function ask() {
   const user = me();
   const who = el("input", { value: user.kind === "role" ? `role/${user.name}` : user.access_key, placeholder: "anonymous", readonly: !user.may_read_cluster, spellcheck: "false" });
@@ -67,6 +67,6 @@ function ask() {
     const asker = who.value.startsWith("role/") ? { role: who.value.slice(5) } : { key: who.value || undefined };
     attempt(answer, async () => replace(answer, await decided({ ...asker, action: action.value, resource: resource.value })));
   };
-  return el("section", { class: "card" }, el("h2", {}, "Would it be allowed?"), el("form", { onsubmit: submit }, el("div", { class: "three" },
+  return el("section", { class: "card" }, el("h2", {}, "Policy simulator"), el("form", { onsubmit: submit }, el("div", { class: "three" },
     el("label", {}, "Access key or role/NAME", who), el("label", {}, "Action", action), el("label", {}, "Bucket or object", resource), el("button", {}, "Explain")), answer));
 }

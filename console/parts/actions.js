@@ -1,4 +1,4 @@
-// What is done with objects from several pages: delete with undo, share, download.
+// Object actions shared by several pages: delete with undo, share and download.
 
 import { address, call, me } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -10,13 +10,13 @@ import { attempt, confirm, copier, note, show, trouble } from "./dialog.js";
  *   delete_version: boolean, uploads: boolean, configure: boolean}} May */
 /** @typedef {{may: May, versioning: string | null}} Place */
 
-/** What somebody may do in a folder.
+/** The user's permissions in a folder.
  * @param {string} bucket @param {string} prefix @returns {Promise<Place>} */
 export function place(bucket, prefix) {
   return call("GET", `session?bucket=${encodeURIComponent(bucket)}&prefix=${encodeURIComponent(prefix)}`);
 }
 
-/** Whether a delete can be taken back there.
+/** Whether the user can undo a deletion in this folder.
  * @param {Place} there */
 export function canUndo({ may, versioning }) {
   return versioning === "enabled" ? may.delete_version : versioning === "off" && may.read_version && may.write;
@@ -31,25 +31,25 @@ export async function download(bucket, key, version, zip = false) {
   link.remove();
 }
 
-/** Deletes, and offers to take it back. Who cannot do that is asked first.
+/** Deletes and offers an undo. Asks for confirmation first for folders, or if undo is impossible.
  * @param {string} bucket @param {{keys: string[], folders: string[]}} chosen @param {Place} there @param {() => void} changed */
 export async function destroy(bucket, { keys, folders }, there, changed) {
   const undoable = canUndo(there);
   const what = [keys.length === 1 ? name(keys[0]) : keys.length && several(keys.length, "file"), folders.length === 1 ? `the folder ${name(folders[0])}` : folders.length && several(folders.length, "folder")].filter(Boolean).join(" and ");
   if (folders.length || !undoable) {
-    const text = `${folders.length ? "Everything in folders goes, too. " : ""}${undoable ? "You can take it back." : "You cannot take this back."}`;
+    const text = `${folders.length ? "Everything inside will also be deleted. " : ""}${undoable ? "You can undo this." : "You cannot undo this."}`;
     if (!(await confirm(`Delete ${what}?`, text, "Delete", { danger: true }))) return;
   }
   const close = folders.length ? note(`Deleting ${what}…`) : () => {};
   try {
     const { gone, kept, count: number } = await erase(bucket, keys, folders, there.versioning !== "off");
     close();
-    if (kept.length) show("Not everything was deleted", el("p", {}, `${several(kept.length, "object")} stayed. ${kept[0].key}: ${kept[0].message}`));
-    const done = number === 1 && keys.length === 1 ? `${name(keys[0])} is deleted` : `${several(number, "object")} deleted`;
+    if (kept.length) show("Some objects were not deleted", el("p", {}, `${several(kept.length, "object")} could not be deleted. ${kept[0].key}: ${kept[0].message}`));
+    const done = number === 1 && keys.length === 1 ? `${name(keys[0])} was deleted` : `${several(number, "object")} deleted`;
     if (number) note(done, undoable ? { label: "Undo", run: () => restore(gone, changed) } : undefined);
   } catch (error) {
     close();
-    show("Not deleted", trouble(error));
+    show("Delete failed", trouble(error));
   }
   changed();
 }
@@ -58,10 +58,10 @@ export async function destroy(bucket, { keys, folders }, there, changed) {
 export async function restore(gone, changed) {
   try {
     const { back, why } = await undo(gone);
-    if (why.length) show("Not everything is back", el("p", {}, `${count(back)} of ${count(back + why.length)} objects are back. The others: ${why[0]}`));
-    else note(`${several(back, "object is", "objects are")} back`);
+    if (why.length) show("Some objects were not restored", el("p", {}, `${count(back)} of ${count(back + why.length)} objects were restored. First error: ${why[0]}`));
+    else note(`${several(back, "object")} restored`);
   } catch (error) {
-    show("Not taken back", trouble(error));
+    show("Restore failed", trouble(error));
   }
   changed();
 }
@@ -81,11 +81,11 @@ export function share(bucket, key, version) {
     const { url, until_ms, shortened } = await call("POST", "share", { bucket, key, version, seconds });
     link.value = url;
     const role = user.kind === "role";
-    const sooner = shortened ? `, when your ${role ? "session" : "key"} ends` : "";
-    const stop = role ? "your role has to lose the right to read it" : `the key ${user.access_key} has to be disabled`;
-    replace(until, `Whoever has this link can read ${name(key)} until ${exact(until_ms)}${sooner}. To end it before that, ${stop}.`);
+    const sooner = shortened ? `, when your ${role ? "session" : "key"} expires` : "";
+    const stop = role ? "remove your role's permission to read it" : `disable the access key ${user.access_key}`;
+    replace(until, `Anyone with this link can read ${name(key)} until ${exact(until_ms)}${sooner}. To revoke it earlier, ${stop}.`);
   });
   const time = el("select", { onchange: renew }, TIMES.map(([seconds, label]) => el("option", { value: seconds, selected: seconds === 86_400 }, label)));
-  show("Share by a link", el("label", {}, "Good for", time), wrong, el("div", { class: "joined" }, link, copier(() => link.value)), until);
+  show("Share link", el("label", {}, "Expires after", time), wrong, el("div", { class: "joined" }, link, copier(() => link.value)), until);
   renew();
 }

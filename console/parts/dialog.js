@@ -1,15 +1,15 @@
-// Dialogs, and short notes at the edge of the page.
+// Dialogs and toast notifications.
 
 import { el, replace } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 
-/** Shows a dialog; it is gone when it is closed.
+/** Shows a dialog, which is removed when it is closed.
  * @param {string} title @param {import("../lib/dom.js").Children[]} children */
 export function show(title, ...children) {
   const close = el("button", { type: "button", class: "quiet icon-only", "aria-label": "Close", onclick: () => dialog.close() }, icon("close"));
   const dialog = el("dialog", { "aria-label": title }, el("header", {}, el("h2", {}, title), close), children);
   dialog.addEventListener("close", () => dialog.remove());
-  // A click beside it closes it.
+  // A click on the backdrop closes the dialog.
   dialog.addEventListener("pointerdown", ({ target, x, y }) => {
     const { left, right, top, bottom } = dialog.getBoundingClientRect();
     if (target === dialog && (x < left || x > right || y < top || y > bottom)) dialog.close();
@@ -19,7 +19,7 @@ export function show(title, ...children) {
   return dialog;
 }
 
-/** Asks before something is done.
+/** Asks for confirmation.
  * @param {string} title @param {import("../lib/dom.js").Children} text @param {string} action @param {{danger?: boolean, otherwise?: string}} how
  * @returns {Promise<boolean>} */
 export function confirm(title, text, action, { danger = false, otherwise = "Cancel" } = {}) {
@@ -37,11 +37,11 @@ export function confirm(title, text, action, { danger = false, otherwise = "Canc
 
 const notes = el("div", { class: "notes", role: "status", "aria-live": "polite" });
 
-/** Says something for a while; with an action for longer.
+/** Shows a notification. One with an action stays longer.
  * @param {string} text @param {{label: string, run: () => Promise<unknown> | void}} [action] */
 export function note(text, action) {
   document.body.append(notes);
-  // Where a dialog is open everything else lies behind it.
+  // An open modal dialog covers everything else.
   const close = () => {
     clearTimeout(timer);
     line.remove();
@@ -58,7 +58,7 @@ export function note(text, action) {
   return close;
 }
 
-/** What went wrong, with what S3 says for whoever looks into it.
+/** Renders an error, with the S3 error code and request ID.
  * @param {unknown} error */
 export function trouble(error) {
   const { message, code, request, status } = /** @type {import("../lib/api.js").Failure} */ (error);
@@ -66,7 +66,7 @@ export function trouble(error) {
   return el("div", { class: "trouble", role: "alert" }, icon("warning"), el("div", {}, el("p", {}, message || String(error)), facts && el("small", {}, facts, request && status === 403 && [" · ", el("a", { href: `#/why/${request}` }, "Why denied?")])));
 }
 
-/** Lets a button do something that takes time, and shows what goes wrong beside it.
+/** Runs `work` while the focused button shows as busy, and displays any error.
  * @param {HTMLElement} place where errors go @param {() => Promise<unknown>} work */
 export async function attempt(place, work) {
   replace(place);
@@ -96,7 +96,7 @@ export function copier(text, label = "Copy") {
 
 /** @param {string} text */
 async function copy(text) {
-  // Browsers have a clipboard only for https and for this machine.
+  // The Clipboard API is available only over HTTPS and on localhost.
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
   const area = el("textarea", { value: text, class: "unseen" });
   (document.querySelector("dialog[open]") ?? document.body).append(area);

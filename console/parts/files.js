@@ -1,10 +1,10 @@
-// Files as people give them: picked, or dropped, with the folders that they are in.
+// Collects files from the file picker or from drag and drop, with their folder paths.
 
 import { el } from "../lib/dom.js";
 
 /** @typedef {{key: string, file: File}} Given */
 
-/** Lets somebody pick files, or a folder.
+/** Opens the picker for files or a folder.
  * @param {boolean} folder @returns {Promise<Given[]>} */
 export function picked(folder) {
   return new Promise((resolve) => {
@@ -31,14 +31,14 @@ async function within(entry, path) {
   /** @type {Given[]} */
   const found = [];
   for (;;) {
-    // A hundred at a time; none is the end.
+    // Entries arrive in batches of 100; an empty batch marks the end.
     const some = await new Promise((/** @type {(entries: FileSystemEntry[]) => void} */ resolve, reject) => reader.readEntries(resolve, reject));
     if (!some.length) return found;
     for (const inner of some) found.push(...(await within(inner, `${key}/`)));
   }
 }
 
-/** Takes what is dropped onto the page, until it is left.
+/** Accepts dropped files until the page is left.
  * @param {AbortSignal} left @param {(files: Given[]) => void} take */
 export function dropped(left, take) {
   let inside = 0;
@@ -58,7 +58,7 @@ export function dropped(left, take) {
   on("dragover", () => {});
   on("drop", async (event) => {
     mark(-inside);
-    // The list is gone after the first wait.
+    // The item list is invalid after the first `await`.
     const entries = [...(event.dataTransfer?.items ?? [])].map((item) => item.webkitGetAsEntry());
     const all = await Promise.all(entries.map((entry) => (entry ? within(entry, "") : [])));
     take(all.flat());

@@ -1,4 +1,4 @@
-// What is around every page, and what pages are made of.
+// The page frame and common building blocks.
 
 import { call, me, signOut } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -9,7 +9,7 @@ import { uploads } from "./uploads.js";
 
 /** @typedef {import("../lib/dom.js").Children} Children */
 
-/** The way to a page.
+/** The URL of a page.
  * @param {string} page @param {string} [bucket] @param {string} [path] */
 export function to(page, bucket, path = "") {
   const parts = [page, ...(bucket ? [bucket, ...path.split("/")] : [])];
@@ -28,22 +28,22 @@ const PAGES = [
   ["activity", "Activity", () => true],
 ];
 
-/** Builds the frame for whoever has signed in. */
+/** Builds the frame for the signed-in user. */
 export function build() {
   const user = me();
   const leave = el("button", { type: "button", class: "quiet", onclick: async () => {
     const open = uploads.open();
-    if (!open || (await confirm("Sign out?", `This ends ${several(open, "unfinished upload")}.`, "Sign out"))) signOut();
+    if (!open || (await confirm("Sign out?", `This stops ${several(open, "upload")} in progress.`, "Sign out"))) signOut();
   } }, "Sign out");
   const who = el("div", { class: "who" }, el("button", { type: "button", class: "quiet", onclick: self }, el("span", {}, user.person ?? user.name)), leave);
   const brand = el("a", { href: to("buckets"), class: "brand" }, "Holdfast");
   replace(document.body, el("a", { href: "#main", class: "skip", onclick: (/** @type {Event} */ event) => {
     event.preventDefault();
     main.focus();
-  } }, "To the page"), el("header", { class: "top" }, brand, links, who), main, uploads.panel);
+  } }, "Skip to content"), el("header", { class: "top" }, brand, links, who), main, uploads.panel);
 }
 
-/** Who one is here. */
+/** Shows the current session. */
 function self() {
   const { name, kind, access_key, until_ms, person } = me();
   const wrong = el("div", {});
@@ -51,7 +51,7 @@ function self() {
     await call("POST", "sign-out", { user: name });
     await signOut();
   });
-  show(`Signed in as ${person ?? name}`, el("p", {}, person ? "In the role " : "With the key ", el("code", {}, person ? name.split("/")[0] : access_key), `, until ${exact(until_ms)}.`), wrong,
+  show(`Signed in as ${person ?? name}`, el("p", {}, person ? "Using the role " : "Using the access key ", el("code", {}, person ? name.split("/")[0] : access_key), `, until ${exact(until_ms)}.`), wrong,
     kind === "user" && el("footer", {}, el("button", { type: "button", onclick: everywhere }, "Sign out everywhere")));
 }
 
@@ -64,8 +64,8 @@ export function page(name, title, ...children) {
   replace(main, children);
 }
 
-/** The way from the buckets to here.
- * @param {string} bucket @param {string} path @param {string} [last] what stands at the end, without a link */
+/** The breadcrumb from the bucket list to this page.
+ * @param {string} bucket @param {string} path @param {string} [last] the final item, shown without a link */
 export function trail(bucket, path, last) {
   const folders = path.split("/").slice(0, -1);
   /** @type {HTMLElement[]} */
@@ -77,16 +77,16 @@ export function trail(bucket, path, last) {
     steps.push(current ? el("h1", { "aria-current": "page" }, label) : el("a", { href: to("browse", bucket, at(count)) }, label));
   }
   if (last !== undefined) steps.push(el("h1", { "aria-current": "page" }, last));
-  return el("nav", { class: "trail", "aria-label": "Where this is" }, steps);
+  return el("nav", { class: "trail", "aria-label": "Breadcrumb" }, steps);
 }
 
-/** What stands where there is nothing.
+/** The placeholder for an empty state.
  * @param {Parameters<typeof icon>[0]} picture @param {string} title @param {Children[]} children */
 export function empty(picture, title, ...children) {
   return el("div", { class: "empty" }, icon(picture), el("h2", {}, title), children);
 }
 
-/** While something is on its way. */
+/** The loading indicator. */
 export function waiting() {
   return el("div", { class: "waiting", role: "status" }, "Loading…");
 }

@@ -31,6 +31,6 @@ export function grant(bucket, area) {
       area.focus();
     });
   };
-  return el("form", { onsubmit: submit }, el("label", {}, "User or role", who), el("label", {}, "May", level), el("label", {}, "Folder", folder), wrong,
-    el("div", {}, el("button", {}, "Add to the policy")));
+  return el("form", { onsubmit: submit }, el("label", {}, "User or role", who), el("label", {}, "Permissions", level), el("label", {}, "Folder", folder), wrong,
+    el("div", {}, el("button", {}, "Add to policy")));
 }

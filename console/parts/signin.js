@@ -1,4 +1,4 @@
-// The ways to sign in: as a page at the start, as a dialog when a session has ended at work.
+// Sign-in: a full page at the start, and a dialog when the session expires.
 
 import { Failure, open, resume, signIn } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -24,11 +24,11 @@ function form(access_key) {
   return el("form", { onsubmit: submit },
     el("label", {}, "Access key", key),
     el("label", {}, "Secret key", secret),
-    el("details", {}, el("summary", {}, "I have temporary credentials"), el("label", {}, "Session token", token)),
+    el("details", {}, el("summary", {}, "Use temporary credentials"), el("label", {}, "Session token", token)),
     wrong, go);
 }
 
-/** Signs in somebody whom a provider or proxy vouches for. Who fits several roles chooses.
+/** Signs in through an identity provider or proxy. A user who matches several roles chooses one.
  * @param {HTMLElement} place @param {object} proof @param {string} [role] */
 async function vouched(place, proof, role = "") {
   try {
@@ -43,7 +43,7 @@ async function vouched(place, proof, role = "") {
   } catch (error) {
     const trust = error instanceof Failure && error.trust && JSON.stringify(error.trust, null, 2);
     if (!trust) return replace(place, trouble(error));
-    show(/** @type {Failure} */ (error).message, el("p", {}, "Send this to an administrator. A role with this trust policy would:"),
+    show(/** @type {Failure} */ (error).message, el("p", {}, "To get access, ask an administrator to create a role with this trust policy:"),
       el("pre", { tabindex: "0" }, trust), el("footer", {}, copier(() => trust))).classList.add("large");
   }
 }
@@ -73,17 +73,17 @@ export async function enter() {
     });
   } else if (role) await (query.get("via") === "proxy" ? ways.proxy() : ways.provider());
   await done;
-  if (role) setTimeout(() => note("You are back. Your other tab goes on."));
+  if (role) setTimeout(() => note("You are signed in again. You can return to your other tab."));
 }
 
-/** The session has ended; what was under way waits. Providers and proxies are visited in a new tab: this one keeps its uploads.
+/** Prompts for a new sign-in while requests wait. Single sign-on opens a new tab, to keep uploads alive.
  * @param {import("../lib/api.js").User} before */
 export async function comeBack({ via, name, access_key }) {
   const back = new AbortController();
   const ask = () => {
     const href = `?via=${via}&again=${encodeURIComponent(name.split("/")[0])}`;
-    const dialog = show("Sign in again", el("p", {}, "Your session has ended. What was under way goes on as soon as you are back."),
-      via === "key" ? form(access_key) : el("a", { class: "button primary", href, target: "_blank", autofocus: true }, "Sign in in a new tab"));
+    const dialog = show("Sign in again", el("p", {}, "Your session has expired. Uploads and other requests resume when you sign in."),
+      via === "key" ? form(access_key) : el("a", { class: "button primary", href, target: "_blank", autofocus: true }, "Open sign-in in a new tab"));
     // Without a session nothing else works.
     dialog.addEventListener("close", ask, { signal: back.signal });
     back.signal.addEventListener("abort", () => dialog.close());

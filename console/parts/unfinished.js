@@ -1,4 +1,4 @@
-// Uploads that nobody finished: they take space, and no listing shows them.
+// Incomplete multipart uploads, which use space but do not appear in listings.
 
 import { child, decoded, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -15,8 +15,8 @@ export async function unfinished(box, bucket, prefix) {
     for (const { key, id } of some) await s3("DELETE", { bucket, key, uploadId: id });
     await unfinished(box, bucket, prefix);
   });
-  const line = (/** @type {typeof open[0]} */ one) => el("li", {}, el("span", {}, one.key, " ", el("small", {}, `begun ${moment(one.since)}`)),
-    el("button", { type: "button", class: "quiet", onclick: () => end([one]) }, "End it"));
-  replace(box, el("header", {}, el("h2", {}, "Unfinished uploads"), open.length > 1 && el("button", { type: "button", onclick: () => end(open) }, "End all")),
-    el("p", { class: "hint" }, "Upload the same files to go on with them. They take space until they are finished or ended."), el("ul", { class: "keys" }, open.map(line)), wrong);
+  const line = (/** @type {typeof open[0]} */ one) => el("li", {}, el("span", {}, one.key, " ", el("small", {}, `started ${moment(one.since)}`)),
+    el("button", { type: "button", class: "quiet", onclick: () => end([one]) }, "Abort"));
+  replace(box, el("header", {}, el("h2", {}, "Incomplete uploads"), open.length > 1 && el("button", { type: "button", onclick: () => end(open) }, "Abort all")),
+    el("p", { class: "hint" }, "Upload the same files again to resume. Incomplete uploads use storage until they are completed or aborted."), el("ul", { class: "keys" }, open.map(line)), wrong);
 }

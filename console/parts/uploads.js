@@ -1,4 +1,4 @@
-// Uploads: what waits, what is on its way, and what went wrong. They go on while other pages are looked at.
+// The upload queue and its panel. Uploads continue while the user visits other pages.
 
 import { el, replace } from "../lib/dom.js";
 import { name, several, size } from "../lib/format.js";
@@ -9,16 +9,16 @@ import { confirm, trouble } from "./dialog.js";
 /** @typedef {{file: File, bucket: string, key: string, state: "waiting" | "sending" | "done" | "same" | "skipped" | "failed",
  *   sent: number, error: unknown, replace: boolean, abort: AbortController}} Upload */
 
-/** Files on their way at once; their pieces share as many places. */
+/** Files uploaded concurrently. Their parts share the same number of slots. */
 const AT_ONCE = 4;
 /** Lines that are shown. */
 const SHOWN = 50;
-/** Between two drawings, milliseconds: each takes longer than a small upload. */
+/** Redraw interval in milliseconds. A redraw takes longer than a small upload. */
 const REDRAW = 400;
 
 /** @type {Upload[]} */
 let all = [];
-/** What to do with files whose names are taken: asked once.
+/** Whether to overwrite existing files. The user is asked once per batch.
  * @type {Promise<boolean> | null} */
 let answer = null;
 let drawn = 0;
@@ -27,20 +27,20 @@ const panel = el("section", { class: "uploads", "aria-label": "Uploads", hidden:
 const title = el("strong", { "aria-live": "polite" });
 const bar = el("progress", { max: 1, value: 0, "aria-label": "All uploads" });
 const lines = el("ul", {});
-const fold = el("button", { type: "button", class: "quiet icon-only", "aria-label": "Fewer details", "aria-expanded": "true", onclick: () => {
+const fold = el("button", { type: "button", class: "quiet icon-only", "aria-label": "Toggle details", "aria-expanded": "true", onclick: () => {
   const open = panel.classList.toggle("folded") === false;
   fold.setAttribute("aria-expanded", String(open));
 } }, icon("down"));
 const end = el("button", { type: "button", class: "quiet", onclick: finish }, "Close");
 panel.append(el("header", {}, title, end, fold), bar, lines);
 
-/** What has not ended. */
+/** Uploads that are waiting or in progress. */
 const under = () => all.filter(({ state }) => state === "waiting" || state === "sending");
 
-/** Closes the panel, or ends what is on its way. */
+/** Closes the panel, or cancels the uploads in progress. */
 async function finish() {
   const open = under();
-  if (open.length && !(await confirm("Stop uploading?", `${several(open.length, "file")} will not be uploaded. Pick the same files later to go on where they stopped.`, "Stop"))) return;
+  if (open.length && !(await confirm("Stop uploading?", `${several(open.length, "file")} will not be uploaded. Select the same files later to resume.`, "Stop"))) return;
   clear();
 }
 
@@ -65,7 +65,7 @@ function draw() {
     bar.value = sent / bytes;
     bar.hidden = !open;
     replace(end, open ? "Stop" : "Close");
-    // What needs somebody stands first, then what moves.
+    // List failures first, then active uploads.
     const order = { failed: 0, sending: 1, waiting: 2, skipped: 3, same: 4, done: 5 };
     const shown = [...all].sort((one, other) => order[one.state] - order[other.state]).slice(0, SHOWN);
     replace(lines, shown.map(line), all.length > SHOWN && el("li", { class: "rest" }, `and ${several(all.length - SHOWN, "more file", "more files")}`));
@@ -79,8 +79,8 @@ function line(upload) {
     waiting: "waiting",
     sending: file.size ? `${Math.floor((100 * sent) / file.size)} %` : "…",
     done: size(file.size),
-    same: "was there already",
-    skipped: "left as it was",
+    same: "already exists",
+    skipped: "skipped",
     failed: state === "failed" && trouble(error),
   }[state];
   const again = state === "failed" && el("button", { type: "button", onclick: () => {
@@ -111,7 +111,7 @@ async function run(upload) {
         break;
       } catch (error) {
         if (!(error instanceof Taken) || upload.replace) throw error;
-        answer ??= confirm("Replace files?", `Some files have names that are taken, ${key} among them.`, "Replace them", { otherwise: "Skip them" });
+        answer ??= confirm("Replace files?", `Some files already exist, including ${key}.`, "Replace", { otherwise: "Skip" });
         if (!(await answer)) {
           upload.state = "skipped";
           break;
@@ -145,9 +145,9 @@ addEventListener("beforeunload", (event) => {
 
 export const uploads = {
   panel,
-  /** How many have not ended. */
+  /** The number of unfinished uploads. */
   open: () => under().length,
-  /** Takes files.
+  /** Queues files for upload.
    * @param {string} bucket @param {{key: string, file: File}[]} files */
   add(bucket, files) {
     const upload = (/** @type {{key: string, file: File}} */ { key, file }) =>

@@ -40,7 +40,7 @@ def an_upload_goes_on_after_a_reload(world):
     until("a few parts have arrived", lambda: page.title() and parts() == 3)
     page.reload()
     page.unroute(later)
-    expect(named(page, "heading", "Unfinished uploads")).to_be_visible()
+    expect(named(page, "heading", "Incomplete uploads")).to_be_visible()
     before, sent = parts(), []
     page.on("request", lambda request: sent.append(request) if "partNumber" in request.url else None)
     pick(page, "Upload files", path)
@@ -48,7 +48,7 @@ def an_upload_goes_on_after_a_reload(world):
     assert len(sent) <= -(-len(content) // (8 << 20)) - before, f"{len(sent)} parts were sent although {before} were there"
     assert world.s3.get_object(Bucket=bucket, Key="large.bin")["Body"].read() == content
     pick(page, "Upload files", path)
-    expect(page.get_by_text("was there already")).to_be_visible(timeout=60_000)
+    expect(page.get_by_text("already exists")).to_be_visible(timeout=60_000)
 
 
 def an_upload_waits_for_a_new_sign_in(world):
@@ -89,7 +89,7 @@ def a_folder_arrives_whole(world):
     pick(page, "Upload files", world.file("tree.txt", b"1"))
     expect(named(page, "link", "tree.txt")).to_be_visible()
     pick(page, "Upload files", world.file("tree.txt", b"2"))
-    named(page, "button", "Replace them").click()
+    named(page, "button", "Replace").click()
     until("it is replaced", lambda: world.s3.get_object(Bucket=bucket, Key="tree.txt")["Body"].read() == b"2")
 
 
@@ -180,7 +180,7 @@ def a_delete_is_undone(world):
             world.s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
         page = world.page()
         world.open(page, "browse", bucket, "")
-        for box in ["Choose one.txt", "Choose sub/"]:
+        for box in ["Select one.txt", "Select sub/"]:
             named(page, "checkbox", box).check()
         named(page, "button", "Delete").click()
         named(page.get_by_role("dialog"), "button", "Delete").click()
@@ -189,12 +189,12 @@ def a_delete_is_undone(world):
         expect(named(page, "link", "one.txt")).to_be_visible()
         assert world.s3.get_object(Bucket=bucket, Key="sub/two.txt")["Body"].read() == b"sub/two.txt"
         # Later, from the page that lists what is gone.
-        named(page, "checkbox", "Choose one.txt").check()
+        named(page, "checkbox", "Select one.txt").check()
         named(page, "button", "Delete").click()
-        expect(page.get_by_text("one.txt is deleted")).to_be_visible()
+        expect(page.get_by_text("one.txt was deleted")).to_be_visible()
         named(page, "link", "Deleted files").click()
-        named(page, "button", "Bring back").first.click()
-        expect(page.get_by_text("1 object is back")).to_be_visible()
+        named(page, "button", "Restore").first.click()
+        expect(page.get_by_text("1 object restored")).to_be_visible()
         assert world.s3.get_object(Bucket=bucket, Key="one.txt")["Body"].read() == b"one.txt"
 
 
@@ -231,7 +231,7 @@ def a_denial_shows_its_statement(world):
     pick(page, "Upload files", world.file("setup.exe", b"MZ"))
     expect(page.get_by_role("alert")).to_contain_text("AccessDenied")
     named(page, "link", "Why denied?").click()
-    expect(page.get_by_label("The statement that decides")).to_contain_text('"Sid": "NoPrograms"')
+    expect(page.get_by_label("Deciding statement")).to_contain_text('"Sid": "NoPrograms"')
 
 
 def settings_show_what_they_will_do(world):
@@ -240,16 +240,16 @@ def settings_show_what_they_will_do(world):
         world.s3.put_object(Bucket=bucket, Key=key, Body=b"123")
     page.clock.set_fixed_time(time.time() + 31 * 86_400)
     world.open(page, "settings", bucket)
-    named(page, "textbox", "Where").fill("old/")
+    named(page, "textbox", "Prefix").fill("old/")
     named(page, "button", "Add rule").click()
-    expect(page.get_by_role("dialog")).to_contain_text("2 objects with 6 B would go")
+    expect(page.get_by_role("dialog")).to_contain_text("2 objects (6 B) would be deleted")
     named(page.get_by_role("dialog"), "button", "Add rule").click()
-    expect(page.get_by_text("In old/: objects go 30 days")).to_be_visible()
+    expect(page.get_by_text("In old/: objects expire 30 days")).to_be_visible()
     page.get_by_label("User or role").fill("rita")
     named(page, "textbox", "Folder").fill("old")
-    named(page, "button", "Add to the policy").click()
+    named(page, "button", "Add to policy").click()
     named(page, "button", "Save policy").click()
-    expect(page.get_by_text("The policy is set")).to_be_visible()
+    expect(page.get_by_text("Policy saved")).to_be_visible()
     assert "arn:aws:s3:::settings/old/*" in world.s3.get_bucket_policy(Bucket=bucket)["Policy"]
 
 
@@ -300,7 +300,7 @@ def pages_can_be_used_by_everybody(world):
     world.open(page, "buckets")
     named(page, "link", "plain").press("Enter")
     named(page, "button", "Share one.txt").press("Enter")
-    expect(named(page, "dialog", "Share by a link")).to_be_visible()
+    expect(named(page, "dialog", "Share link")).to_be_visible()
     page.keyboard.press("Escape")
     expect(named(page, "button", "Share one.txt")).to_be_focused()
 
@@ -323,7 +323,7 @@ def a_silent_node_is_named(world):
     name, pid = world.given.stop.split("=")
     page = world.root()
     world.open(page, "cluster")
-    expect(page.get_by_text("Everything is well")).to_be_visible()
+    expect(page.get_by_text("The cluster is healthy")).to_be_visible()
     os.kill(int(pid), signal.SIGSTOP)
     try:
         expect(page.get_by_text(re.compile(f"node {name} .* has been silent"))).to_be_visible(timeout=5_000)

@@ -48,9 +48,9 @@ def documentation(world, page, request):
     expect(page.locator("polyline").first).to_have_attribute("points", re.compile(r"(\S+ ){5}"))
     take("cluster", 610)
     world.open(page, "browse", "reports", "")
-    named(page, "checkbox", "Choose minutes.md").check()
+    named(page, "checkbox", "Select minutes.md").check()
     named(page, "button", "Delete").click()
-    expect(named(page, "checkbox", "Choose minutes.md")).to_have_count(0)
+    expect(named(page, "checkbox", "Select minutes.md")).to_have_count(0)
     take("browse", 520)
 
 
