@@ -1,19 +1,19 @@
-# Holdfast in one image: a static program and the authorities that it believes, nothing else. `--target ubi` puts it on Red Hat's
-# base. `make image` builds the same image without pulling anything, with the compiler of this machine.
+# The Holdfast image contains only a static binary and a CA bundle. `--target ubi` builds on Red Hat's UBI instead.
+# `make image` builds the same image with the local compiler, without pulling anything.
 #
 #   docker build -t holdfast:dev --build-arg VERSION=0.1.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #   docker run -p 9000:9000 holdfast:dev dev
 #   docker run --read-only --user 123456:0 --cap-drop ALL -v holdfast:/data -p 9000:9000 \
 #     -e HOLDFAST_ROOT_ACCESS_KEY=root -e HOLDFAST_ROOT_SECRET_KEY="$(openssl rand -hex 24)" holdfast:dev
 #
-# The bases are pinned to the tag of one version, which their makers may still build anew. For a build that can be repeated pin
-# them by digest: --build-arg RUST_IMAGE=docker.io/library/rust@sha256:… (`docker buildx imagetools inspect TAG`).
+# The base images are pinned by version tag, which their publishers may rebuild. For a reproducible build, pin them by
+# digest: --build-arg RUST_IMAGE=docker.io/library/rust@sha256:… (`docker buildx imagetools inspect TAG`).
 
 ARG RUST_IMAGE=docker.io/library/rust:1.99.1-slim-bookworm
 ARG UBI_IMAGE=registry.access.redhat.com/ubi9/ubi-micro:9.6
 
 FROM ${RUST_IMAGE} AS build
-# The allocator is built by its own configure and make; the image has a C compiler and no make.
+# jemalloc is built with configure and make; the base image has a C compiler but not make.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates make && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY rust-toolchain.toml Cargo.toml Cargo.lock LICENSE ./

@@ -1,36 +1,36 @@
-# make dev     build and run a whole cluster in one process: S3 on http://127.0.0.1:9000
-# make test    install what the tests need, then run the gate and every test
-# make test-long  the ignored tests that take minutes and install no faults
-# make measure    microbenchmarks of log, index, blobs and gateway, optimised; they assert nothing
-# make search  what CI runs besides, in five to ten minutes: the compose file, and other seeds, suites or fuzz targets at each commit
-# make verify  the gate alone: format, clippy, licences and sources, tests; changes nothing
-# make compat  real S3 tools against a cluster of three nodes; writes the table in docs/s3-compatibility.md
-# make fix     format, and let clippy repair what it can
-# make manifests        render openshift/ anew (kubectl or kustomize, and helm, must be there)
-# make manifests-check  check what is rendered: schemas, restricted-v2, references
-# make golden  write the data directory of a new format into tests/golden, before its release; never overwrites one
-# make package          a .tar.gz and a .deb with a static program; PROFILE=dev makes them in minutes, of a slower one
-# make image            the container image holdfast:dev, without pulling anything; PROFILE as above
-# make compose-test     build the image and try docker-compose.yml, where there is a Docker engine
-# make sbom             what is in the binary, as CycloneDX JSON
-# make prove   the long gate: 3,000 simulated clusters, planted bugs, real faults; writes docs/reliability.md as it goes.
-#              ARGS='teeth' or 'seeds --runs 500' runs a part; SIM_CPU_SECONDS bounds one call, and the next one
-#              goes on where it was as long as the simulator is the same
-# make fuzz    what comes from outside or from disks, guided by coverage, SECONDS (20) for each of 13 targets
-# make fuzz-corpus   the same, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
-# make mutants changes the pure cores line by line and looks whether a test notices; MUTANTS='-f FILE' for a part
-# make bench   the load generator against a cluster on this machine; ARGS=peers, scale or cache: see docs/performance.md
-# make console-pictures   takes the pictures of docs/console.md
-# make growth  three nodes become six under load; draws docs/growth.svg
+# make dev               build and run a whole cluster in one process, with S3 on http://127.0.0.1:9000
+# make test              install the test tools, then run all checks and tests
+# make test-long         run the ignored tests that take minutes and inject no faults
+# make measure           run optimized microbenchmarks of the log, index, blobs and gateway
+# make search            run CI's extra checks: Compose, and seeds, suites or fuzz targets that vary by commit (5-10 min)
+# make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
+# make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
+# make fix               format the code and apply clippy's fixes
+# make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
+# make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
+# make golden            write a golden data directory for a new format version to tests/golden; never overwrites
+# make package           build a .tar.gz and a .deb with a static binary; PROFILE=dev builds faster, unoptimized
+# make image             build the container image holdfast:dev without pulling anything; PROFILE as above
+# make compose-test      build the image and test docker-compose.yml (requires Docker)
+# make sbom              write a software bill of materials as CycloneDX JSON
+# make prove             run 3,000 simulated clusters, planted bugs and real faults; writes docs/reliability.md
+#                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
+#                        next one resumes if the simulator is unchanged
+# make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
+# make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
+# make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
+# make bench             benchmark a local cluster; ARGS=peers, scale or cache (docs/performance.md)
+# make console-pictures  take the screenshots for docs/console.md
+# make growth            scale from three nodes to six under load; draws docs/growth.svg
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# Outside of the clone, so that a fresh clone builds on what an earlier one left.
+# Outside the clone, so that a fresh clone reuses earlier build artifacts.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/holdfast-target
 export TOOLS ?= $(HOME)/.cache/holdfast-tools
-# A venv of an earlier run, and cargo where rustup puts it.
+# Find the venv of an earlier run, and cargo where rustup installs it.
 export PATH := $(TOOLS)/venv/bin:$(TOOLS)/bin:$(HOME)/.cargo/bin:$(HOME)/.local/bin:$(PATH)
 export CARGO_TERM_COLOR ?= auto
 TOOLCHAIN := $(shell sed -n 's/^channel = "\(.*\)"/\1/p' rust-toolchain.toml)
@@ -40,12 +40,12 @@ S3CMD := 2.4.0
 PLAYWRIGHT := 1.66.1
 AXE := 0.1.8
 MOTO := 5.2.7
-# Tests run the allocator that packages and images have, compiled in a third of the time.
+# Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
 build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
-# Tests of real processes wait for much of their time.
+# Tests with real processes spend much of their time waiting, so use more threads than cores.
 TEST_THREADS ?= $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 2 : 8)))
-# But these bound pauses and elections under faults, which a crowded machine would add to: they run afterwards, two at a time.
+# These tests limit pauses and election times under faults, which load would inflate. They run last, two at a time.
 TIMED := network:: packets:: power:: images:: life:: hosts::scarce faults::leaders faults::followers \
   syscalls::a_node_whose syscalls::a_slow fault_api::a_leader
 CARGO_DENY := 0.20.2
@@ -59,14 +59,14 @@ HELM := 3.17.3.post1
 help:
 	@sed -n 's/^# make/make/p' Makefile
 
-# Unoptimized: it is there after half of the time, and quick enough to try everything.
+# Unoptimized: it builds in half the time and is fast enough to try everything.
 dev: toolchain
 	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about four minutes on two cores. The next build takes seconds.'
 	cargo build --locked -p holdfast
-	@echo 'This is the quick build, for trying and changing. The fast one, in about eight minutes: cargo install --locked --path . && holdfast dev'
+	@echo 'This is an unoptimized development build. For an optimized one (about eight minutes), run: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
-# What waits for the network is installed while the compiler works.
+# Download the tools while the compiler runs.
 test: toolchain fmt
 	$(MAKE) --no-print-directory tools types manifests-check & $(MAKE) --no-print-directory clippy build-tests || failed=1; wait $$! && [ -z "$${failed:-}" ]
 	$(MAKE) --no-print-directory check-tests
@@ -77,8 +77,8 @@ fix: toolchain
 	cargo fmt --all
 	cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
 
-# rclone, restic, s3fs, the AWS CLI's version 2 and the AWS SDK for Go come from the distribution, the SDK for JavaScript from npm
-# where there is Node.js, Terraform or OpenTofu from wherever it is, the others from PyPI.
+# rclone, restic, s3fs, AWS CLI v2 and the AWS SDK for Go come from the distribution, and the JavaScript SDK from npm if
+# Node.js is installed. Terraform or OpenTofu is used if present. The other clients come from PyPI.
 compat: toolchain tools
 	cargo build --locked -p holdfast
 	python3 -m venv "$(TOOLS)/compat"
@@ -93,7 +93,7 @@ prove: toolchain tools
 	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
-# Two targets at a time. Needs what `make tools` installs.
+# Runs two targets at a time. Requires the tools that `make tools` installs.
 SECONDS ?= 20
 fuzz: toolchain
 	cargo build --workspace --locked --example prove
@@ -123,12 +123,12 @@ manifests: manifests-tools
 manifests-check: manifests-tools
 	PATH="$(TOOLS)/manifests/bin:$$PATH" python3 openshift/check/check.py
 
-# In a venv of their own, so that their versions stand in nobody's way.
+# Installed in a separate venv to avoid version conflicts.
 manifests-tools:
 	@KUBERNETES_VALIDATE="$(KUBERNETES_VALIDATE)" HELM="$(HELM)" .ci/manifests-tools
 
-# A released directory never changes, so this fails if the directory exists. A change that an older program could not read
-# raises NEWEST in replica/src/node/format.rs first.
+# A released directory never changes, so this fails if the directory exists. For a change that an older binary could not
+# read, raise NEWEST in replica/src/node/format.rs first.
 golden: toolchain
 	cargo build --profile test --locked --workspace --all-targets
 	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture
@@ -149,7 +149,7 @@ sbom: toolchain
 	cargo cyclonedx --format json --manifest-path Cargo.toml --override-filename holdfast.cdx
 	@ls -l holdfast.cdx.json
 
-# `rustup toolchain install` reaches for the network even when everything is there.
+# `rustup toolchain install` uses the network even when everything is installed.
 toolchain:
 	@rustup run $(TOOLCHAIN) cargo fmt --version >/dev/null 2>&1 \
 	  && rustup run $(TOOLCHAIN) cargo clippy --version >/dev/null 2>&1 \
@@ -161,24 +161,24 @@ tools:
 fmt:
 	cargo fmt --all --check
 
-# What the comments of the console's modules say about types.
+# Type-checks the console against its JSDoc comments.
 types:
-	@if command -v tsc >/dev/null; then tsc -p console; else echo 'no tsc here: the types of the console are not checked'; [ "$${CI:-}" != true ]; fi
+	@if command -v tsc >/dev/null; then tsc -p console; else echo 'tsc is not installed; skipping the type check of the console'; [ "$${CI:-}" != true ]; fi
 
 clippy:
 	cargo clippy --workspace --all-targets --locked $(AS_PACKAGED) -- -D warnings
 
-# The advisory database comes from the network; without it the other checks still count.
+# The advisory database needs the network; the other checks run without it.
 deny:
 	@command -v cargo-deny >/dev/null || cargo install cargo-deny --version $(CARGO_DENY) --locked --root "$(TOOLS)"
 	cargo deny --locked check licenses bans sources
-	cargo deny --locked check advisories || { cargo deny fetch db >/dev/null 2>&1 && exit 1; echo 'no advisory database at hand: advisories are not checked'; }
+	cargo deny --locked check advisories || { cargo deny fetch db >/dev/null 2>&1 && exit 1; echo 'the advisory database is unavailable; skipping advisories'; }
 
-# With the programs that tests run, and in one go, so that all use the same features of every crate and nothing is built twice.
+# Builds the tests and the binaries they run in one invocation, so features are unified and nothing is built twice.
 build-tests:
 	cargo build --profile test --workspace --all-targets --locked $(AS_PACKAGED)
 
-# It ends with what was skipped and why, and with how many tests there were.
+# Ends with a summary of skipped tests and the number passed and failed.
 check-tests: build-tests
 	.ci/count bash -c '"$$@" --test-threads $(TEST_THREADS) $(TIMED:%=--skip %); first=$$?; "$$@" --test-threads 2 $(TIMED) && exit $$first' - \
 	  cargo test --workspace --tests --locked --no-fail-fast $(AS_PACKAGED) --

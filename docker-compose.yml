@@ -1,13 +1,13 @@
-# A cluster on one host: three replicas, gateways, and a small balancer on port 9000. The web console: http://localhost:9004.
+# A cluster on one host: three replicas, gateways and a load balancer on port 9000. Console: http://localhost:9004.
 #
-#   compose/env               makes .env with secrets of your own: there are no defaults
-#   docker compose up -d      builds the image if it is not there (or `make image`, which pulls nothing)
+#   compose/env               creates .env with random secrets; there are no defaults
+#   docker compose up -d      builds the image if it is missing (or `make image`, which pulls nothing)
 #   docker compose up -d --no-recreate --scale gateway=3
 #   docker compose --profile single up -d single                  one container, one volume, port 9010
-#   HOLDFAST_REDIS=yes docker compose --profile redis up -d       each replica's index in a Redis of its own (docs/redis.md)
-#   docker compose --profile observability up -d                  and Prometheus (9090) and Grafana (3000)
+#   HOLDFAST_REDIS=yes docker compose --profile redis up -d       one Redis per replica for its index (docs/redis.md)
+#   docker compose --profile observability up -d                  adds Prometheus (9090) and Grafana (3000)
 #
-# docs/install-compose.md tells the rest.
+# See docs/install-compose.md.
 name: holdfast
 
 x-holdfast: &holdfast
@@ -27,12 +27,12 @@ x-holdfast: &holdfast
 
 x-peers: &peers
   HOLDFAST_PEERS: replica-1=replica-1:9003,replica-2=replica-2:9003,replica-3=replica-3:9003
-  HOLDFAST_CLUSTER_SECRET: ${HOLDFAST_CLUSTER_SECRET:?compose/env makes a .env with secrets of your own}
+  HOLDFAST_CLUSTER_SECRET: ${HOLDFAST_CLUSTER_SECRET:?run compose/env to create a .env with random secrets}
   HOLDFAST_LOG: ${HOLDFAST_LOG:-info}
 
 x-root: &root
-  HOLDFAST_ROOT_ACCESS_KEY: ${HOLDFAST_ROOT_ACCESS_KEY:?compose/env makes a .env with secrets of your own}
-  HOLDFAST_ROOT_SECRET_KEY: ${HOLDFAST_ROOT_SECRET_KEY:?compose/env makes a .env with secrets of your own}
+  HOLDFAST_ROOT_ACCESS_KEY: ${HOLDFAST_ROOT_ACCESS_KEY:?run compose/env to create a .env with random secrets}
+  HOLDFAST_ROOT_SECRET_KEY: ${HOLDFAST_ROOT_SECRET_KEY:?run compose/env to create a .env with random secrets}
   HOLDFAST_DEFAULT_BUCKETS: ${HOLDFAST_DEFAULT_BUCKETS:-}
   HOLDFAST_LINGER_SECONDS: ${HOLDFAST_LINGER_SECONDS:-}
   HOLDFAST_CONSOLE_LISTEN: "[::]:9004"
@@ -73,7 +73,7 @@ services:
       replicas: ${HOLDFAST_GATEWAYS:-2}
     networks: [peers, s3]
 
-  # Finds gateways by the name service, so that `--scale gateway=N` needs no restart.
+  # Discovers gateways through DNS, so `--scale gateway=N` needs no restart.
   balancer:
     image: docker.io/library/haproxy:3.2.4-alpine
     restart: unless-stopped
@@ -95,8 +95,8 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     user: "999:1000"
-    # Nothing is lost with it: the replica's log and dump bring the index back. So it keeps nothing. Only the network of the peers
-    # reaches it; in protected mode, which other makers' images leave on, not even that.
+    # Persistence is off, because the replica rebuilds the index from its log and dump. Only the peers network can reach
+    # Redis. Protected mode, which some images leave on, would block that too.
     command: [redis-server, --save, "", --appendonly, "no", --maxmemory-policy, noeviction, --protected-mode, "no"]
     networks: [peers]
 
@@ -131,7 +131,8 @@ services:
     image: docker.io/grafana/grafana:12.1.1
     profiles: [observability]
     restart: unless-stopped
-    # Grafana takes an empty variable for none: without a password compose/grafana.ini stands, and there is no administrator.
+    # Grafana ignores empty variables, so without a password compose/grafana.ini applies and no administrator is
+    # created.
     environment:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-}
       GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: ${GRAFANA_PASSWORD:+false}

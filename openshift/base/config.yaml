@@ -1,5 +1,6 @@
-# What every process of the cluster is told alike. Secrets are in the Secret `holdfast`, which you make
-# (docs/install-openshift.md): cluster-secret, root-access-key, root-secret-key. No admin token: the admin API is on loopback.
+# Settings shared by all processes. You create the Secret `holdfast` (docs/install-openshift.md) with the keys
+# cluster-secret, root-access-key and root-secret-key. No admin token is needed, because the admin API listens on
+# loopback.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# Nobody takes away a second replica while one is away.
+# Allow only one replica to be disrupted at a time, to keep quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

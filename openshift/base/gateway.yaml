@@ -48,7 +48,7 @@ spec:
               value: >-
                 holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
             - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}

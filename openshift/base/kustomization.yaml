@@ -1,5 +1,5 @@
-# Replicas and gateways apart, from which nothing is missing but secrets, certificates and a way in from outside: those
-# the overlays add. Nothing here is bound to a namespace, a user id or the cluster's scope.
+# Separate replicas and gateways. You add the secrets; the overlays add certificates and external access. Nothing here
+# is cluster-scoped or tied to a namespace or user ID.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# Into the pods: S3 from anywhere, peers from the cluster's own pods, ops from anywhere in the cluster (metrics and health
-# are no secret). Nothing else, the admin API included: it is on loopback.
+# Ingress: S3 from anywhere, the peer port from Holdfast pods, and the ops port (metrics and health) from any namespace.
+# Everything else is denied. The admin API listens on loopback.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -22,8 +22,8 @@ spec:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: replica}
       ports: [{port: 9003, protocol: TCP}]
-    # Names. No `to`: the resolver may be the node's own (NodeLocal DNSCache), which no selector finds. OpenShift's is a pod
-    # that listens on 5353.
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}

@@ -1,4 +1,4 @@
-# Names for the replicas. A replica that is not ready must be found by its peers: they make it ready.
+# DNS names for the replicas. Unready replicas are published too, because they need their peers to become ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -6,9 +6,9 @@ metadata:
 spec:
   serviceName: holdfast-peers
   replicas: 3
-  # All at once: a cluster that was switched off needs two of its three to answer at all.
+  # Start all pods at once: after a full shutdown, no pod becomes ready without a quorum of two.
   podManagementPolicy: Parallel
-  # A rolling update goes on only when the pod before has been ready for a while, leaders and all.
+  # A rolling update continues only after the previous pod has been ready long enough for leaders to settle.
   minReadySeconds: 10
   revisionHistoryLimit: 5
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -21,7 +21,7 @@ spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Long enough for a node that is being drained to give its copies away (preStop); any other stop takes seconds.
+      # Long enough for a draining node to move its data off (preStop). Any other shutdown takes seconds.
       terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true
@@ -56,14 +56,15 @@ spec:
               value: >-
                 holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
-            # Nodes beyond the first three join by themselves and say where they are.
+            # Nodes beyond the first three join automatically and advertise this address.
             - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003"}
             - {name: HOLDFAST_DATA, value: /data}
-            # Pods have their node's zone from Kubernetes 1.35 on; before, this is empty and sets nothing.
+            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+            # effect.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
           ports:
@@ -73,7 +74,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # Live as long as it answers: replaying a log may take a while, and a restart heals no cluster.
+          # Liveness only checks that the process responds: log replay can be slow, and a restart does not fix an
+          # unhealthy cluster.
           startupProbe:
             httpGet: {path: /health/live, port: ops}
             periodSeconds: 2
@@ -90,7 +92,7 @@ spec:
             failureThreshold: 2
           lifecycle:
             preStop:
-              # Waits only if this node is being drained (`holdfast cluster drain`); else it is over at once.
+              # Waits only if this node is being drained (`holdfast cluster drain`); otherwise it returns immediately.
               exec: {command: [/usr/bin/holdfast, cluster, drained, --wait]}
           resources:
             requests: {cpu: 500m, memory: 512Mi}

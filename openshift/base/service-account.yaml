@@ -1,4 +1,4 @@
-# Its own account, without a token and without any right.
+# A dedicated service account, without a token or permissions.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

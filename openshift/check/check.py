@@ -72,12 +72,12 @@ def generated():
         return "".join(f"{' ' * by}{line}".rstrip() + "\n" for line in text.splitlines())
 
     rule = (
-        "# Made of observability/alerts.yaml by `make manifests`.\n"
+        "# Generated from observability/alerts.yaml by `make manifests`.\n"
         "apiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\n"
         f"metadata:\n  name: holdfast\n  labels: {LABELS % ''}\nspec:\n{indented(alerts, 2)}"
     )
     board = (
-        "# Made of observability/dashboard.json by `make manifests`. The label is what Grafana's sidecar looks for.\n"
+        "# Generated from observability/dashboard.json by `make manifests`. Grafana's sidecar finds it by its label.\n"
         "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: holdfast-dashboard\n  labels: "
         + LABELS % ', grafana_dashboard: "1"' + f"\ndata:\n  holdfast.json: |\n{indented(dashboard, 4)}"
     )

@@ -153,7 +153,7 @@ def self_test():
     text = (ROOT / "Dockerfile").read_text()
     files = {
         "a base that moves": ("ubi-micro:9.6", "ubi-micro:latest"),
-        "a base that moves no more": ("# Holdfast in", "# Moves: registry.access.redhat.com/ubi9/ubi-micro:9.6\n# Holdfast in"),
+        "a base that moves no more": ("ARG UBI_IMAGE", "# Moves: registry.access.redhat.com/ubi9/ubi-micro:9.6\nARG UBI_IMAGE"),
         "another Rust": ("rust:1.", "rust:2."),
         "a user": ("USER 1001:0", "USER root"),
     }

@@ -1,6 +1,6 @@
 ---
 # Source: holdfast/templates/backup.yaml
-# To the S3 that keeps backups; what every pod may reach stands in the other policy.
+# Egress to the backup store. The rules common to all pods are in the release's main NetworkPolicy.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -59,8 +59,8 @@ spec:
               app.kubernetes.io/instance: holdfast
               app.kubernetes.io/component: replica
       ports: [{port: 9003, protocol: TCP}]
-    # Names. No `to`: the resolver may be the node's own (NodeLocal DNSCache), which no selector finds. OpenShift's is a pod
-    # that listens on 5353.
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
@@ -248,7 +248,7 @@ spec:
             - {name: HOLDFAST_LOG, value: "info"}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
             - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
@@ -258,7 +258,8 @@ spec:
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
             - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003"}
             - {name: HOLDFAST_DATA, value: /data}
-            # Pods have their node's zone from Kubernetes 1.35 on; before, this is empty and sets nothing.
+            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+            # effect.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: HOLDFAST_SHARDS, value: "4"}
@@ -342,14 +343,14 @@ metadata:
     app.kubernetes.io/component: backup
 spec:
   schedule: "17 1 * * *"
-  # Two in one place get in each other's way, and refuse.
+  # Concurrent backups to one location conflict and fail.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
   failedJobsHistoryLimit: 3
   jobTemplate:
     spec:
-      # What was copied already is not copied again.
+      # A retry skips data that was already copied.
       backoffLimit: 2
       activeDeadlineSeconds: 72000
       template:
@@ -373,7 +374,7 @@ spec:
             - name: gateway
               image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
               imagePullPolicy: IfNotPresent
-              # Runs beside the commands, and ends with them.
+              # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
               args: [gateway]
               env:
@@ -385,7 +386,7 @@ spec:
                 - {name: HOLDFAST_LOG, value: "info"}
                 - {name: HOLDFAST_LOG_FORMAT, value: json}
                 - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-                # There only while the secret is changed.
+                # Set only while the cluster secret is being rotated.
                 - name: HOLDFAST_OTHER_CLUSTER_SECRET
                   valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
                 - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
@@ -396,7 +397,7 @@ spec:
                 - {name: HOLDFAST_TLS_CERT, value: /etc/holdfast/tls/tls.crt}
                 - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
                 - {name: HOLDFAST_TLS_PLAIN, value: "admin,ops"}
-                # Nobody is served here.
+                # This gateway serves no clients.
                 - {name: HOLDFAST_S3_LISTEN, value: "127.0.0.1:9000"}
               ports:
                 - {name: ops, containerPort: 9002, protocol: TCP}

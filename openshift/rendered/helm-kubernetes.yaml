@@ -35,8 +35,8 @@ spec:
               app.kubernetes.io/instance: holdfast
               app.kubernetes.io/component: replica
       ports: [{port: 9003, protocol: TCP}]
-    # Names. No `to`: the resolver may be the node's own (NodeLocal DNSCache), which no selector finds. OpenShift's is a pod
-    # that listens on 5353.
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
@@ -225,7 +225,7 @@ spec:
             - {name: HOLDFAST_LOG, value: "info"}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
             - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
@@ -378,7 +378,7 @@ spec:
             - {name: HOLDFAST_LOG, value: "info"}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
             - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
@@ -388,7 +388,8 @@ spec:
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
             - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003"}
             - {name: HOLDFAST_DATA, value: /data}
-            # Pods have their node's zone from Kubernetes 1.35 on; before, this is empty and sets nothing.
+            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+            # effect.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: HOLDFAST_SHARDS, value: "4"}

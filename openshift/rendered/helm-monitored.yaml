@@ -35,8 +35,8 @@ spec:
               app.kubernetes.io/instance: holdfast
               app.kubernetes.io/component: replica
       ports: [{port: 9003, protocol: TCP}]
-    # Names. No `to`: the resolver may be the node's own (NodeLocal DNSCache), which no selector finds. OpenShift's is a pod
-    # that listens on 5353.
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
@@ -273,7 +273,7 @@ data:
       {
        "id": 5,
        "type": "stat",
-       "title": "Failing",
+       "title": "Error rate",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -308,7 +308,7 @@ data:
       {
        "id": 6,
        "type": "stat",
-       "title": "Least free disk",
+       "title": "Lowest free disk space",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -343,7 +343,7 @@ data:
       {
        "id": 7,
        "type": "stat",
-       "title": "Copies missing",
+       "title": "Missing copies",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -468,7 +468,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_time_to_first_byte_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -501,7 +501,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_request_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -546,7 +546,7 @@ data:
       {
        "id": 14,
        "type": "timeseries",
-       "title": "Told to try again, refused",
+       "title": "Throttled and rejected requests",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -572,7 +572,7 @@ data:
         {
          "refId": "B",
          "expr": "sum by (cause) (rate(holdfast_gateway_refusals_total[$__rate_interval]))",
-         "legendFormat": "refused {{cause}}"
+         "legendFormat": "rejected {{cause}}"
         }
        ]
       },
@@ -719,7 +719,7 @@ data:
       {
        "id": 20,
        "type": "timeseries",
-       "title": "Entries behind",
+       "title": "Replication lag (entries)",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -747,7 +747,7 @@ data:
       {
        "id": 21,
        "type": "timeseries",
-       "title": "Sync of the log",
+       "title": "Log sync latency",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -768,7 +768,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{node}}"
+         "legendFormat": "p50 {{node}}"
         },
         {
          "refId": "B",
@@ -910,7 +910,7 @@ data:
       {
        "id": 27,
        "type": "timeseries",
-       "title": "Repair and collection",
+       "title": "Repair and garbage collection",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1050,7 +1050,7 @@ data:
       {
        "id": 37,
        "type": "timeseries",
-       "title": "Open uploads",
+       "title": "Incomplete multipart uploads",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1078,7 +1078,7 @@ data:
       {
        "id": 38,
        "type": "timeseries",
-       "title": "Of the quota",
+       "title": "Quota usage",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1125,7 +1125,7 @@ data:
       {
        "id": 40,
        "type": "timeseries",
-       "title": "Made go by rules",
+       "title": "Removed by lifecycle rules",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1168,7 +1168,7 @@ data:
       {
        "id": 41,
        "type": "timeseries",
-       "title": "Can be brought back: bytes",
+       "title": "Restorable bytes",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1196,7 +1196,7 @@ data:
       {
        "id": 42,
        "type": "timeseries",
-       "title": "Can be brought back: objects",
+       "title": "Restorable objects",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1237,7 +1237,7 @@ data:
       {
        "id": 44,
        "type": "timeseries",
-       "title": "Last scrub: found",
+       "title": "Problems found by the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1259,7 +1259,7 @@ data:
         {
          "refId": "A",
          "expr": "max by (node) (holdfast_scrub_last_corrupt)",
-         "legendFormat": "bad copies {{node}}"
+         "legendFormat": "corrupt copies {{node}}"
         },
         {
          "refId": "B",
@@ -1271,7 +1271,7 @@ data:
       {
        "id": 45,
        "type": "timeseries",
-       "title": "Since the last scrub",
+       "title": "Time since the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1297,7 +1297,7 @@ data:
         {
          "refId": "B",
          "expr": "0 * (max by (node) (holdfast_scrub_running) == 1)",
-         "legendFormat": "under way {{node}}"
+         "legendFormat": "running {{node}}"
         }
        ]
       },
@@ -1333,7 +1333,7 @@ data:
       {
        "id": 47,
        "type": "timeseries",
-       "title": "Handed over by slow disks",
+       "title": "Leadership transfers due to slow disks",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1362,7 +1362,7 @@ data:
       {
        "id": 48,
        "type": "timeseries",
-       "title": "Certificates are valid for",
+       "title": "Time until certificate expiry",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1647,7 +1647,7 @@ spec:
             - {name: HOLDFAST_LOG, value: "info"}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # There only while the secret is changed.
+            # Set only while the cluster secret is being rotated.
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
             - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
@@ -1657,7 +1657,8 @@ spec:
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
             - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003"}
             - {name: HOLDFAST_DATA, value: /data}
-            # Pods have their node's zone from Kubernetes 1.35 on; before, this is empty and sets nothing.
+            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+            # effect.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: HOLDFAST_SHARDS, value: "4"}
@@ -1740,7 +1741,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:
-  # Alerts of Holdfast for Prometheus. Every alert has its runbook in docs/runbooks.md.
+  # Prometheus alerting rules for Holdfast. Every alert has a runbook in docs/runbooks.md.
   groups:
     - name: holdfast
       rules:
@@ -1749,115 +1750,115 @@ spec:
           for: 2m
           labels: { severity: critical }
           annotations:
-            summary: 'Nothing is heard of the object store: no process of it gives metrics.'
+            summary: 'No Holdfast process is reporting metrics.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsilent
         - alert: HoldfastNoGateway
           expr: absent(holdfast_gateway_connections)
           for: 2m
           labels: { severity: critical }
           annotations:
-            summary: 'No gateway of the object store gives metrics: S3 is not served.'
+            summary: 'No Holdfast gateway is reporting metrics, so S3 is probably unavailable.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnogateway
         - alert: HoldfastProcessDown
           expr: up == 0 and on (job, instance) last_over_time(holdfast_build_info[1d])
           for: 5m
           labels: { severity: warning }
           annotations:
-            summary: 'The process {{ $labels.instance }}, a gateway or a replica, has given no metrics for 5 minutes.'
+            summary: 'Holdfast process {{ $labels.instance }} has not reported metrics for 5 minutes.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastprocessdown
         - alert: HoldfastUnavailable
           expr: max(holdfast_cluster_health) >= 2
           for: 30s
           labels: { severity: critical }
           annotations:
-            summary: Some keys of the object store cannot be written.
+            summary: The Holdfast cluster cannot accept writes for some keys.
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastunavailable
         - alert: HoldfastDegraded
           expr: max(holdfast_cluster_health) == 1
           for: 15m
           labels: { severity: warning }
           annotations:
-            summary: The object store serves everything, but something has needed care for 15 minutes.
+            summary: The Holdfast cluster has been degraded for 15 minutes. All data is still available.
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdegraded
         - alert: HoldfastFewCopies
           expr: min by (group) (holdfast_group_copies) < on (group) max by (group) (holdfast_group_copies_wanted)
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'Group {{ $labels.group }} has had only {{ $value }} copies for 10 minutes, fewer than it should.'
+            summary: 'Group {{ $labels.group }} has been under-replicated for 10 minutes, with {{ $value }} copies.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastfewcopies
         - alert: HoldfastNodeDown
           expr: min by (node) (holdfast_node_alive) == 0
           for: 5m
           labels: { severity: warning }
           annotations:
-            summary: 'Node {{ $labels.node }} has not been heard for 5 minutes.'
+            summary: 'Node {{ $labels.node }} has been down for 5 minutes.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodedown
         - alert: HoldfastNoLeader
           expr: max by (group) (holdfast_group_has_leader) == 0
           for: 30s
           labels: { severity: critical }
           annotations:
-            summary: 'Group {{ $labels.group }} has no leader: its keys cannot be written.'
+            summary: 'Group {{ $labels.group }} has no Raft leader, so its keys cannot be written.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnoleader
         - alert: HoldfastLeaderUnsteady
           expr: max by (group) (increase(holdfast_group_term[15m])) > 5
           labels: { severity: warning }
           annotations:
-            summary: 'Group {{ $labels.group }} has changed its leader more than five times in 15 minutes.'
+            summary: 'Group {{ $labels.group }} has had more than five leader elections in 15 minutes.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastleaderunsteady
         - alert: HoldfastReplicaBehind
           expr: max by (group, node) (holdfast_group_lag_entries) > 10000
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'Node {{ $labels.node }} does not catch up in group {{ $labels.group }}.'
+            summary: 'Node {{ $labels.node }} is lagging by more than 10,000 entries in group {{ $labels.group }}.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicabehind
         - alert: HoldfastCopiesMissing
           expr: max by (node) (holdfast_blob_missing) > 0
           for: 30m
           labels: { severity: warning }
           annotations:
-            summary: 'Node {{ $labels.node }} has lacked copies of objects for 30 minutes.'
+            summary: 'Node {{ $labels.node }} has been missing copies of objects for 30 minutes.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastcopiesmissing
         - alert: HoldfastCorruption
           expr: increase(holdfast_blob_corrupt_blocks_total[1h]) > 0
           labels: { severity: warning }
           annotations:
-            summary: 'The disk of node {{ $labels.node }} gave back other bytes than were written.'
+            summary: 'Node {{ $labels.node }} read corrupt data from its disk.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastcorruption
         - alert: HoldfastDamaged
           expr: max by (node) (holdfast_scrub_last_damaged) > 0
           labels: { severity: critical }
           annotations:
-            summary: 'The last scrub of node {{ $labels.node }} found logs or index files that are damaged.'
+            summary: 'The last scrub of node {{ $labels.node }} found damaged log or index files.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdamaged
         - alert: HoldfastDiskFilling
           expr: min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.15
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'The disk of node {{ $labels.node }} has less than 15 % free.'
+            summary: 'The disk of node {{ $labels.node }} has less than 15% free space.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfilling
         - alert: HoldfastDiskFull
           expr: max by (node) (holdfast_node_full) == 1 or min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.05
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: 'The disk of node {{ $labels.node }} is nearly full: new objects are refused with 503.'
+            summary: 'The disk of node {{ $labels.node }} is nearly full. New objects are rejected with 503.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
         - alert: HoldfastSlowDisk
           expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.1
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'One in a hundred syncs of node {{ $labels.node }} takes longer than 100 ms.'
+            summary: 'The p99 log sync latency of node {{ $labels.node }} is above 100 ms.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk
         - alert: HoldfastDiskStalls
           expr: sum by (node) (increase(holdfast_disk_slow_handovers_total[1h])) > 0 or max by (node) (min_over_time(holdfast_disk_slow_microseconds[5m])) > 0
           labels: { severity: warning }
           annotations:
-            summary: 'Node {{ $labels.node }} stalls on its disk: it leads less, or everything waits for it.'
+            summary: 'The disk of node {{ $labels.node }} is stalling, which moves leaders away or delays requests.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskstalls
         - alert: HoldfastCertificateExpiring
           expr: min by (instance, purpose) (holdfast_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
@@ -1877,7 +1878,7 @@ spec:
           for: 5m
           labels: { severity: warning }
           annotations:
-            summary: More than 1 % of the requests fail.
+            summary: More than 1% of S3 requests are failing with a 5xx status.
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasterrors
         - alert: HoldfastDescriptors
           expr: process_open_fds / process_max_fds > 0.8 and on (instance) holdfast_build_info

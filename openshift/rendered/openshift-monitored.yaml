@@ -200,7 +200,7 @@ data:
       {
        "id": 5,
        "type": "stat",
-       "title": "Failing",
+       "title": "Error rate",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -235,7 +235,7 @@ data:
       {
        "id": 6,
        "type": "stat",
-       "title": "Least free disk",
+       "title": "Lowest free disk space",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -270,7 +270,7 @@ data:
       {
        "id": 7,
        "type": "stat",
-       "title": "Copies missing",
+       "title": "Missing copies",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -395,7 +395,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_time_to_first_byte_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -428,7 +428,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_request_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -473,7 +473,7 @@ data:
       {
        "id": 14,
        "type": "timeseries",
-       "title": "Told to try again, refused",
+       "title": "Throttled and rejected requests",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -499,7 +499,7 @@ data:
         {
          "refId": "B",
          "expr": "sum by (cause) (rate(holdfast_gateway_refusals_total[$__rate_interval]))",
-         "legendFormat": "refused {{cause}}"
+         "legendFormat": "rejected {{cause}}"
         }
        ]
       },
@@ -646,7 +646,7 @@ data:
       {
        "id": 20,
        "type": "timeseries",
-       "title": "Entries behind",
+       "title": "Replication lag (entries)",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -674,7 +674,7 @@ data:
       {
        "id": 21,
        "type": "timeseries",
-       "title": "Sync of the log",
+       "title": "Log sync latency",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -695,7 +695,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{node}}"
+         "legendFormat": "p50 {{node}}"
         },
         {
          "refId": "B",
@@ -837,7 +837,7 @@ data:
       {
        "id": 27,
        "type": "timeseries",
-       "title": "Repair and collection",
+       "title": "Repair and garbage collection",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -977,7 +977,7 @@ data:
       {
        "id": 37,
        "type": "timeseries",
-       "title": "Open uploads",
+       "title": "Incomplete multipart uploads",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1005,7 +1005,7 @@ data:
       {
        "id": 38,
        "type": "timeseries",
-       "title": "Of the quota",
+       "title": "Quota usage",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1052,7 +1052,7 @@ data:
       {
        "id": 40,
        "type": "timeseries",
-       "title": "Made go by rules",
+       "title": "Removed by lifecycle rules",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1095,7 +1095,7 @@ data:
       {
        "id": 41,
        "type": "timeseries",
-       "title": "Can be brought back: bytes",
+       "title": "Restorable bytes",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1123,7 +1123,7 @@ data:
       {
        "id": 42,
        "type": "timeseries",
-       "title": "Can be brought back: objects",
+       "title": "Restorable objects",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1164,7 +1164,7 @@ data:
       {
        "id": 44,
        "type": "timeseries",
-       "title": "Last scrub: found",
+       "title": "Problems found by the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1186,7 +1186,7 @@ data:
         {
          "refId": "A",
          "expr": "max by (node) (holdfast_scrub_last_corrupt)",
-         "legendFormat": "bad copies {{node}}"
+         "legendFormat": "corrupt copies {{node}}"
         },
         {
          "refId": "B",
@@ -1198,7 +1198,7 @@ data:
       {
        "id": 45,
        "type": "timeseries",
-       "title": "Since the last scrub",
+       "title": "Time since the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1224,7 +1224,7 @@ data:
         {
          "refId": "B",
          "expr": "0 * (max by (node) (holdfast_scrub_running) == 1)",
-         "legendFormat": "under way {{node}}"
+         "legendFormat": "running {{node}}"
         }
        ]
       },
@@ -1260,7 +1260,7 @@ data:
       {
        "id": 47,
        "type": "timeseries",
-       "title": "Handed over by slow disks",
+       "title": "Leadership transfers due to slow disks",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1289,7 +1289,7 @@ data:
       {
        "id": 48,
        "type": "timeseries",
-       "title": "Certificates are valid for",
+       "title": "Time until certificate expiry",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1735,7 +1735,7 @@ spec:
     - alert: HoldfastSilent
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsilent
-        summary: 'Nothing is heard of the object store: no process of it gives metrics.'
+        summary: No Holdfast process is reporting metrics.
       expr: absent(holdfast_cluster_health)
       for: 2m
       labels:
@@ -1743,7 +1743,7 @@ spec:
     - alert: HoldfastNoGateway
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnogateway
-        summary: 'No gateway of the object store gives metrics: S3 is not served.'
+        summary: No Holdfast gateway is reporting metrics, so S3 is probably unavailable.
       expr: absent(holdfast_gateway_connections)
       for: 2m
       labels:
@@ -1751,8 +1751,8 @@ spec:
     - alert: HoldfastProcessDown
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastprocessdown
-        summary: The process {{ $labels.instance }}, a gateway or a replica, has given
-          no metrics for 5 minutes.
+        summary: Holdfast process {{ $labels.instance }} has not reported metrics
+          for 5 minutes.
       expr: up == 0 and on (job, instance) last_over_time(holdfast_build_info[1d])
       for: 5m
       labels:
@@ -1760,7 +1760,7 @@ spec:
     - alert: HoldfastUnavailable
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastunavailable
-        summary: Some keys of the object store cannot be written.
+        summary: The Holdfast cluster cannot accept writes for some keys.
       expr: max(holdfast_cluster_health) >= 2
       for: 30s
       labels:
@@ -1768,8 +1768,8 @@ spec:
     - alert: HoldfastDegraded
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdegraded
-        summary: The object store serves everything, but something has needed care
-          for 15 minutes.
+        summary: The Holdfast cluster has been degraded for 15 minutes. All data is
+          still available.
       expr: max(holdfast_cluster_health) == 1
       for: 15m
       labels:
@@ -1777,8 +1777,8 @@ spec:
     - alert: HoldfastFewCopies
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastfewcopies
-        summary: Group {{ $labels.group }} has had only {{ $value }} copies for 10
-          minutes, fewer than it should.
+        summary: Group {{ $labels.group }} has been under-replicated for 10 minutes,
+          with {{ $value }} copies.
       expr: min by (group) (holdfast_group_copies) < on (group) max by (group) (holdfast_group_copies_wanted)
       for: 10m
       labels:
@@ -1786,7 +1786,7 @@ spec:
     - alert: HoldfastNodeDown
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodedown
-        summary: Node {{ $labels.node }} has not been heard for 5 minutes.
+        summary: Node {{ $labels.node }} has been down for 5 minutes.
       expr: min by (node) (holdfast_node_alive) == 0
       for: 5m
       labels:
@@ -1794,7 +1794,8 @@ spec:
     - alert: HoldfastNoLeader
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnoleader
-        summary: 'Group {{ $labels.group }} has no leader: its keys cannot be written.'
+        summary: Group {{ $labels.group }} has no Raft leader, so its keys cannot
+          be written.
       expr: max by (group) (holdfast_group_has_leader) == 0
       for: 30s
       labels:
@@ -1802,7 +1803,7 @@ spec:
     - alert: HoldfastLeaderUnsteady
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastleaderunsteady
-        summary: Group {{ $labels.group }} has changed its leader more than five times
+        summary: Group {{ $labels.group }} has had more than five leader elections
           in 15 minutes.
       expr: max by (group) (increase(holdfast_group_term[15m])) > 5
       labels:
@@ -1810,8 +1811,8 @@ spec:
     - alert: HoldfastReplicaBehind
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicabehind
-        summary: Node {{ $labels.node }} does not catch up in group {{ $labels.group
-          }}.
+        summary: Node {{ $labels.node }} is lagging by more than 10,000 entries in
+          group {{ $labels.group }}.
       expr: max by (group, node) (holdfast_group_lag_entries) > 10000
       for: 10m
       labels:
@@ -1819,7 +1820,8 @@ spec:
     - alert: HoldfastCopiesMissing
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastcopiesmissing
-        summary: Node {{ $labels.node }} has lacked copies of objects for 30 minutes.
+        summary: Node {{ $labels.node }} has been missing copies of objects for 30
+          minutes.
       expr: max by (node) (holdfast_blob_missing) > 0
       for: 30m
       labels:
@@ -1827,23 +1829,22 @@ spec:
     - alert: HoldfastCorruption
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastcorruption
-        summary: The disk of node {{ $labels.node }} gave back other bytes than were
-          written.
+        summary: Node {{ $labels.node }} read corrupt data from its disk.
       expr: increase(holdfast_blob_corrupt_blocks_total[1h]) > 0
       labels:
         severity: warning
     - alert: HoldfastDamaged
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdamaged
-        summary: The last scrub of node {{ $labels.node }} found logs or index files
-          that are damaged.
+        summary: The last scrub of node {{ $labels.node }} found damaged log or index
+          files.
       expr: max by (node) (holdfast_scrub_last_damaged) > 0
       labels:
         severity: critical
     - alert: HoldfastDiskFilling
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfilling
-        summary: The disk of node {{ $labels.node }} has less than 15 % free.
+        summary: The disk of node {{ $labels.node }} has less than 15% free space.
       expr: min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes)
         < 0.15
       for: 10m
@@ -1852,8 +1853,8 @@ spec:
     - alert: HoldfastDiskFull
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
-        summary: 'The disk of node {{ $labels.node }} is nearly full: new objects
-          are refused with 503.'
+        summary: The disk of node {{ $labels.node }} is nearly full. New objects are
+          rejected with 503.
       expr: max by (node) (holdfast_node_full) == 1 or min by (node) (holdfast_node_disk_free_bytes
         / holdfast_node_disk_size_bytes) < 0.05
       for: 1m
@@ -1862,8 +1863,8 @@ spec:
     - alert: HoldfastSlowDisk
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk
-        summary: One in a hundred syncs of node {{ $labels.node }} takes longer than
-          100 ms.
+        summary: The p99 log sync latency of node {{ $labels.node }} is above 100
+          ms.
       expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m])))
         > 0.1
       for: 10m
@@ -1872,8 +1873,8 @@ spec:
     - alert: HoldfastDiskStalls
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskstalls
-        summary: 'Node {{ $labels.node }} stalls on its disk: it leads less, or everything
-          waits for it.'
+        summary: The disk of node {{ $labels.node }} is stalling, which moves leaders
+          away or delays requests.
       expr: sum by (node) (increase(holdfast_disk_slow_handovers_total[1h])) > 0 or
         max by (node) (min_over_time(holdfast_disk_slow_microseconds[5m])) > 0
       labels:
@@ -1900,7 +1901,7 @@ spec:
     - alert: HoldfastErrors
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasterrors
-        summary: More than 1 % of the requests fail.
+        summary: More than 1% of S3 requests are failing with a 5xx status.
       expr: sum(rate(holdfast_s3_requests_total{code=~"5.."}[5m])) / sum(rate(holdfast_s3_requests_total[5m]))
         > 0.01
       for: 5m

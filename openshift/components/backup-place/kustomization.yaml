@@ -1,4 +1,4 @@
-# Where backups are, for those that make and those that restore them.
+# The backup location, shared by the backup and restore jobs.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -1,5 +1,6 @@
-# Where backups go, and how many stay: patch it in your overlay. The keys of that S3 are in the Secret `holdfast-backup`, which
-# you make: access-key, secret-key. A store on other disks, best in another house: not this one.
+# The backup location and the number of backups to keep; patch them in your overlay. You create the Secret
+# `holdfast-backup` with the keys access-key and secret-key. Use a different store than this cluster, ideally at another
+# site.
 apiVersion: v1
 kind: ConfigMap
 metadata:

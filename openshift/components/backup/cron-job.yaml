@@ -1,5 +1,5 @@
-# The admin API is on the loopback of pods and stays there: this pod has a gateway of its own, by which the cluster can be
-# asked, beside the commands that ask. First a backup; if it is whole, old ones go.
+# The admin API listens only on loopback, so this pod runs its own gateway as a sidecar for the backup commands. It
+# creates a backup and, if that succeeds, prunes old ones.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -7,14 +7,14 @@ metadata:
   labels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: backup, app.kubernetes.io/part-of: holdfast}
 spec:
   schedule: 17 1 * * *
-  # Two in one place get in each other's way, and refuse.
+  # Concurrent backups to one location conflict and fail.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
   failedJobsHistoryLimit: 3
   jobTemplate:
     spec:
-      # What was copied already is not copied again.
+      # A retry skips data that was already copied.
       backoffLimit: 2
       activeDeadlineSeconds: 72000
       template:
@@ -32,7 +32,7 @@ spec:
             - name: gateway
               image: ghcr.io/holdfast-s3/holdfast:0.1.0
               imagePullPolicy: IfNotPresent
-              # Runs beside the commands, and ends with them.
+              # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
               args: [gateway]
               env:
@@ -41,11 +41,11 @@ spec:
                 - name: HOLDFAST_PEERS
                   value: >-
                     holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
-                # Nobody is served here.
+                # This gateway serves no clients.
                 - {name: HOLDFAST_S3_LISTEN, value: "127.0.0.1:9000"}
                 - {name: HOLDFAST_LOG_FORMAT, value: json}
                 - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-                # There only while the secret is changed.
+                # Set only while the cluster secret is being rotated.
                 - name: HOLDFAST_OTHER_CLUSTER_SECRET
                   valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
                 - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}

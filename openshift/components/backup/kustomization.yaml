@@ -1,5 +1,5 @@
-# Every night a backup of the whole store into another S3 (docs/backup.md). The authority of peers is the service CA; overlays/kubernetes-backup
-# shows what to say instead on plain Kubernetes. Place and key: see ../backup-place.
+# A nightly backup of the whole cluster to another S3 store (docs/backup.md). Peers are verified with OpenShift's
+# service CA; for plain Kubernetes see overlays/kubernetes-backup. The location and credentials are in ../backup-place.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 components:

@@ -1,5 +1,5 @@
-# Into the pod: nothing. Out of it: to the replicas, to the name service, and to an S3 at port 443. Add a `to` where you know the
-# S3's addresses; change the port where it has another.
+# No ingress. Egress to the replicas, DNS, and an S3 endpoint on port 443. Add a `to` if you know the endpoint's
+# addresses, and change the port if it differs.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

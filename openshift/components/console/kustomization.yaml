@@ -1,4 +1,4 @@
-# Lets the web console be reached by the Service `holdfast`. Both hosts are examples: say your own (docs/console.md).
+# Exposes the web console through the Service `holdfast`. Replace both example hosts (docs/console.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -15,7 +15,7 @@ patches:
       - op: add
         path: /spec/ports/-
         value: {name: console, port: 9004, targetPort: console, protocol: TCP}
-  # Only pods that answer S3 have a port of this name.
+  # Only pods that serve S3 have a port with this name.
   - target: {kind: NetworkPolicy, name: holdfast-(replica|gateway)}
     patch: |
       - op: add

@@ -1,4 +1,4 @@
-# Made of observability/dashboard.json by `make manifests`. The label is what Grafana's sidecar looks for.
+# Generated from observability/dashboard.json by `make manifests`. Grafana's sidecar finds it by its label.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -173,7 +173,7 @@ data:
       {
        "id": 5,
        "type": "stat",
-       "title": "Failing",
+       "title": "Error rate",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -208,7 +208,7 @@ data:
       {
        "id": 6,
        "type": "stat",
-       "title": "Least free disk",
+       "title": "Lowest free disk space",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -243,7 +243,7 @@ data:
       {
        "id": 7,
        "type": "stat",
-       "title": "Copies missing",
+       "title": "Missing copies",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -368,7 +368,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_time_to_first_byte_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -401,7 +401,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, operation) (rate(holdfast_s3_request_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{operation}}"
+         "legendFormat": "p50 {{operation}}"
         },
         {
          "refId": "B",
@@ -446,7 +446,7 @@ data:
       {
        "id": 14,
        "type": "timeseries",
-       "title": "Told to try again, refused",
+       "title": "Throttled and rejected requests",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -472,7 +472,7 @@ data:
         {
          "refId": "B",
          "expr": "sum by (cause) (rate(holdfast_gateway_refusals_total[$__rate_interval]))",
-         "legendFormat": "refused {{cause}}"
+         "legendFormat": "rejected {{cause}}"
         }
        ]
       },
@@ -619,7 +619,7 @@ data:
       {
        "id": 20,
        "type": "timeseries",
-       "title": "Entries behind",
+       "title": "Replication lag (entries)",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -647,7 +647,7 @@ data:
       {
        "id": 21,
        "type": "timeseries",
-       "title": "Sync of the log",
+       "title": "Log sync latency",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -668,7 +668,7 @@ data:
         {
          "refId": "A",
          "expr": "histogram_quantile(0.5, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[$__rate_interval])))",
-         "legendFormat": "p5 {{node}}"
+         "legendFormat": "p50 {{node}}"
         },
         {
          "refId": "B",
@@ -810,7 +810,7 @@ data:
       {
        "id": 27,
        "type": "timeseries",
-       "title": "Repair and collection",
+       "title": "Repair and garbage collection",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -950,7 +950,7 @@ data:
       {
        "id": 37,
        "type": "timeseries",
-       "title": "Open uploads",
+       "title": "Incomplete multipart uploads",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -978,7 +978,7 @@ data:
       {
        "id": 38,
        "type": "timeseries",
-       "title": "Of the quota",
+       "title": "Quota usage",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1025,7 +1025,7 @@ data:
       {
        "id": 40,
        "type": "timeseries",
-       "title": "Made go by rules",
+       "title": "Removed by lifecycle rules",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1068,7 +1068,7 @@ data:
       {
        "id": 41,
        "type": "timeseries",
-       "title": "Can be brought back: bytes",
+       "title": "Restorable bytes",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1096,7 +1096,7 @@ data:
       {
        "id": 42,
        "type": "timeseries",
-       "title": "Can be brought back: objects",
+       "title": "Restorable objects",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1137,7 +1137,7 @@ data:
       {
        "id": 44,
        "type": "timeseries",
-       "title": "Last scrub: found",
+       "title": "Problems found by the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1159,7 +1159,7 @@ data:
         {
          "refId": "A",
          "expr": "max by (node) (holdfast_scrub_last_corrupt)",
-         "legendFormat": "bad copies {{node}}"
+         "legendFormat": "corrupt copies {{node}}"
         },
         {
          "refId": "B",
@@ -1171,7 +1171,7 @@ data:
       {
        "id": 45,
        "type": "timeseries",
-       "title": "Since the last scrub",
+       "title": "Time since the last scrub",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1197,7 +1197,7 @@ data:
         {
          "refId": "B",
          "expr": "0 * (max by (node) (holdfast_scrub_running) == 1)",
-         "legendFormat": "under way {{node}}"
+         "legendFormat": "running {{node}}"
         }
        ]
       },
@@ -1233,7 +1233,7 @@ data:
       {
        "id": 47,
        "type": "timeseries",
-       "title": "Handed over by slow disks",
+       "title": "Leadership transfers due to slow disks",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1262,7 +1262,7 @@ data:
       {
        "id": 48,
        "type": "timeseries",
-       "title": "Certificates are valid for",
+       "title": "Time until certificate expiry",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"

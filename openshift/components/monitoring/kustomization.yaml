@@ -1,5 +1,5 @@
 # For clusters with the Prometheus operator (on OpenShift: user workload monitoring). Add it to your overlay's `components`.
-# Rules and dashboard are made of observability/ by `make manifests`.
+# `make manifests` generates the rules and the dashboard from observability/.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

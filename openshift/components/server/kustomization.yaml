@@ -15,7 +15,7 @@ patches:
       - op: replace
         path: /spec/selector/app.kubernetes.io~1component
         value: replica
-      # Metrics are those of the peers' service: no pod is to be scraped twice.
+      # Metrics are scraped through the peers Service; remove this port so that no pod is scraped twice.
       - op: remove
         path: /spec/ports/1
   - target: {kind: NetworkPolicy, name: holdfast-replica}

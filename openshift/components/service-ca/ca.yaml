@@ -1,4 +1,4 @@
-# OpenShift puts the service CA's certificate in here, under service-ca.crt.
+# OpenShift injects the service CA's certificate under the key service-ca.crt.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,5 @@
-# OpenShift's service CA makes and renews the certificates: for S3, and for the replicas by their own names. It marks them
-# for servers only; nodes take them from each other all the same, and prove the cluster's secret inside.
+# OpenShift's service CA issues and renews the certificates for S3 and for the replicas. They are marked for server use
+# only, but nodes accept them as client certificates too, and also authenticate with the cluster secret.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -51,7 +51,7 @@ patches:
                   - {name: HOLDFAST_PEER_CA, value: /etc/holdfast/ca/service-ca.crt}
                   - {name: HOLDFAST_TLS_CERT, value: /etc/holdfast/tls/tls.crt}
                   - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
-                  # Probes and metrics are asked by address; the admin API is on loopback.
+                  # Probes and scrapes connect by IP address, and the admin API listens on loopback.
                   - {name: HOLDFAST_TLS_PLAIN, value: "admin,ops"}
                 volumeMounts:
                   - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}

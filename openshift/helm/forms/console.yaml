@@ -1,4 +1,4 @@
-# Three pods on OpenShift, with the web console and sign-in at an identity provider. The hosts are examples: say your own.
+# Three pods on OpenShift, with the web console and single sign-on. Replace the example hosts.
 route: {host: s3.example.com}
 console:
   host: console.example.com

@@ -1,4 +1,4 @@
-# The web console on plain Kubernetes, by an Ingress and by a Gateway. Hosts, class and Gateway are examples: say your own.
+# The web console on plain Kubernetes, through an Ingress and a Gateway. Replace the example hosts, class and Gateway.
 form: apart
 tls: {mode: secrets}
 route: {enabled: false}

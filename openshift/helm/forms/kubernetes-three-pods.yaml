@@ -1,4 +1,4 @@
-# Three pods on plain Kubernetes, certificates from Secrets. Host and class are examples: say your own.
+# Three pods on plain Kubernetes, with certificates from Secrets. Replace the example host and class.
 form: servers
 tls: {mode: secrets}
 route: {enabled: false}

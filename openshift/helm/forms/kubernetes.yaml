@@ -1,4 +1,5 @@
-# Replicas and gateways apart on plain Kubernetes, certificates from Secrets. Host and class are examples: say your own.
+# Separate replicas and gateways on plain Kubernetes, with certificates from Secrets. Replace the example host and
+# class.
 form: apart
 tls: {mode: secrets}
 route: {enabled: false}

@@ -1,2 +1,2 @@
-# What the chart makes without a word: three pods on OpenShift.
+# The chart's defaults: three pods on OpenShift.
 {}

@@ -1,2 +1,2 @@
-# The chart while it makes a cluster smaller: with the Jobs that come before and after, as if there were more nodes now.
+# A scale-down: renders the pre-upgrade and post-upgrade Jobs as if the cluster currently had more nodes.
 replicas: {fit: always}

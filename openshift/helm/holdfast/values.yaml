@@ -1,24 +1,27 @@
-# Every value, with what it is when you say nothing. `values.schema.json` refuses what is not here.
+# All values, with their defaults. `values.schema.json` rejects unknown keys.
 
 image:
   repository: ghcr.io/holdfast-s3/holdfast
   tag: 0.1.0
   pullPolicy: IfNotPresent
 
-# `servers`: gateway and replica in one pod (three pods are a whole cluster). `apart`: replicas, and gateways that scale.
+# Deployment mode. `servers`: each pod is both gateway and replica, so three pods are a whole cluster. `apart`: separate
+# replicas and autoscaled gateways.
 form: servers
 
-# The Secret that you make: cluster-secret, root-access-key, root-secret-key.
+# Name of a Secret that you create, with the keys cluster-secret, root-access-key and root-secret-key.
 secretName: holdfast
 
 replicas:
-  # Nodes. Growing joins them; `helm upgrade --timeout 1h` with fewer drains those that go first (`fit`).
+  # Number of storage nodes. New nodes join automatically. To scale down, use `helm upgrade --timeout 1h`, which first
+  # drains the nodes to be removed (see `fit`).
   count: 3
-  # When Jobs drain and remove nodes around an upgrade: `auto` (the StatefulSet that is there is larger), `always`, `never`.
+  # When to run the Jobs that drain and decommission nodes during an upgrade: `auto` (when scaling down), `always` or
+  # `never`.
   fit: auto
   storage: 100Gi
   storageClass: ""
-  # Never two on one machine. `false` only where there are fewer machines than nodes: to try, not to keep.
+  # Require each replica to run on a different machine. Set `false` only for testing with fewer machines than replicas.
   apart: true
   resources:
     requests: {cpu: 500m, memory: 512Mi}
@@ -33,12 +36,12 @@ gateways:
     limits: {memory: 1Gi}
 
 cluster:
-  # Fixed when the cluster is founded.
+  # Initial number of shards, and the replication factor. Both apply when the cluster is bootstrapped.
   shards: 4
   copies: 3
-  # Whether pods with empty volumes may create a new cluster. Empty: `auto` on install, `never` on every upgrade. Set `never` once
-  # the cluster runs if you deploy with `helm template` or Argo CD. Set `auto` to upgrade a release that has never been ready, or
-  # one whose image does not know the setting.
+  # Whether pods with empty volumes may bootstrap a new cluster. Empty means `auto` on install and `never` on upgrade.
+  # If you deploy with `helm template` or Argo CD, set `never` once the cluster is running. Set `auto` to upgrade a
+  # release that has never been ready, or one whose image predates this setting.
   bootstrap: ""
 
 log:
@@ -47,8 +50,8 @@ log:
 defaultBuckets: []
 
 tls:
-  # `service-ca`: OpenShift makes the certificates. `secrets`: they are in the Secrets named below (tls.crt, tls.key, and
-  # ca.crt for peers), by cert-manager or `holdfast certs`. `none`: nothing is encrypted.
+  # `service-ca`: OpenShift issues the certificates. `secrets`: cert-manager or `holdfast certs` provides them in the
+  # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: no TLS.
   mode: service-ca
   s3SecretName: holdfast-s3-tls
   peersSecretName: holdfast-peers-tls
@@ -59,28 +62,28 @@ route:
   termination: reencrypt
   timeout: 10m
 
-# A way in by the Gateway API (1.5 or newer): TLS passes through a Gateway's listener of `mode: Passthrough`.
+# External access through the Gateway API (1.5 or newer). Requires a Gateway listener with `mode: Passthrough`.
 tlsRoute:
   enabled: false
-  # Needed where it is enabled, as is the Gateway's name.
+  # Required if enabled, as is `gateway.name`.
   host: ""
   gateway:
     name: ""
-    # Empty: the release's own.
+    # Default: the release's namespace.
     namespace: ""
-    # One listener. Empty: each that fits.
+    # Name of one listener. Default: all matching listeners.
     sectionName: ""
 
 # For clusters with an Ingress controller.
 ingress:
   enabled: false
-  # Empty: whichever class is the cluster's default.
+  # Default: the cluster's default IngressClass.
   className: ""
-  # Needed where it is enabled.
+  # Required if enabled.
   host: ""
   tlsSecretName: holdfast-ingress-tls
-  # For ingress-nginx: no limit on bodies, no buffering, ten minutes for an answer. Which protocol the gateways speak
-  # (`backend-protocol`) is said by itself. Null takes one out.
+  # For ingress-nginx: no body size limit, no buffering, and ten-minute timeouts. `backend-protocol` is set
+  # automatically. Set an annotation to null to remove it.
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: "0"
     nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
@@ -89,45 +92,45 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-send-timeout: "600"
     nginx.ingress.kubernetes.io/load-balance: ewma
 
-# The web console (docs/console.md), by the same kind of way in as S3.
+# The web console (docs/console.md), exposed in the same way as S3: by Route, TLSRoute or Ingress.
 console:
-  # A host of its own. Empty: only `port-forward` reaches it.
+  # A dedicated host name. If empty, the console is reachable only by `port-forward`.
   host: ""
-  # Where shared links lead. Empty: https and the host of `route`, `tlsRoute` or `ingress`.
+  # Public S3 URL for share links. Default: HTTPS with the host of `route`, `tlsRoute` or `ingress`.
   s3Url: ""
-  # The certificate of its Ingress.
+  # Secret with the TLS certificate of the console's Ingress.
   tlsSecretName: holdfast-console-tls
-  # Sign-in at an identity provider.
+  # Single sign-on with an OpenID Connect provider.
   oidc:
     issuer: ""
     client: ""
-    # `false`: the client's secret is `oidc-client-secret` in the Secret that you make.
+    # If `false`, add the client secret to your Secret (`secretName`) under the key `oidc-client-secret`.
     public: false
-    # Pods are let out to this port.
+    # The provider's port, to which the NetworkPolicy allows egress.
     port: 443
 
-# Where there is the Prometheus operator (on OpenShift: user workload monitoring): what to scrape, alerts, a dashboard for
-# Grafana's sidecar.
+# Creates a ServiceMonitor, alerting rules and a dashboard for Grafana's sidecar. Requires the Prometheus operator (on
+# OpenShift: user workload monitoring).
 monitoring:
   enabled: false
   interval: 30s
-  # Of ServiceMonitor and PrometheusRule, where the operator chooses by labels.
+  # Extra labels for the ServiceMonitor and PrometheusRule, if the operator selects by label.
   labels: {}
   dashboardLabels: {grafana_dashboard: "1"}
 
-# A backup every night into another S3 (docs/backup.md), by keys in a Secret that you make: access-key, secret-key.
+# A nightly backup to another S3 store (docs/backup.md). You create its Secret, with the keys access-key and secret-key.
 backup:
   enabled: false
   schedule: 17 1 * * *
-  # s3://BUCKET/PREFIX; needed where it is enabled.
+  # Backup location, as s3://BUCKET/PREFIX. Required if enabled.
   place: ""
-  # Elsewhere than at AWS, and the port that it has.
+  # Endpoint URL of a store other than AWS, and the port to which the NetworkPolicy allows egress.
   endpoint: ""
   port: 443
   region: us-east-1
-  # How many stay.
+  # Number of backups to keep.
   keep: 14
   secretName: holdfast-backup
 
-# Group of the volume: leave it to OpenShift (null); on plain Kubernetes 1001.
+# Group that owns the data volume. Leave it null on OpenShift; use 1001 on plain Kubernetes.
 fsGroup: null

@@ -1,4 +1,4 @@
-# One replica and one gateway, small, without TLS: to try, not to keep.
+# One small replica and one gateway, without TLS. For evaluation only.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -6,7 +6,7 @@ resources:
 components:
   - ../../components/backup
 patches:
-  # The authority is a key of the peers' Secret here.
+  # On plain Kubernetes, the CA certificate is in the peers' Secret.
   - target: {kind: CronJob, name: holdfast-backup}
     patch: |
       apiVersion: batch/v1

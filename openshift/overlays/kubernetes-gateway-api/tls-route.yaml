@@ -1,4 +1,4 @@
-# TLS passes through to the gateways by its server name.
+# Passes TLS through to the gateways, routed by server name (SNI).
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:

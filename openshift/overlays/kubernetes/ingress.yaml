@@ -1,4 +1,4 @@
-# For ingress-nginx; other controllers have their own words for the same: no limit on bodies, no buffering, HTTPS behind.
+# For ingress-nginx. Other controllers need equivalent settings: no body size limit, no buffering, and an HTTPS backend.
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

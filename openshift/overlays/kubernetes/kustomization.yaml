@@ -8,13 +8,13 @@ resources:
 components:
   - ../../components/service-ca
 patches:
-  # No security context constraint chooses ids here: the volume must belong to a group of the process.
+  # Without security context constraints, fsGroup must be set so that the process can write to its volume.
   - target: {kind: StatefulSet, name: holdfast}
     patch: |
       - op: add
         path: /spec/template/spec/securityContext/fsGroup
         value: 1001
-  # The authority is a key of the Secrets, as cert-manager writes them.
+  # The CA certificate is in the Secrets, as cert-manager writes them.
   - target: {kind: ConfigMap, name: holdfast-ca}
     patch: |
       $patch: delete

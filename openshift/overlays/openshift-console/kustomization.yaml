@@ -1,4 +1,4 @@
-# As `three-pods`, with the web console under a host of its own. The host is an example: say your own.
+# As `three-pods`, with the web console on a dedicated host. Replace the example host.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

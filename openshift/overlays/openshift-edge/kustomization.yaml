@@ -1,4 +1,4 @@
-# As `openshift`, but the router is the last to see TLS: S3 crosses the pod network in the clear.
+# As `openshift`, but TLS terminates at the router, so S3 traffic crosses the pod network unencrypted.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

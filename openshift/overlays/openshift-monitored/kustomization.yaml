@@ -1,4 +1,4 @@
-# As `three-pods`, watched by user workload monitoring.
+# As `three-pods`, with user workload monitoring.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

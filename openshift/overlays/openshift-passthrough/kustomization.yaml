@@ -1,5 +1,5 @@
-# As `openshift`, but clients see the gateways' own certificate: put one for the Route's host into the Secret
-# `holdfast-s3` (tls.crt, tls.key); a rotated one is taken over while running.
+# As `openshift`, but TLS terminates at the gateways. Put a certificate for the Route's host into the Secret
+# `holdfast-s3` (tls.crt, tls.key). Rotated certificates are reloaded without a restart.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

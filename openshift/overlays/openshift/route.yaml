@@ -1,5 +1,5 @@
-# A backup may take minutes for one request; whoever has the fewest connections gets the next one; no cookies: gateways are
-# all alike.
+# A long timeout, because one backup request can take minutes. Gateways are stateless, so the router uses least
+# connections and no sticky cookies.
 apiVersion: route.openshift.io/v1
 kind: Route
 metadata:

@@ -1,4 +1,4 @@
-# As large as those of the StatefulSet, and of the same class.
+# Use the same size and storage class as the StatefulSet's PVCs.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -4,7 +4,7 @@ metadata:
   name: holdfast-restore
   labels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: restore, app.kubernetes.io/part-of: holdfast}
 spec:
-  # What was not restored to the end is not started on: look at it rather than try again.
+  # Do not retry: a node will not start on an incomplete restore, so investigate the failure first.
   backoffLimit: 0
   template:
     metadata:
@@ -13,7 +13,7 @@ spec:
       restartPolicy: Never
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # On plain Kubernetes add `fsGroup: 1001`, as the StatefulSet has there.
+      # On plain Kubernetes add `fsGroup: 1001`, as in the StatefulSet.
       securityContext:
         runAsNonRoot: true
         fsGroupChangePolicy: OnRootMismatch

@@ -1,4 +1,4 @@
-# OpenShift with three pods in all: each is gateway and replica. For most clusters this is the form to start with.
+# OpenShift with three pods, each both gateway and replica. Recommended for most clusters.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-{{/* Labels of everything. */}}
+{{/* Labels common to all resources. */}}
 {{- define "holdfast.labels" -}}
 app.kubernetes.io/name: holdfast
 app.kubernetes.io/part-of: holdfast
@@ -7,13 +7,13 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* What selectors go by; with a component behind. */}}
+{{/* Selector labels. Callers add the component. */}}
 {{- define "holdfast.selector" -}}
 app.kubernetes.io/name: holdfast
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* The first three (or fewer) nodes: later ones join by themselves. */}}
+{{/* The first three (or fewer) nodes. Later ones join automatically. */}}
 {{- define "holdfast.peers" -}}
 {{- $name := .Release.Name -}}
 {{- $peers := list -}}
@@ -23,7 +23,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- join "," $peers -}}
 {{- end }}
 
-{{/* Variables of every process. */}}
+{{/* Environment variables of every process. */}}
 {{- define "holdfast.env" -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -33,7 +33,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - {name: HOLDFAST_LOG, value: {{ .Values.log.level | quote }}}
 - {name: HOLDFAST_LOG_FORMAT, value: json}
 - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-# There only while the secret is changed.
+# Set only while the cluster secret is being rotated.
 - name: HOLDFAST_OTHER_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ .Values.secretName }}, key: other-cluster-secret, optional: true}}
 {{- if ne .Values.tls.mode "none" }}
@@ -43,12 +43,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
-{{/* `true` where the gateways speak S3 without TLS. */}}
+{{/* `true` if the gateways serve S3 without TLS. */}}
 {{- define "holdfast.plain" -}}
 {{- or (eq .Values.tls.mode "none") (and .Values.route.enabled (eq .Values.route.termination "edge")) -}}
 {{- end }}
 
-{{/* Variables of processes that answer S3. */}}
+{{/* Environment variables of processes that serve S3. */}}
 {{- define "holdfast.s3env" -}}
 - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}
 - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}
@@ -56,12 +56,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - {name: HOLDFAST_CONSOLE_LISTEN, value: "[::]:9004"}
 - {name: HOLDFAST_CONSOLE_URL, value: "https://{{ . }}"}
 {{- $host := coalesce $.Values.route.host $.Values.tlsRoute.host $.Values.ingress.host }}
-- {name: HOLDFAST_S3_URL, value: {{ or $.Values.console.s3Url (printf "https://%s" (required "console.s3Url: where shared links lead" $host)) | quote }}}
+- {name: HOLDFAST_S3_URL, value: {{ or $.Values.console.s3Url (printf "https://%s" (required "console.s3Url is required: the public S3 URL for share links" $host)) | quote }}}
 {{- end }}
 {{- with .Values.console.oidc }}
 {{- if .issuer }}
 - {name: HOLDFAST_OIDC_ISSUER, value: {{ .issuer | quote }}}
-- {name: HOLDFAST_OIDC_CLIENT, value: {{ required "console.oidc.client: the console's client at the provider" .client | quote }}}
+- {name: HOLDFAST_OIDC_CLIENT, value: {{ required "console.oidc.client is required: the console's OIDC client ID" .client | quote }}}
 {{- if not .public }}
 - {name: HOLDFAST_OIDC_CLIENT_SECRET_FILE, value: /etc/holdfast/secret/oidc-client-secret}
 {{- end }}
@@ -77,7 +77,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
-{{/* Mounts and volumes; `s3` says whether the process answers S3. */}}
+{{/* Mounts and volumes; `s3` says whether the process serves S3. */}}
 {{- define "holdfast.mounts" -}}
 - {name: secret, mountPath: /etc/holdfast/secret, readOnly: true}
 {{- if ne .root.Values.tls.mode "none" }}
@@ -115,7 +115,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
-{{/* Under restricted-v2, and under the Pod Security Standard `restricted`. */}}
+{{/* Complies with restricted-v2 and the Pod Security Standard `restricted`. */}}
 {{- define "holdfast.podSecurity" -}}
 runAsNonRoot: true
 seccompProfile: {type: RuntimeDefault}

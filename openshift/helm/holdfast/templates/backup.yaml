@@ -2,8 +2,8 @@
 {{- if .enabled }}
 {{- $parts := dict "root" $ "s3" true "component" "backup" }}
 {{- /*
-The admin API is on the loopback of pods and stays there: this pod has a gateway of its own, by which the cluster can be asked, beside
-the commands that ask. First a backup; if it is whole, old ones go.
+The admin API listens only on loopback, so this pod runs its own gateway as a sidecar for the backup commands.
+It creates a backup and, if that succeeds, prunes old ones.
 */}}
 apiVersion: batch/v1
 kind: CronJob
@@ -14,14 +14,14 @@ metadata:
     app.kubernetes.io/component: backup
 spec:
   schedule: {{ .schedule | quote }}
-  # Two in one place get in each other's way, and refuse.
+  # Concurrent backups to one location conflict and fail.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
   failedJobsHistoryLimit: 3
   jobTemplate:
     spec:
-      # What was copied already is not copied again.
+      # A retry skips data that was already copied.
       backoffLimit: 2
       activeDeadlineSeconds: 72000
       template:
@@ -40,13 +40,13 @@ spec:
             - name: gateway
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              # Runs beside the commands, and ends with them.
+              # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
               args: [gateway]
               env:
                 {{- include "holdfast.env" $ | nindent 16 }}
                 {{- include "holdfast.s3env" $ | nindent 16 }}
-                # Nobody is served here.
+                # This gateway serves no clients.
                 - {name: HOLDFAST_S3_LISTEN, value: "127.0.0.1:9000"}
               ports:
                 - {name: ops, containerPort: 9002, protocol: TCP}
@@ -64,7 +64,7 @@ spec:
             - name: create
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              args: [backup, create, {{ required "backup.place: s3://BUCKET/PREFIX" .place | quote }}]
+              args: [backup, create, {{ required "backup.place is required: the backup location, as s3://BUCKET/PREFIX" .place | quote }}]
               env: &place
                 - {name: AWS_REGION, value: {{ .region | quote }}}
                 {{- with .endpoint }}
@@ -91,7 +91,7 @@ spec:
           volumes:
             {{- include "holdfast.volumes" $parts | nindent 12 }}
 ---
-# To the S3 that keeps backups; what every pod may reach stands in the other policy.
+# Egress to the backup store. The rules common to all pods are in the release's main NetworkPolicy.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -57,7 +57,7 @@ metadata:
     {{- include "holdfast.labels" $ | nindent 4 }}
 spec:
   parentRefs:
-    - name: {{ required "tlsRoute.gateway.name: the Gateway that clients reach" .gateway.name }}
+    - name: {{ required "tlsRoute.gateway.name is required: the Gateway that clients connect to" .gateway.name }}
       {{- with .gateway.namespace }}
       namespace: {{ . }}
       {{- end }}

@@ -1,7 +1,7 @@
 {{- /*
-A pod cannot be told that it will not come back. So before a smaller StatefulSet is applied a Job drains the nodes that it will
-not have, and afterwards another one takes them out of the cluster. Each is a gateway, by which the cluster can be asked,
-and the command that asks.
+A pod cannot tell a scale-down from a restart. So a pre-upgrade Job drains the nodes that the smaller StatefulSet will
+not have, and a post-upgrade Job removes them from the cluster. Each Job runs the command with its own gateway as a
+sidecar, which provides the admin API.
 */}}
 {{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- $shrinks := and $now (gt (int $now.spec.replicas) (int .Values.replicas.count)) }}
@@ -39,7 +39,7 @@ spec:
         - name: gateway
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # Runs beside the command, and ends with it.
+          # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
           args: [gateway]
           env:

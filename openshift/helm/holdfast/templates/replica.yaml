@@ -48,7 +48,8 @@ spec:
             - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
             - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).{{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9003"}
             - {name: HOLDFAST_DATA, value: /data}
-            # Pods have their node's zone from Kubernetes 1.35 on; before, this is empty and sets nothing.
+            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+            # effect.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}

@@ -105,8 +105,8 @@ spec:
               {{- include "holdfast.selector" . | nindent 14 }}
               app.kubernetes.io/component: replica
       ports: [{port: 9003, protocol: TCP}]
-    # Names. No `to`: the resolver may be the node's own (NodeLocal DNSCache), which no selector finds. OpenShift's is a pod
-    # that listens on 5353.
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
@@ -152,7 +152,7 @@ spec:
   ingressClassName: {{ . }}
   {{- end }}
   rules:
-    - host: {{ required "ingress.host: the host that clients use" .Values.ingress.host }}
+    - host: {{ required "ingress.host is required: the host name that clients use" .Values.ingress.host }}
       http:
         paths:
           - path: /

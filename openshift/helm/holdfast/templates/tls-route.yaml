@@ -1,7 +1,7 @@
 {{- with .Values.tlsRoute }}
 {{- if .enabled }}
 {{- if eq (include "holdfast.plain" $) "true" }}
-{{- fail "tlsRoute: TLS ends at the gateways, so they need it: neither tls.mode=none nor route.termination=edge" }}
+{{- fail "tlsRoute passes TLS through to the gateways, so it cannot be used with tls.mode=none or route.termination=edge" }}
 {{- end }}
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
@@ -11,14 +11,14 @@ metadata:
     {{- include "holdfast.labels" $ | nindent 4 }}
 spec:
   parentRefs:
-    - name: {{ required "tlsRoute.gateway.name: the Gateway that clients reach" .gateway.name }}
+    - name: {{ required "tlsRoute.gateway.name is required: the Gateway that clients connect to" .gateway.name }}
       {{- with .gateway.namespace }}
       namespace: {{ . }}
       {{- end }}
       {{- with .gateway.sectionName }}
       sectionName: {{ . }}
       {{- end }}
-  hostnames: [{{ required "tlsRoute.host: the host that clients use" .host | quote }}]
+  hostnames: [{{ required "tlsRoute.host is required: the host name that clients use" .host | quote }}]
   rules:
     - backendRefs:
         - {name: {{ $.Release.Name }}, port: 9000}
