@@ -30,23 +30,23 @@ use tokio_util::task::TaskTracker;
 /// The largest request body, bytes.
 const BODY_MAX: usize = 64 << 10;
 /// A request's head must have arrived after this long; an idle connection is closed after it.
-const HEAD_WITHIN: Duration = Duration::from_secs(30);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request's body must have arrived after this long.
-const BODY_WITHIN: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections served at once; more wait in the listener's queue.
 const CONNECTIONS_MAX: usize = 128;
 /// How long requests under way may take to end after the order to stop.
-const DRAIN_WITHIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is answered.
-pub enum Content {
+pub enum HttpBody {
     /// All of it.
     Whole(Bytes),
     /// As it comes; an error breaks the connection off, so that nobody takes the rest for the whole.
     Streamed(BoxStream<'static, io::Result<Bytes>>),
 }
 
-impl Content {
+impl HttpBody {
     /// Breaks a stream off when the server stops.
     pub fn body(self, stop: CancellationToken) -> UnsyncBoxBody<Bytes, io::Error> {
         match self {
@@ -65,12 +65,12 @@ impl Content {
 
 /// The other end of a request's connection; in its extensions.
 #[derive(Clone, Copy, Debug)]
-pub struct Peer(pub SocketAddr);
+pub struct HttpPeer(pub SocketAddr);
 
 /// Answers requests.
-pub trait Handler: Send + Sync + 'static {
+pub trait HttpHandler: Send + Sync + 'static {
     /// Answers one request.
-    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<Content>>;
+    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>>;
 }
 
 /// A running server.
@@ -81,7 +81,7 @@ pub struct HttpServer {
 
 impl HttpServer {
     /// Serves `handler` on `listener` until it is stopped.
-    pub fn start(listener: Box<dyn Listener>, handler: Arc<dyn Handler>) -> HttpServer {
+    pub fn start(listener: Box<dyn Listener>, handler: Arc<dyn HttpHandler>) -> HttpServer {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         tasks.spawn(accept(listener, handler, stop.clone(), tasks.clone()));
         HttpServer { stop, tasks }
@@ -91,13 +91,18 @@ impl HttpServer {
     pub async fn stop(self) {
         self.stop.cancel();
         self.tasks.close();
-        if timeout(DRAIN_WITHIN, self.tasks.wait()).await.is_err() {
+        if timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::debug!("admin or ops requests were still under way when the time to stop had passed");
         }
     }
 }
 
-async fn accept(listener: Box<dyn Listener>, handler: Arc<dyn Handler>, stop: CancellationToken, tasks: TaskTracker) {
+async fn accept(
+    listener: Box<dyn Listener>,
+    handler: Arc<dyn HttpHandler>,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+) {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let accepted = tokio::select! {
@@ -111,7 +116,7 @@ async fn accept(listener: Box<dyn Listener>, handler: Arc<dyn Handler>, stop: Ca
             (permit, Ok((stream, peer))) => {
                 let (handler, stop) = (handler.clone(), stop.clone());
                 tasks.spawn(async move {
-                    serve(stream, Peer(peer), handler, stop).await;
+                    serve(stream, HttpPeer(peer), handler, stop).await;
                     drop(permit);
                 });
             }
@@ -123,7 +128,7 @@ async fn accept(listener: Box<dyn Listener>, handler: Arc<dyn Handler>, stop: Ca
     }
 }
 
-async fn serve(stream: Box<dyn Connection>, peer: Peer, handler: Arc<dyn Handler>, stop: CancellationToken) {
+async fn serve(stream: Box<dyn Connection>, peer: HttpPeer, handler: Arc<dyn HttpHandler>, stop: CancellationToken) {
     let stopped = stop.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer);
@@ -131,7 +136,7 @@ async fn serve(stream: Box<dyn Connection>, peer: Peer, handler: Arc<dyn Handler
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_WITHIN)
+        .header_read_timeout(HEAD_TIMEOUT)
         .serve_connection(TokioIo::new(stream), service);
     let mut serving = std::pin::pin!(serving);
     let ended = tokio::select! {
@@ -147,7 +152,7 @@ async fn serve(stream: Box<dyn Connection>, peer: Peer, handler: Arc<dyn Handler
 }
 
 async fn answer(
-    handler: Arc<dyn Handler>,
+    handler: Arc<dyn HttpHandler>,
     stop: CancellationToken,
     request: Request<Incoming>,
 ) -> Result<Response<UnsyncBoxBody<Bytes, io::Error>>, Infallible> {
@@ -155,7 +160,7 @@ async fn answer(
     let response = if body.size_hint().lower() > BODY_MAX as u64 {
         error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large")
     } else {
-        match timeout(BODY_WITHIN, Limited::new(body, BODY_MAX).collect()).await {
+        match timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await {
             Ok(Ok(body)) => handler.handle(Request::from_parts(parts, body.to_bytes())).await,
             Ok(Err(_)) => error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or broke off"),
             Err(_) => error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"),
@@ -165,28 +170,28 @@ async fn answer(
 }
 
 /// An answer with a JSON body.
-pub fn json(status: StatusCode, body: &impl Serialize) -> Response<Content> {
+pub fn json(status: StatusCode, body: &impl Serialize) -> Response<HttpBody> {
     let mut bytes = serde_json::to_vec(body).expect("answers are always serializable");
     bytes.push(b'\n');
-    with_type(status, "application/json", Content::Whole(bytes.into()))
+    with_type(status, "application/json", HttpBody::Whole(bytes.into()))
 }
 
 /// An answer with a text body.
-pub fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Content> {
-    with_type(status, content_type, Content::Whole(body.into()))
+pub fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<HttpBody> {
+    with_type(status, content_type, HttpBody::Whole(body.into()))
 }
 
 /// An answer that says what is wrong: `{"error": …}`.
-pub fn error(status: StatusCode, message: &str) -> Response<Content> {
+pub fn error(status: StatusCode, message: &str) -> Response<HttpBody> {
     json(status, &serde_json::json!({ "error": message }))
 }
 
 /// An answer that comes as it is made.
-pub fn streamed(content_type: &'static str, stream: BoxStream<'static, io::Result<Bytes>>) -> Response<Content> {
-    with_type(StatusCode::OK, content_type, Content::Streamed(stream))
+pub fn streamed(content_type: &'static str, stream: BoxStream<'static, io::Result<Bytes>>) -> Response<HttpBody> {
+    with_type(StatusCode::OK, content_type, HttpBody::Streamed(stream))
 }
 
-fn with_type(status: StatusCode, content_type: &'static str, body: Content) -> Response<Content> {
+fn with_type(status: StatusCode, content_type: &'static str, body: HttpBody) -> Response<HttpBody> {
     let response = Response::builder()
         .status(status)
         .header(header::CONTENT_TYPE, content_type)
@@ -196,7 +201,7 @@ fn with_type(status: StatusCode, content_type: &'static str, body: Content) -> R
 }
 
 #[cfg(test)]
-impl Content {
+impl HttpBody {
     /// What is answered as a whole.
     pub fn whole(&self) -> &Bytes {
         match self {
@@ -218,13 +223,13 @@ mod tests {
 
     struct Echo;
 
-    impl Handler for Echo {
-        fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<Content>> {
+    impl HttpHandler for Echo {
+        fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
             if request.uri().path() == "/endless" {
                 let first = futures::stream::once(async { Ok(Bytes::from_static(b"tick")) });
                 return async move { streamed("text/plain", first.chain(futures::stream::pending()).boxed()) }.boxed();
             }
-            async move { with_type(StatusCode::OK, "text/plain", Content::Whole(request.into_body())) }.boxed()
+            async move { with_type(StatusCode::OK, "text/plain", HttpBody::Whole(request.into_body())) }.boxed()
         }
     }
 

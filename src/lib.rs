@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use clap::error::ErrorKind;
 use cli::Cli;
-use command::{Done, Stop, failed, misused};
+use command::{CommandError, CommandResult, failed, misused};
 use holdfast_replica::file::{self, RealFiles};
 use holdfast_wire::seam::SystemClock;
 use tls::Sources;
@@ -36,7 +36,7 @@ use tls::Sources;
 pub use release::Release;
 
 const FAILED: u8 = 1;
-const MISUSED: u8 = 2;
+const USAGE_ERROR: u8 = 2;
 
 /// The program, as a release that speaks and writes what `release` says: parses the command line, does what it says, and
 /// gives the exit code.
@@ -46,15 +46,15 @@ pub fn main(release: Release) -> ExitCode {
         Err(error) if error.exit_code() == 0 || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             error.exit()
         }
-        Err(error) => return complain(MISUSED, &cli::in_one_line(&error)),
+        Err(error) => return complain(USAGE_ERROR, &cli::in_one_line(&error)),
     };
     match run(release, cli) {
         Ok(code) => code,
-        Err(Stop { code, error }) => complain(code, &error),
+        Err(CommandError { code, error }) => complain(code, &error),
     }
 }
 
-fn run(release: Release, cli: Cli) -> Done {
+fn run(release: Release, cli: Cli) -> CommandResult {
     match cli {
         Cli::Run { role, nodes, flags } => Ok(process::run::run(release, role, nodes as usize, flags)),
         Cli::Cluster { action, json, flags } => command::cluster::run(&action, json, flags),

@@ -10,13 +10,13 @@ use aws_sdk_s3::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore, rustls_provider::CryptoMode};
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS: u32 = 8;
 
 /// S3 without keys.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("S3 needs {0} in the environment")]
-pub struct NoKeys(&'static str);
+pub struct MissingCredentials(&'static str);
 
 /// What went wrong with a request, in one line: what S3 says, or why nothing was heard of it.
 pub fn told<E>(error: &SdkError<E>) -> String
@@ -51,12 +51,12 @@ pub fn causes(error: &dyn Error) -> String {
 
 /// A request of its own limits, in place of its client's: one attempt within `limit`.
 pub fn within(limit: Duration) -> aws_sdk_s3::config::Builder {
-    let timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_WITHIN).operation_attempt_timeout(limit);
+    let timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT).operation_attempt_timeout(limit);
     aws_sdk_s3::config::Builder::default().timeout_config(timeouts.build())
 }
 
 /// Where an S3 is, and as whom it is used.
-pub struct Place {
+pub struct S3Endpoint {
     /// Its URL; AWS without one.
     pub endpoint: Option<String>,
     /// Its region; `us-east-1` without one.
@@ -69,11 +69,11 @@ pub struct Place {
     pub attempt_within: Option<Duration>,
 }
 
-impl Place {
+impl S3Endpoint {
     /// What the variables say that every AWS tool knows: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`,
     /// `AWS_REGION`, and `AWS_ENDPOINT_URL` where there is no `endpoint`.
-    pub fn of(endpoint: Option<String>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, NoKeys> {
-        let needed = |name: &'static str| variable(name).ok_or(NoKeys(name));
+    pub fn of(endpoint: Option<String>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, MissingCredentials> {
+        let needed = |name: &'static str| variable(name).ok_or(MissingCredentials(name));
         let keys = Credentials::new(
             needed("AWS_ACCESS_KEY_ID")?,
             needed("AWS_SECRET_ACCESS_KEY")?,
@@ -98,7 +98,7 @@ impl Place {
                 http.tls_provider(Provider::Rustls(CryptoMode::Ring)).tls_context(tls).build_https()
             }
         };
-        let mut timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_WITHIN);
+        let mut timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT);
         timeouts.set_operation_attempt_timeout(self.attempt_within);
         let mut config = aws_sdk_s3::Config::builder()
             .behavior_version(BehaviorVersion::latest())
@@ -123,16 +123,19 @@ mod tests {
         let variables = |all: &'static [(&'static str, &'static str)]| {
             move |name: &str| all.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
         };
-        let none = Place::of(None, &variables(&[("AWS_ACCESS_KEY_ID", "a")])).err();
-        assert_eq!(none, Some(NoKeys("AWS_SECRET_ACCESS_KEY")));
+        let none = S3Endpoint::of(None, &variables(&[("AWS_ACCESS_KEY_ID", "a")])).err();
+        assert_eq!(none, Some(MissingCredentials("AWS_SECRET_ACCESS_KEY")));
         let all = variables(&[
             ("AWS_ACCESS_KEY_ID", "a"),
             ("AWS_SECRET_ACCESS_KEY", "s"),
             ("AWS_DEFAULT_REGION", "eu-1"),
             ("AWS_ENDPOINT_URL", "http://there"),
         ]);
-        let place = Place::of(None, &all).unwrap();
+        let place = S3Endpoint::of(None, &all).unwrap();
         assert_eq!((place.endpoint.as_deref(), place.region.as_deref()), (Some("http://there"), Some("eu-1")));
-        assert_eq!(Place::of(Some("http://here".to_owned()), &all).unwrap().endpoint.as_deref(), Some("http://here"));
+        assert_eq!(
+            S3Endpoint::of(Some("http://here".to_owned()), &all).unwrap().endpoint.as_deref(),
+            Some("http://here")
+        );
     }
 }

@@ -6,8 +6,8 @@ pub mod clusters;
 pub mod drain;
 mod facts;
 pub mod fit;
+mod health;
 mod identity;
-mod judge;
 pub mod removal;
 pub mod since;
 mod text;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use clusters::ClusterUse;
 pub use facts::leader;
-use since::Since;
+use since::ConditionTimes;
 pub use text::table;
 
 /// Whether a node with a heartbeat of this age counts as alive.
@@ -41,7 +41,8 @@ pub enum Health {
 
 /// The cluster, as `holdfast cluster status -o json` and `GET /v1/cluster` show it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Status {
+#[schemars(rename = "Status")]
+pub struct ClusterStatus {
     /// 32 hexadecimal digits.
     pub cluster: String,
     /// How it stands.
@@ -55,9 +56,9 @@ pub struct Status {
     /// What is left for you to do.
     pub todo: Vec<String>,
     /// The nodes that are not removed, by id.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<NodeView>,
     /// The groups, root first.
-    pub groups: Vec<Group>,
+    pub groups: Vec<RaftGroupView>,
     /// This cluster beside the other stores that it knows, if somebody asks for it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterUse>,
@@ -65,7 +66,8 @@ pub struct Status {
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Node {
+#[schemars(rename = "Node")]
+pub struct NodeView {
     /// Its id.
     pub id: u64,
     /// Its name.
@@ -114,7 +116,8 @@ pub struct NodeLoad {
 
 /// A group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Group {
+#[schemars(rename = "Group")]
+pub struct RaftGroupView {
     /// Its id.
     pub id: u32,
     /// `root` or `shard`.
@@ -142,12 +145,13 @@ pub struct Group {
     #[serde(default)]
     pub short_since_ms: Option<u64>,
     /// Its members as they last reported, by node.
-    pub members: Vec<Member>,
+    pub members: Vec<MemberView>,
 }
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Member {
+#[schemars(rename = "Member")]
+pub struct MemberView {
     /// The node.
     pub node: u64,
     /// `leader`, `follower`, `candidate` or `learner`.
@@ -167,23 +171,23 @@ pub struct Member {
     pub whole_to: u64,
 }
 
-impl Group {
+impl RaftGroupView {
     /// As people call it.
     fn title(&self) -> String {
         if self.kind == "root" { "the root group".to_owned() } else { format!("shard {}", self.id) }
     }
 }
 
-impl Status {
+impl ClusterStatus {
     /// What the view says, for who looks for the first time.
-    pub fn of(view: &ClusterView) -> Status {
+    pub fn of(view: &ClusterView) -> ClusterStatus {
         let now_ms = view.heartbeats.iter().map(|(heartbeat, _)| heartbeat.clock_ms).max().unwrap_or_default();
-        Self::seen(view, &mut Since::default(), now_ms)
+        Self::seen(view, &mut ConditionTimes::default(), now_ms)
     }
 
     /// What the view says at `now_ms`, Unix milliseconds, for who has looked before.
-    pub fn seen(view: &ClusterView, since: &mut Since, now_ms: u64) -> Status {
-        let mut status = Status {
+    pub fn seen(view: &ClusterView, since: &mut ConditionTimes, now_ms: u64) -> ClusterStatus {
+        let mut status = ClusterStatus {
             cluster: view.cluster.to_string(),
             health: Health::Ok,
             copies: view.layout.copies,
@@ -201,7 +205,7 @@ impl Status {
     }
 
     /// A node by name or, if no node has that name, by id.
-    pub fn node(&self, text: &str) -> Option<&Node> {
+    pub fn node(&self, text: &str) -> Option<&NodeView> {
         let by_name = self.nodes.iter().find(|node| node.name == text);
         by_name.or_else(|| self.nodes.iter().find(|node| node.id.to_string() == text))
     }
@@ -244,16 +248,16 @@ impl Status {
 
     /// Whether a node lives and takes part in a group: one that is crashed by order, or opens its directory still, says that
     /// it has none.
-    fn serves(&self, group: &Group, id: u64) -> bool {
+    fn serves(&self, group: &RaftGroupView, id: u64) -> bool {
         self.is_alive(id) && group.members.iter().any(|member| member.node == id)
     }
 
     /// How many voters of a group take part in it.
-    fn living(&self, group: &Group) -> usize {
+    fn living(&self, group: &RaftGroupView) -> usize {
         group.voters.iter().filter(|id| self.serves(group, **id)).count()
     }
 
-    fn has_majority(&self, group: &Group) -> bool {
+    fn has_majority(&self, group: &RaftGroupView) -> bool {
         !group.voters.is_empty() && self.living(group) > group.voters.len() / 2
     }
 }

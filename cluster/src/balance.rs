@@ -1,53 +1,51 @@
-//! Which replica to ask: pure, from what is known of each to a choice.
+//! Chooses the replica for a read. This is a pure function of what is known about each replica.
 //!
-//! The better tier always wins; within it, the less loaded of two random replicas (the power of two choices), except
-//! that the replica of this process is taken unless it is clearly busier: it costs no socket.
+//! The better tier always wins. Within a tier, the less loaded of two random replicas is chosen (the power of two
+//! choices). The replica in this process is preferred unless it is clearly busier, because it needs no network call.
 
 use holdfast_wire::heartbeat::Load;
 use holdfast_wire::id::NodeId;
 
-/// A replica may lag the newest known commit by so many entries and still be asked first. Heartbeats are up to a few
-/// hundred milliseconds old, so a healthy follower under full load seems to lag by thousands.
+/// How many entries a replica may lag behind the newest known commit and still be in the best tier. Heartbeats are up
+/// to a few hundred milliseconds old, so a healthy follower under full load appears to lag by thousands.
 pub const LAG_MAX: u64 = 5_000;
 
 /// The [`score`] up to which the replica of this process is never too busy: about 80 ms of work.
-const STAY: u64 = 80_000;
+const LOCAL_SCORE_MAX: u64 = 80_000;
 
-/// How likely a replica is to answer at all. The smaller the better.
+/// How likely a replica is to respond. Smaller is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tier {
-    /// Heard lately, ready, holds the group and keeps up.
+pub enum AvailabilityTier {
+    /// The replica is alive and ready, hosts the group and is caught up.
     Serving,
-    /// Heard lately, but not ready, behind, or silent about the group.
+    /// The replica is alive, but is not ready, lags behind, or does not report the group.
     Doubtful,
-    /// Not heard lately.
+    /// The replica has sent no recent heartbeat.
     Suspected,
 }
 
-/// What is known of a replica that could be asked.
+/// A replica that could serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The node.
     pub node: NodeId,
-    /// How likely it is to answer.
-    pub tier: Tier,
-    /// Whether it lives in this process.
+    pub tier: AvailabilityTier,
+    /// Whether the replica runs in this process.
     pub local: bool,
     /// How busy it is, from [`score`].
     pub score: u64,
 }
 
-/// How busy a node is, in microseconds of work: requests before a new one, times what each of them seems to take. `own`
-/// counts this gateway's requests that it has not answered; `load` is its own word, a heartbeat old.
+/// Estimates how busy a node is, in microseconds of work: its queue length times the apparent cost of a request. `own`
+/// counts this gateway's outstanding requests to the node; `load` comes from the node's last heartbeat.
 pub fn score(own: u32, load: &Load) -> u64 {
     let queue = 1 + u64::from(own.max(load.in_flight));
-    // A replica that has read nothing yet reports 0; some fixed cost keeps it from drawing every read.
+    // A replica that has served no reads reports 0. A fixed cost keeps it from attracting every read.
     let each = 200 + u64::from(load.read_us);
     let cpu = 1000 + u64::from(load.cpu_millis);
     queue.saturating_mul(each).saturating_mul(cpu) / 1000
 }
 
-/// The index of the replica to ask; `random` is uniform. `None` when there are none.
+/// Returns the index of the chosen replica, or `None` if there are no candidates. `random` must be uniform.
 pub fn choose(candidates: &[Candidate], random: u64) -> Option<usize> {
     let best = candidates.iter().map(|candidate| candidate.tier).min()?;
     let of_tier = || candidates.iter().enumerate().filter(|(_, candidate)| candidate.tier == best);
@@ -74,10 +72,10 @@ pub fn choose(candidates: &[Candidate], random: u64) -> Option<usize> {
     Some(if second_score < first_score { second_at } else { first_at })
 }
 
-/// Whether leaving the process pays. A request to another node costs both processors more than a small read does, so a
-/// queue alone is no reason: it takes [`STAY`] of work ahead, and four times the other's.
+/// Whether a remote replica is worth the network call. A remote request costs both nodes more CPU than a small read
+/// does, so a queue alone is no reason: the local backlog must exceed four times the other's plus [`LOCAL_SCORE_MAX`].
 fn clearly_busier(local: u64, other: u64) -> bool {
-    local > other.saturating_mul(4).saturating_add(STAY)
+    local > other.saturating_mul(4).saturating_add(LOCAL_SCORE_MAX)
 }
 
 #[cfg(test)]
@@ -86,7 +84,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn candidate(node: u64, score: u64) -> Candidate {
-        Candidate { node: NodeId(node), tier: Tier::Serving, local: false, score }
+        Candidate { node: NodeId(node), tier: AvailabilityTier::Serving, local: false, score }
     }
 
     fn share(candidates: &[Candidate], at: usize) -> f64 {
@@ -112,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_score_is_microseconds_of_work_and_nobody_is_free() {
-        // Of which STAY is measured.
+        // `LOCAL_SCORE_MAX` uses this unit.
         let busy = Load { in_flight: 3, cpu_millis: 500, read_us: 800, ..Load::default() };
         assert_eq!(score(0, &busy), 4 * (200 + 800) * 3 / 2, "three before a new one, each half as slow again");
         assert_eq!(score(7, &busy), 8 * (200 + 800) * 3 / 2, "what this gateway knows of is newer");
@@ -136,7 +134,7 @@ mod tests {
 
     #[test]
     fn the_second_of_two_choices_is_any_of_the_others() {
-        // Of ten pairs as many are won as there are busier nodes.
+        // Of the ten possible pairs, a node wins one for each busier node.
         let nodes: Vec<_> = (1..=5).map(|node| candidate(node, 600 - 100 * node)).collect();
         for (at, expected) in [0.0, 0.1, 0.2, 0.3, 0.4].into_iter().enumerate() {
             assert!((share(&nodes, at) - expected).abs() < 0.02, "{at}: {}", share(&nodes, at));
@@ -146,17 +144,17 @@ mod tests {
     #[test]
     fn the_local_replica_is_taken_until_it_is_clearly_busier() {
         let local = |score| Candidate { local: true, ..candidate(2, score) };
-        assert_eq!(share(&[candidate(1, 1000), local(STAY), candidate(3, 1000)], 1), 1.0);
+        assert_eq!(share(&[candidate(1, 1000), local(LOCAL_SCORE_MAX), candidate(3, 1000)], 1), 1.0);
         assert_eq!(share(&[candidate(1, 90_000), local(360_000), candidate(3, 90_000)], 1), 1.0);
-        assert_eq!(share(&[candidate(1, 1000), local(2 * STAY), candidate(3, 1000)], 1), 0.0);
-        let others = share(&[candidate(1, 1000), local(2 * STAY), candidate(3, 1000)], 0);
+        assert_eq!(share(&[candidate(1, 1000), local(2 * LOCAL_SCORE_MAX), candidate(3, 1000)], 1), 0.0);
+        let others = share(&[candidate(1, 1000), local(2 * LOCAL_SCORE_MAX), candidate(3, 1000)], 0);
         assert!((0.45..0.55).contains(&others));
     }
 
     #[test]
     fn a_worse_tier_is_taken_only_when_there_is_no_better_one() {
-        let suspected = Candidate { tier: Tier::Suspected, ..candidate(1, 0) };
-        let doubtful = Candidate { tier: Tier::Doubtful, local: true, ..candidate(2, 0) };
+        let suspected = Candidate { tier: AvailabilityTier::Suspected, ..candidate(1, 0) };
+        let doubtful = Candidate { tier: AvailabilityTier::Doubtful, local: true, ..candidate(2, 0) };
         assert_eq!(choose(&[suspected, doubtful, candidate(3, 999_999)], 7), Some(2));
         assert_eq!(choose(&[suspected, doubtful], 7), Some(1));
         assert_eq!(choose(&[suspected], 7), Some(0));
@@ -168,7 +166,7 @@ mod tests {
         fn the_choice_is_of_the_best_tier(tiers in prop::collection::vec((0u8..3, any::<bool>(), 0u64..1000), 1..8), random: u64) {
             let candidates: Vec<_> = tiers.iter().enumerate().map(|(node, &(tier, local, score))| Candidate {
                 node: NodeId(node as u64),
-                tier: [Tier::Serving, Tier::Doubtful, Tier::Suspected][tier as usize],
+                tier: [AvailabilityTier::Serving, AvailabilityTier::Doubtful, AvailabilityTier::Suspected][tier as usize],
                 local,
                 score,
             }).collect();

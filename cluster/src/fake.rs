@@ -1,5 +1,5 @@
-//! A cluster of scripted replicas in this process, for tests: every node hosts root and all shards, says what the test
-//! wants said, and keeps what it was asked.
+//! An in-process cluster of scripted replicas for tests. Every node hosts the root group and all shards, responds as
+//! the test specifies, and records the requests that it receives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use futures::{FutureExt, StreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, NodeInfo, Role, UNSAID};
+use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, Seq};
 use holdfast_wire::object::{Detail, Object, Summary};
-use holdfast_wire::placement::{GroupPlace, HashRange, Placement, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::request::{Deleted, ReadRequest, Request, Response, RootRefusal, RootRequest, Write, WriteOutcome};
-use holdfast_wire::service::{Answer, Body, Service};
-use holdfast_wire::transport::Target;
+use holdfast_wire::service::{Body, Service, ServiceResponse};
+use holdfast_wire::transport::PeerTarget;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -27,43 +27,43 @@ use crate::membership::Dial;
 pub const CLUSTER: ClusterId = ClusterId(77);
 
 /// What a script does with a request.
-pub enum Reply {
-    /// This, now.
-    Now(Answer),
-    /// This, later.
-    After(Duration, Answer),
-    /// Nothing, ever.
+pub enum ScriptedReply {
+    /// Responds immediately.
+    Now(ServiceResponse),
+    /// Responds after a delay.
+    After(Duration, ServiceResponse),
+    /// Never responds.
     Never,
-    /// Whatever this makes of the request's body.
-    Body(Box<dyn FnOnce(Body) -> BoxFuture<'static, Answer> + Send>),
-    /// What a sound replica would answer.
+    /// Computes the response from the request body.
+    Body(Box<dyn FnOnce(Body) -> BoxFuture<'static, ServiceResponse> + Send>),
+    /// Responds as a healthy replica would.
     Soundly,
 }
 
-pub fn ok(response: Response) -> Reply {
-    Reply::Now(Ok((response, Body::empty())))
+pub fn ok(response: Response) -> ScriptedReply {
+    ScriptedReply::Now(Ok((response, Body::empty())))
 }
 
-pub fn err(error: CallError) -> Reply {
-    Reply::Now(Err(error))
+pub fn err(error: CallError) -> ScriptedReply {
+    ScriptedReply::Now(Err(error))
 }
 
-pub fn unknown() -> Reply {
+pub fn unknown() -> ScriptedReply {
     err(CallError::Unknown { reason: "scripted".to_owned() })
 }
 
-pub fn unreachable() -> Reply {
+pub fn unreachable() -> ScriptedReply {
     err(CallError::Unreachable { reason: "scripted".to_owned() })
 }
 
-pub fn unavailable() -> Reply {
+pub fn unavailable() -> ScriptedReply {
     err(CallError::Unavailable { reason: "scripted".to_owned() })
 }
 
-type Script = Box<dyn FnMut(&Request) -> Reply + Send>;
+type Script = Box<dyn FnMut(&Request) -> ScriptedReply + Send>;
 
 #[derive(Clone)]
-enum Beat {
+enum FakeHeartbeat {
     Says(Box<Heartbeat>),
     Silent,
     Gone,
@@ -71,16 +71,16 @@ enum Beat {
 
 pub struct FakeNode {
     pub id: NodeId,
-    cluster: Arc<Mutex<Cluster>>,
+    cluster: Arc<Mutex<FakeClusterState>>,
     script: Mutex<Option<Script>>,
     calls: Mutex<Vec<Request>>,
-    beat: watch::Sender<Beat>,
-    /// How often somebody began to listen.
+    beat: watch::Sender<FakeHeartbeat>,
+    /// The number of heartbeat subscriptions so far.
     pub listeners: watch::Sender<u32>,
     pub load: Mutex<Load>,
 }
 
-struct Cluster {
+struct FakeClusterState {
     layout: Layout,
     leaders: BTreeMap<GroupId, (NodeId, u64)>,
     buckets: BTreeMap<BucketName, Bucket>,
@@ -88,8 +88,8 @@ struct Cluster {
 }
 
 /// The scripted cluster.
-pub struct Fleet {
-    cluster: Arc<Mutex<Cluster>>,
+pub struct FakeCluster {
+    cluster: Arc<Mutex<FakeClusterState>>,
     pub nodes: Vec<Arc<FakeNode>>,
 }
 
@@ -111,7 +111,7 @@ pub fn object(seq: Seq, size: u64) -> Object {
     Object { summary: Summary { seq, size, etag: "etag".to_owned(), ..Summary::default() }, detail: Detail::default() }
 }
 
-impl Fleet {
+impl FakeCluster {
     /// `nodes` nodes n1, n2, … that host root and `shards` shards (groups 1, 2, …); node 1 leads all in term 1.
     pub fn new(nodes: u64, shards: u32) -> Arc<Self> {
         let voters: Vec<_> = (1..=nodes).map(NodeId).collect();
@@ -123,7 +123,7 @@ impl Fleet {
             copies: 3,
         };
         let leaders = layout.map.groups.iter().map(|place| (place.group, (NodeId(1), 1))).collect();
-        let cluster = Cluster { layout, leaders, buckets: BTreeMap::new(), index: 0 };
+        let cluster = FakeClusterState { layout, leaders, buckets: BTreeMap::new(), index: 0 };
         let cluster = Arc::new(Mutex::new(cluster));
         let nodes = voters.into_iter().map(|id| {
             Arc::new(FakeNode {
@@ -131,7 +131,7 @@ impl Fleet {
                 cluster: cluster.clone(),
                 script: Mutex::new(None),
                 calls: Mutex::default(),
-                beat: watch::Sender::new(Beat::Gone),
+                beat: watch::Sender::new(FakeHeartbeat::Gone),
                 listeners: watch::Sender::new(0),
                 load: Mutex::default(),
             })
@@ -146,19 +146,19 @@ impl Fleet {
         &self.nodes[id as usize - 1]
     }
 
-    /// A new leader, made known by everybody who speaks.
+    /// Sets a new leader, which every node that sends heartbeats announces.
     pub fn lead(&self, group: GroupId, leader: u64, term: u64) {
         self.cluster.lock().leaders.insert(group, (NodeId(leader), term));
         self.tell();
     }
 
-    /// Nobody leads any group.
+    /// Removes the leaders of all groups.
     pub fn no_leaders(&self) {
         self.cluster.lock().leaders.clear();
         self.tell();
     }
 
-    /// Other shards, under the next epoch.
+    /// Replaces the shards and advances the epoch.
     pub fn remap(&self, ranges: Vec<HashRange>) {
         let mut cluster = self.cluster.lock();
         let epoch = cluster.layout.map.epoch.0 + 1;
@@ -191,7 +191,7 @@ impl Fleet {
     }
 
     /// Every node gets the same script.
-    pub fn script(&self, script: impl FnMut(NodeId, &Request) -> Reply + Send + 'static) {
+    pub fn script(&self, script: impl FnMut(NodeId, &Request) -> ScriptedReply + Send + 'static) {
         let script = Arc::new(Mutex::new(script));
         for node in &self.nodes {
             let (script, id) = (script.clone(), node.id);
@@ -201,13 +201,13 @@ impl Fleet {
 
     fn tell(&self) {
         for node in &self.nodes {
-            if matches!(*node.beat.borrow(), Beat::Says(_)) {
+            if matches!(*node.beat.borrow(), FakeHeartbeat::Says(_)) {
                 node.speak();
             }
         }
     }
 
-    /// All requests, of all nodes.
+    /// The total number of requests that the nodes have received.
     pub fn calls(&self) -> usize {
         self.nodes.iter().map(|node| node.calls.lock().len()).sum()
     }
@@ -218,18 +218,19 @@ pub fn info(id: NodeId) -> NodeInfo {
 }
 
 fn map(epoch: u64, ranges: Vec<HashRange>, voters: &[NodeId]) -> ShardMap {
-    let place = |group, range| GroupPlace { group, range, epoch: Epoch(epoch), voters: voters.to_vec() };
+    let place = |group, range| GroupPlacement { group, range, epoch: Epoch(epoch), voters: voters.to_vec() };
     let shards = ranges.into_iter().enumerate().map(|(at, range)| place(GroupId(at as u32 + 1), Some(range)));
     ShardMap { epoch: Epoch(epoch), groups: std::iter::once(place(GroupId::ROOT, None)).chain(shards).collect() }
 }
 
 impl FakeNode {
-    /// What this node says now, of the cluster as it is.
+    /// This node's heartbeat for the current cluster state.
     pub fn heartbeat(&self) -> Heartbeat {
         let cluster = self.cluster.lock();
         let groups = cluster.layout.map.groups.iter().map(|place| {
             let leader = cluster.leaders.get(&place.group);
-            let role = if leader.is_some_and(|(node, _)| *node == self.id) { Role::Leader } else { Role::Follower };
+            let role =
+                if leader.is_some_and(|(node, _)| *node == self.id) { RaftRole::Leader } else { RaftRole::Follower };
             GroupStatus {
                 group: place.group,
                 role,
@@ -246,7 +247,7 @@ impl FakeNode {
         Heartbeat {
             cluster: CLUSTER,
             node: info(self.id),
-            clock_ms: UNSAID,
+            clock_ms: CLOCK_UNKNOWN,
             not_ready: None,
             load: *self.load.lock(),
             groups: groups.collect(),
@@ -259,28 +260,28 @@ impl FakeNode {
         }
     }
 
-    /// Speaks, from now on, of the cluster as it is.
+    /// Starts sending heartbeats for the current cluster state.
     pub fn speak(&self) {
         self.say(self.heartbeat());
     }
 
-    /// Says this from now on.
+    /// Sends `heartbeat` from now on.
     pub fn say(&self, heartbeat: Heartbeat) {
-        self.beat.send_replace(Beat::Says(Box::new(heartbeat)));
+        self.beat.send_replace(FakeHeartbeat::Says(Box::new(heartbeat)));
     }
 
-    /// Says nothing more, but keeps its connections: cut off, or paused.
+    /// Stops sending heartbeats but keeps connections open, like a partitioned or paused node.
     pub fn fall_silent(&self) {
-        self.beat.send_replace(Beat::Silent);
+        self.beat.send_replace(FakeHeartbeat::Silent);
     }
 
-    /// Is gone: connections break.
+    /// Breaks all connections, like a crashed node.
     pub fn die(&self) {
-        self.beat.send_replace(Beat::Gone);
+        self.beat.send_replace(FakeHeartbeat::Gone);
         self.script(|_| unreachable());
     }
 
-    pub fn script(&self, script: impl FnMut(&Request) -> Reply + Send + 'static) {
+    pub fn script(&self, script: impl FnMut(&Request) -> ScriptedReply + Send + 'static) {
         *self.script.lock() = Some(Box::new(script));
     }
 
@@ -288,10 +289,10 @@ impl FakeNode {
         self.calls.lock().clone()
     }
 
-    /// What a replica that works would say.
-    pub fn soundly(&self, request: &Request) -> Answer {
+    /// The response of a healthy replica.
+    pub fn soundly(&self, request: &Request) -> ServiceResponse {
         let mut cluster = self.cluster.lock();
-        let not_leader = |cluster: &Cluster, group| {
+        let not_leader = |cluster: &FakeClusterState, group| {
             let leader = cluster.leaders.get(&group).map(|(node, _)| *node);
             if leader == Some(self.id) { Ok(()) } else { Err(CallError::NotLeader { leader }) }
         };
@@ -363,22 +364,22 @@ impl FakeNode {
 }
 
 impl Service for FakeNode {
-    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, Answer> {
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         self.calls.lock().push(request.clone());
         let reply = match self.script.lock().as_mut() {
             Some(script) => script(&request),
-            None => Reply::Soundly,
+            None => ScriptedReply::Soundly,
         };
         match reply {
-            Reply::Now(answer) => async move { answer }.boxed(),
-            Reply::After(pause, answer) => async move {
+            ScriptedReply::Now(answer) => async move { answer }.boxed(),
+            ScriptedReply::After(pause, answer) => async move {
                 tokio::time::sleep(pause).await;
                 answer
             }
             .boxed(),
-            Reply::Never => futures::future::pending().boxed(),
-            Reply::Body(made) => made(body),
-            Reply::Soundly => {
+            ScriptedReply::Never => futures::future::pending().boxed(),
+            ScriptedReply::Body(made) => made(body),
+            ScriptedReply::Soundly => {
                 let answer = self.soundly(&request);
                 async move { answer }.boxed()
             }
@@ -389,15 +390,15 @@ impl Service for FakeNode {
         self.listeners.send_modify(|count| *count += 1);
         futures::stream::unfold((self.beat.subscribe(), true), |(mut beat, first)| async move {
             if !first {
-                // Changed or time for the next one: both mean looking again.
+                // Continue on either a change or the next heartbeat interval.
                 let _ = tokio::time::timeout(Duration::from_millis(100), beat.changed()).await;
             }
             loop {
                 let now = beat.borrow_and_update().clone();
                 match now {
-                    Beat::Says(heartbeat) => return Some((*heartbeat, (beat, false))),
-                    Beat::Gone => return None,
-                    Beat::Silent => beat.changed().await.ok()?,
+                    FakeHeartbeat::Says(heartbeat) => return Some((*heartbeat, (beat, false))),
+                    FakeHeartbeat::Gone => return None,
+                    FakeHeartbeat::Silent => beat.changed().await.ok()?,
                 }
             }
         })
@@ -405,11 +406,11 @@ impl Service for FakeNode {
     }
 }
 
-/// An address at which nobody answers.
-struct Nobody;
+/// An address at which no node responds.
+struct UnreachableService;
 
-impl Service for Nobody {
-    fn call(&self, _: Request, _: Body) -> BoxFuture<'static, Answer> {
+impl Service for UnreachableService {
+    fn call(&self, _: Request, _: Body) -> BoxFuture<'static, ServiceResponse> {
         async { Err(CallError::Unreachable { reason: "nobody there".to_owned() }) }.boxed()
     }
 
@@ -418,9 +419,9 @@ impl Service for Nobody {
     }
 }
 
-impl Dial for Fleet {
-    fn dial(&self, target: Target) -> Arc<dyn Service> {
+impl Dial for FakeCluster {
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service> {
         let known = self.nodes.iter().find(|node| format!("n{}", node.id) == target.address);
-        known.map_or_else(|| Arc::new(Nobody) as Arc<dyn Service>, |node| node.clone())
+        known.map_or_else(|| Arc::new(UnreachableService) as Arc<dyn Service>, |node| node.clone())
     }
 }

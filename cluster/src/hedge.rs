@@ -1,17 +1,17 @@
-//! When a second replica is asked because the first is slow, and how often that may be done: pure.
+//! Hedged reads: when to query a second replica because the first is slow, and how often that is allowed. Pure.
 
 use std::time::Duration;
 
-/// A first byte is never waited for less than this before a second replica is asked.
+/// The minimum wait for a first byte before a read is hedged.
 pub const DELAY_MIN: Duration = Duration::from_millis(20);
-/// Nor more than this.
+/// The maximum wait for a first byte before a read is hedged.
 pub const DELAY_MAX: Duration = Duration::from_secs(1);
-/// How often the usual slow first byte (95 %) is waited for.
+/// The hedge delay as a multiple of the p95 time to first byte.
 const TIMES_P95: u32 = 3;
 
 /// A moving estimate of the 95th percentile of times to first byte.
 ///
-/// It climbs 19 times as fast as it falls, so it rests where 1 of 20 samples is above it. Steps are relative, so it
+/// It rises 19 times as fast as it falls, so it settles where 1 in 20 samples is above it. Steps are relative, so it
 /// works from microseconds to seconds; about 50 slow samples, or 1,000 fast ones, move it by a factor of ten.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct P95 {
@@ -19,7 +19,7 @@ pub struct P95 {
 }
 
 impl Default for P95 {
-    /// 2 ms: neither hedges everything nor nothing before the first samples.
+    /// Starts at 2 ms, so that some but not all reads are hedged before the first samples arrive.
     fn default() -> Self {
         Self { us: 2_000.0 }
     }
@@ -35,17 +35,16 @@ impl P95 {
         Self { us: (self.us * factor).clamp(10.0, 10e6) }
     }
 
-    /// The estimate.
     pub fn estimate(self) -> Duration {
         Duration::from_micros(self.us as u64)
     }
 
-    /// How long to wait for the first replica before asking a second.
+    /// How long to wait for the first replica before querying a second.
     pub fn hedge_after(self) -> Duration {
         (self.estimate() * TIMES_P95).clamp(DELAY_MIN, DELAY_MAX)
     }
 
-    /// As bits, for an atomic.
+    /// Converts the estimate for storage in an atomic.
     pub fn to_bits(self) -> u32 {
         self.us.to_bits()
     }
@@ -56,32 +55,32 @@ impl P95 {
     }
 }
 
-/// How many hedges may be made: one for every 20 reads, saved up to a few.
+/// A token bucket that allows one hedge for every 20 reads, with a small burst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct HedgeBudget {
     /// In twentieths of a hedge.
     twentieths: u32,
 }
 
-/// Reads that earn one hedge: 5 % more requests at most.
+/// The number of reads that earn one hedge, which limits extra requests to 5%.
 const READS_PER_HEDGE: u32 = 20;
-/// Hedges that can be saved up.
+/// The burst size, in hedges.
 const SAVED_MAX: u32 = 10;
 
-impl Default for Budget {
+impl Default for HedgeBudget {
     /// Full, so that the first slow reads of a process are hedged.
     fn default() -> Self {
         Self { twentieths: SAVED_MAX * READS_PER_HEDGE }
     }
 }
 
-impl Budget {
-    /// A read was made.
+impl HedgeBudget {
+    /// Credits the budget for one read.
     pub fn earn(&mut self) {
         self.twentieths = (self.twentieths + 1).min(SAVED_MAX * READS_PER_HEDGE);
     }
 
-    /// Takes a hedge, if there is one left.
+    /// Consumes one hedge. Returns `false` if none is left.
     pub fn spend(&mut self) -> bool {
         let enough = self.twentieths >= READS_PER_HEDGE;
         if enough {
@@ -131,7 +130,7 @@ mod tests {
     proptest! {
         #[test]
         fn hedges_never_pass_a_twentieth_of_the_reads_and_the_savings(spends in prop::collection::vec(any::<bool>(), 0..2000)) {
-            let mut budget = Budget::default();
+            let mut budget = HedgeBudget::default();
             let mut hedges = 0;
             for &spend in &spends {
                 budget.earn();

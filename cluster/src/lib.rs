@@ -1,7 +1,8 @@
-//! The one way to reach a cluster, for gateways, nodes and the admin API alike.
+//! The cluster client that gateways, nodes and the admin API all use.
 //!
-//! [`membership`] listens to heartbeats and keeps the view: who is alive, who leads, where keys live. [`router`] asks by that
-//! view: leaders with retries under one request id, any replica for reads, chosen by [`balance`] and backed by a [`hedge`].
+//! [`membership`] subscribes to heartbeats and maintains the view of live nodes, leaders and the shard map. [`router`]
+//! routes requests by that view: writes go to leaders and are retried under one request id, and reads go to a replica
+//! chosen by [`balance`], with a [`hedge`] if it is slow.
 
 pub mod balance;
 pub mod hedge;

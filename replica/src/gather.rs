@@ -1,15 +1,15 @@
-//! Waiting for company without a clock: what costs the same for one as for many is done once nobody joins any more.
+//! Batching without a timer: delays work with a fixed cost until no more requests join the batch.
 
 use tokio::task::yield_now;
 
-/// Turns at most.
-const TURNS: usize = 16;
+/// The maximum number of yields.
+const YIELDS_MAX: usize = 16;
 
-/// Lets everything that is ready run, turn by turn, until a turn leaves `count` as it was. On an idle machine that is one
-/// turn of the scheduler, some microseconds; the busier the machine, the more join.
+/// Yields to other ready tasks until one yield leaves `count` unchanged. On an idle machine that is a single yield of a
+/// few microseconds. The busier the machine, the larger the batch.
 pub async fn gather(count: impl Fn() -> usize) {
     let mut before = count();
-    for _ in 0..TURNS {
+    for _ in 0..YIELDS_MAX {
         yield_now().await;
         let now = count();
         if now == before {
@@ -41,6 +41,6 @@ mod tests {
     async fn it_ends_although_somebody_always_joins() {
         let count = Cell::new(0);
         gather(|| count.replace(count.get() + 1)).await;
-        assert_eq!(count.get(), TURNS + 1);
+        assert_eq!(count.get(), YIELDS_MAX + 1);
     }
 }

@@ -1,8 +1,9 @@
 //! Storage node: a member of several Raft groups over one write-ahead log, their index, and the blobs.
 //!
-//! From the bottom up: [`file`] (the file seam), [`log`] (the write-ahead log), [`index`] (the pure state machine and its
-//! tables), [`blob`] (immutable bytes), [`raft`] (adapters to openraft, no decisions), [`group`] (one Raft group),
-//! [`custody`] (who has which blobs, and when one may go), [`plan`] (where groups should be), [`service`] (what is answered), [`task`] (what is done unasked), [`node`] (the process).
+//! From the bottom up: [`file`] (the file seam), [`log`] (the write-ahead log), [`index`] (the pure state machine and
+//! its tables), [`blob`] (immutable data), [`raft`] (adapters to openraft, no decisions), [`group`] (one Raft group),
+//! [`custody`] (blob replication and deletion rules), [`plan`] (group placement), [`service`] (request handlers),
+//! [`task`] (background work), [`node`] (the process).
 
 pub mod blob;
 pub mod custody;

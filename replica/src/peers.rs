@@ -1,14 +1,14 @@
-//! Where the other nodes are: node id → target, kept from the layout that heartbeats and root spread.
+//! The addresses of the other nodes, taken from the layout that heartbeats and the root group distribute.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, NodeId};
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use parking_lot::RwLock;
 
-/// The address book. Cheap to clone; all clones are one book.
+/// The address book. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Peers {
     cluster: ClusterId,
@@ -22,7 +22,7 @@ impl Peers {
         Self { cluster, book: Arc::new(RwLock::new(book)) }
     }
 
-    /// Takes over configured addresses: they win over what was stamped at the founding.
+    /// Applies configured addresses, which override those recorded at bootstrap.
     pub fn configure(&self, addresses: &[(String, String)]) {
         for node in self.book.write().values_mut() {
             if let Some((_, address)) = addresses.iter().find(|(name, _)| *name == node.name) {
@@ -32,10 +32,10 @@ impl Peers {
     }
 
     /// How to reach `node`, if it is known.
-    pub fn target(&self, node: NodeId) -> Option<Target> {
+    pub fn target(&self, node: NodeId) -> Option<PeerTarget> {
         let book = self.book.read();
         let address = book.get(&node)?.address.clone();
-        Some(Target { address, cluster: Some(self.cluster), node: Some(node) })
+        Some(PeerTarget { address, cluster: Some(self.cluster), node: Some(node) })
     }
 
     /// Every node that is known, including those that have left the cluster, ascending.
@@ -51,7 +51,7 @@ impl Peers {
         self.book.write().remove(&node);
     }
 
-    /// Takes over the nodes of a newer layout. Nodes that left stay known: they may still be asked for blobs.
+    /// Adds the nodes of a newer layout. Nodes that have left stay known, because blobs may still be fetched from them.
     pub fn learn(&self, layout: &Layout) {
         let mut book = self.book.write();
         for node in &layout.nodes {
@@ -59,7 +59,7 @@ impl Peers {
         }
     }
 
-    /// Takes over one node's own word about itself.
+    /// Records the name and address that a node reports for itself.
     pub fn learn_one(&self, node: &NodeInfo) {
         if self.book.read().get(&node.id) != Some(node) {
             self.book.write().insert(node.id, node.clone());

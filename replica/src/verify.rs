@@ -1,6 +1,7 @@
-//! `fsck` of a data directory whose node does not run: log, index and blobs, each by itself and against one another.
+//! An offline `fsck` of a data directory. It checks the log, the index and the blobs, individually and against each
+//! other.
 //!
-//! It opens everything as a start does (so a torn tail of the log is cut off, as it would be), talks to nobody and
+//! It opens everything as a normal start does, so a torn tail of the log is truncated. It contacts no other node and
 //! repairs nothing.
 
 use std::collections::BTreeSet;
@@ -17,42 +18,46 @@ use crate::index::engine::Engine;
 use crate::log::{Log, LogEntry, LogOptions};
 use crate::position::Position;
 
-/// Blobs looked up in one go.
+/// The number of blobs looked up per batch.
 const PAGE: usize = 1000;
 
-/// What a check has found.
+/// The findings of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    /// What is wrong, a sentence each.
+pub struct VerifyReport {
+    /// The problems found, one sentence each.
     pub problems: Vec<String>,
     /// Groups of which the directory holds a member.
     pub groups: u64,
     /// Log entries read.
     pub entries: u64,
-    /// Blobs read to their ends.
+    /// The number of blobs that were fully verified.
     pub blobs: u64,
-    /// Bytes of them.
+    /// The total size of those blobs in bytes.
     pub bytes: u64,
-    /// Blobs that nothing names: collected by a running node in time, no harm.
+    /// The number of unreferenced blobs. They are harmless, and a running node eventually collects them.
     pub orphans: u64,
     /// What each group's member has applied.
-    pub states: Vec<State>,
+    pub states: Vec<ReplicaDigest>,
 }
 
-/// The state of a group's member: members that have applied as much have the same hash.
+/// The state of a group's member. Members with the same applied index have the same hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct State {
-    /// The group.
+pub struct ReplicaDigest {
     pub group: GroupId,
     /// Index of the last entry applied.
     pub applied: u64,
-    /// Of all that the index has then.
+    /// The digest of the whole index at that entry.
     pub hash: u64,
 }
 
 /// Checks the directory `data` with the index in `engine`.
-pub async fn verify(files: Arc<dyn Files>, data: &Path, engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Report {
-    let mut report = Report::default();
+pub async fn verify(
+    files: Arc<dyn Files>,
+    data: &Path,
+    engine: Arc<dyn Engine>,
+    clock: Arc<dyn Clock>,
+) -> VerifyReport {
+    let mut report = VerifyReport::default();
     let salt = match file::read(&*files, &data.join("log.salt")) {
         Ok(Some(bytes)) => <[u8; 8]>::try_from(&bytes[..]).ok().map(u64::from_le_bytes),
         Ok(None) | Err(_) => None,
@@ -64,14 +69,14 @@ pub async fn verify(files: Arc<dyn Files>, data: &Path, engine: Arc<dyn Engine>,
     let log = match Log::open(files.clone(), data.join("log"), LogOptions { salt, ..LogOptions::default() }).await {
         Ok(log) => log,
         Err(error) => {
-            report.problems.push(format!("the log: {error}"));
+            report.problems.push(format!("failed to open the log: {error}"));
             return report;
         }
     };
     let blobs = match BlobStore::open(files, data.join("blobs"), clock).await {
         Ok(blobs) => blobs,
         Err(error) => {
-            report.problems.push(format!("the blobs: {error}"));
+            report.problems.push(format!("failed to open the blob store: {error}"));
             log.close().await;
             return report;
         }
@@ -81,17 +86,17 @@ pub async fn verify(files: Arc<dyn Files>, data: &Path, engine: Arc<dyn Engine>,
         let index = match Index::open(engine.clone(), id) {
             Ok(index) => index,
             Err(error) => {
-                report.problems.push(format!("group {id}: the index: {error}"));
+                report.problems.push(format!("group {id}: failed to read the index: {error}"));
                 continue;
             }
         };
-        report.states.extend(index.digest().map(|(applied, hash)| State { group: id, applied, hash }));
+        report.states.extend(index.digest().map(|(applied, hash)| ReplicaDigest { group: id, applied, hash }));
         check_log(&log.group(id), &index, &mut report);
         match index.reader().unsound() {
             Ok(problems) => {
-                report.problems.extend(problems.iter().map(|problem| format!("group {id}: the index: {problem}")))
+                report.problems.extend(problems.iter().map(|problem| format!("group {id}: invalid index: {problem}")))
             }
-            Err(error) => report.problems.push(format!("group {id}: the index: {error}")),
+            Err(error) => report.problems.push(format!("group {id}: failed to read the index: {error}")),
         }
         if let Err(error) = check_blobs(&blobs, &index, &mut report).await {
             report.problems.push(format!("group {id}: {error}"));
@@ -101,10 +106,9 @@ pub async fn verify(files: Arc<dyn Files>, data: &Path, engine: Arc<dyn Engine>,
     report
 }
 
-/// A group's log as it lies on disk.
+/// A summary of a group's log on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Marks {
-    /// The group.
+pub struct LogMarks {
     pub group: GroupId,
     /// Index of the last entry, purged or not.
     pub last: u64,
@@ -112,15 +116,15 @@ pub struct Marks {
     pub leader: (u64, u64),
     /// The term of the vote.
     pub term: u64,
-    /// Its entries in order, purged ones excepted: where each stands, and a hash of what it says.
+    /// The position and payload hash of each unpurged entry, in order.
     pub entries: Vec<(Position, u64)>,
 }
 
-/// What the log in `data` would tell of its groups at a start.
+/// Summarizes each group's log in `data`, as a node would read it at startup.
 ///
 /// # Errors
-/// When it cannot be opened, or an entry cannot be read.
-pub async fn marks(files: Arc<dyn Files>, data: &Path) -> Result<Vec<Marks>, String> {
+/// Fails if the log cannot be opened or an entry cannot be read.
+pub async fn marks(files: Arc<dyn Files>, data: &Path) -> Result<Vec<LogMarks>, String> {
     let salt = file::read(&*files, &data.join("log.salt")).map_err(|error| error.to_string())?;
     let Some(salt) = salt.and_then(|bytes| <[u8; 8]>::try_from(&bytes[..]).ok()).map(u64::from_le_bytes) else {
         return Ok(Vec::new());
@@ -132,7 +136,7 @@ pub async fn marks(files: Arc<dyn Files>, data: &Path) -> Result<Vec<Marks>, Str
         let (state, ballot) = (entries.state(), entries.ballot());
         let read = entries.read(entries.first_index(), state.last.map_or(0, |last| last.index) + 1, None);
         let hashed = |entry: LogEntry| (entry.position, xxhash_rust::xxh3::xxh3_64(&entry.payload));
-        Ok(Marks {
+        Ok(LogMarks {
             group,
             last: state.last.map_or(0, |last| last.index),
             leader: state.last.map_or((0, 0), |last| (last.term, last.node.0)),
@@ -145,35 +149,35 @@ pub async fn marks(files: Arc<dyn Files>, data: &Path) -> Result<Vec<Marks>, Str
     marks
 }
 
-/// No hole, and the marks in order: purged ≤ applied ≤ last.
-fn check_log(log: &crate::log::GroupLog, index: &Index, report: &mut Report) {
+/// Checks that the log has no gap and that purged ≤ applied ≤ last.
+fn check_log(log: &crate::log::GroupLog, index: &Index, report: &mut VerifyReport) {
     let id = index.group();
     let state = log.state();
     let applied = index.applied().position.map_or(0, |position| position.index);
     let purged = state.purged.map_or(0, |position| position.index);
     let last = state.last.map_or(purged, |position| position.index);
     if purged > applied {
-        report.problems.push(format!("group {id}: entries up to {purged} are gone, but only {applied} are applied"));
+        report.problems.push(format!("group {id}: the log is purged up to {purged}, but applied only to {applied}"));
     }
     if applied > last {
-        report.problems.push(format!("group {id}: {applied} is applied, but the log ends at {last}"));
+        report.problems.push(format!("group {id}: entry {applied} is applied, but the log ends at {last}"));
     }
     if let (Some(ballot), Some(last)) = (log.ballot(), state.last)
         && ballot.term < last.term
     {
-        report.problems.push(format!("group {id}: the vote is of term {}, an entry of {}", ballot.term, last.term));
+        report.problems.push(format!("group {id}: vote term {} is below entry term {}", ballot.term, last.term));
     }
     let mut next = purged + 1;
     while next <= last {
         match log.read(next, (next + PAGE as u64).min(last + 1), None) {
             Ok(entries) if entries.is_empty() => {
-                report.problems.push(format!("group {id}: the log has a hole at {next}"));
+                report.problems.push(format!("group {id}: the log has a gap at {next}"));
                 return;
             }
             Ok(entries) => {
                 for entry in entries {
                     if entry.position.index != next {
-                        report.problems.push(format!("group {id}: the log has a hole at {next}"));
+                        report.problems.push(format!("group {id}: the log has a gap at {next}"));
                         return;
                     }
                     next += 1;
@@ -188,10 +192,10 @@ fn check_log(log: &crate::log::GroupLog, index: &Index, report: &mut Report) {
     }
 }
 
-async fn check_blobs(blobs: &BlobStore, index: &Index, report: &mut Report) -> Result<(), String> {
+async fn check_blobs(blobs: &BlobStore, index: &Index, report: &mut VerifyReport) -> Result<(), String> {
     let (id, mut named, mut after) = (index.group(), BTreeSet::new(), None);
     loop {
-        let page = index.blobs(after, PAGE).map_err(|error| format!("the index: {error}"))?;
+        let page = index.blobs(after, PAGE).map_err(|error| format!("failed to read the index: {error}"))?;
         let Some((last, _)) = page.last() else { break };
         after = Some(*last);
         for (blob, len) in page {
@@ -204,7 +208,7 @@ async fn check_blobs(blobs: &BlobStore, index: &Index, report: &mut Report) -> R
                 Ok(Some(held)) => {
                     report.problems.push(format!("group {id}: blob {blob} has {held} bytes instead of {len}"));
                 }
-                Ok(None) => report.problems.push(format!("group {id}: blob {blob} is not here")),
+                Ok(None) => report.problems.push(format!("group {id}: blob {blob} is missing")),
                 Err(error) => report.problems.push(error.to_string()),
             }
         }

@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use holdfast_wire::audit::{AUDIT_FIND, AUDIT_TELL, Entry, Filter};
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, Target, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use tokio::time::sleep;
 
-use super::audit::Log;
+use super::audit::AuditLog;
 use crate::cluster::Cluster;
 use crate::status;
 
 /// Between two looks for new records: somebody who was refused asks why at once, and perhaps another gateway.
-const EVERY: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(1);
 /// The same after no node has taken them, as before an upgrade of the nodes.
-const AGAIN: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// For a node's answer.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Exchanges records with the nodes.
-pub struct Activity {
-    log: Log,
+pub struct AuditExchange {
+    log: AuditLog,
     cluster: Cluster,
     client: Client,
     name: String,
@@ -32,16 +32,16 @@ pub struct Activity {
 }
 
 /// What was found.
-pub struct Found {
+pub struct AuditSearchResult {
     /// The newest first.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<AuditEntry>,
     /// Whether any node has answered: otherwise these are this process's alone.
     pub everywhere: bool,
 }
 
-impl Activity {
+impl AuditExchange {
     /// Of the process called `name`, which writes to `log`.
-    pub fn new(log: Log, cluster: Cluster, client: Client, name: String) -> Self {
+    pub fn new(log: AuditLog, cluster: Cluster, client: Client, name: String) -> Self {
         Self { log, cluster, client, name, told: AtomicU64::new(0) }
     }
 
@@ -53,7 +53,7 @@ impl Activity {
     /// Tells new records, for ever.
     pub async fn watch(&self) {
         loop {
-            sleep(if self.tell().await { EVERY } else { AGAIN }).await;
+            sleep(if self.tell().await { INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
@@ -61,7 +61,7 @@ impl Activity {
     pub async fn tell(&self) -> bool {
         let entries = self.named(self.log.since(self.told.load(Ordering::Relaxed)));
         let Some(last) = entries.last() else { return true };
-        let taken = !self.ask_nodes(AUDIT_TELL, encode(&entries)).await.is_empty();
+        let taken = !self.ask_nodes(AUDIT_PUBLISH, encode(&entries)).await.is_empty();
         if taken {
             self.told.store(last.number, Ordering::Relaxed);
         }
@@ -69,20 +69,20 @@ impl Activity {
     }
 
     /// The newest records of all processes, each once.
-    pub async fn find(&self, filter: &Filter) -> Found {
+    pub async fn find(&self, filter: &AuditFilter) -> AuditSearchResult {
         let answers = self.ask_nodes(AUDIT_FIND, encode(filter)).await;
-        let answers: Vec<Vec<Entry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
+        let answers: Vec<Vec<AuditEntry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
         let everywhere = !answers.is_empty();
         let mut entries = self.named(self.log.find(filter));
         entries.extend(answers.into_iter().flatten());
         entries.sort_by(|a, b| (b.time_ms, b.number, &b.request).cmp(&(a.time_ms, a.number, &a.request)));
         entries.dedup();
         entries.truncate(filter.limit);
-        Found { entries, everywhere }
+        AuditSearchResult { entries, everywhere }
     }
 
-    fn named(&self, own: Vec<Entry>) -> Vec<Entry> {
-        own.into_iter().map(|entry| Entry { gateway: self.name.clone(), ..entry }).collect()
+    fn named(&self, own: Vec<AuditEntry>) -> Vec<AuditEntry> {
+        own.into_iter().map(|entry| AuditEntry { gateway: self.name.clone(), ..entry }).collect()
     }
 
     /// The answers of those living nodes that give one.
@@ -92,9 +92,10 @@ impl Activity {
         for (heartbeat, age_ms) in &view.heartbeats {
             if status::is_alive(*age_ms) {
                 let (node, head) = (&heartbeat.node, head.clone());
-                let target = Target { address: node.address.clone(), cluster: Some(view.cluster), node: Some(node.id) };
+                let target =
+                    PeerTarget { address: node.address.clone(), cluster: Some(view.cluster), node: Some(node.id) };
                 asks.push(async move {
-                    let answer = self.client.exchange(&target, path, head, Body::empty(), WITHIN).await;
+                    let answer = self.client.exchange(&target, path, head, Body::empty(), TIMEOUT).await;
                     answer.map(|(head, _)| head).inspect_err(|error| tracing::debug!(path, %error, "no answer"))
                 });
             }

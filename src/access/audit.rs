@@ -4,19 +4,19 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_gateway::audit::{AuditSink, Record};
-use holdfast_replica::file::{File, Files, Open};
-use holdfast_wire::audit::{Entry, Filter, Recent};
+use holdfast_gateway::audit::{AuditRecord, AuditSink};
+use holdfast_replica::file::{File, Files, OpenMode};
+use holdfast_wire::audit::{AuditEntry, AuditFilter, RecentAuditEntries};
 use parking_lot::Mutex;
 
 /// Where records go. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Log(Arc<Inner>);
+pub struct AuditLog(Arc<AuditLogInner>);
 
 #[derive(Default)]
-struct Inner {
+struct AuditLogInner {
     file: Option<Appender>,
-    newest: Mutex<Recent>,
+    newest: Mutex<RecentAuditEntries>,
 }
 
 struct Appender {
@@ -25,48 +25,48 @@ struct Appender {
     end: Mutex<u64>,
 }
 
-impl Log {
+impl AuditLog {
     /// Appends to the file at `path`, which is made if it is not there.
     pub fn open(files: &dyn Files, path: &Path) -> std::io::Result<Self> {
-        let file = match files.open(path, Open::Write) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => files.open(path, Open::Create)?,
+        let file = match files.open(path, OpenMode::Write) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => files.open(path, OpenMode::Create)?,
             opened => opened?,
         };
         let end = Mutex::new(file.len()?);
-        Ok(Self(Arc::new(Inner { file: Some(Appender { file, end }), newest: Mutex::default() })))
+        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender { file, end }), newest: Mutex::default() })))
     }
 
     /// The records of this process that are wanted, the newest first.
-    pub fn find(&self, filter: &Filter) -> Vec<Entry> {
+    pub fn find(&self, filter: &AuditFilter) -> Vec<AuditEntry> {
         self.0.newest.lock().find(filter)
     }
 
     /// Those behind the one with this number, the oldest first.
-    pub fn since(&self, number: u64) -> Vec<Entry> {
+    pub fn since(&self, number: u64) -> Vec<AuditEntry> {
         let mut new: Vec<_> =
             self.0.newest.lock().newest().take_while(|entry| entry.number > number).cloned().collect();
         new.reverse();
         new
     }
 
-    fn remember(&self, record: &Record<'_>, line: &[u8]) {
-        let entry = Entry {
+    fn remember(&self, record: &AuditRecord<'_>, line: &[u8]) {
+        let entry = AuditEntry {
             time_ms: record.time_ms,
             who: record.who.to_owned(),
             request: record.request_id.to_owned(),
             refused: record.result == "refused",
             record: String::from_utf8_lossy(line).into_owned(),
-            ..Entry::default()
+            ..AuditEntry::default()
         };
         let mut recent = self.0.newest.lock();
         let number = recent.newest().next().map_or(1, |last| last.number + 1);
-        recent.add([Entry { number, ..entry }]);
+        recent.add([AuditEntry { number, ..entry }]);
     }
 }
 
-impl AuditSink for Log {
+impl AuditSink for AuditLog {
     /// A line is a few hundred bytes into the page cache: the caller does not wait for a disk.
-    fn record(&self, record: &Record<'_>) {
+    fn record(&self, record: &AuditRecord<'_>) {
         let mut line = serde_json::to_vec(record).expect("records are always serializable");
         self.remember(record, &line);
         line.push(b'\n');

@@ -5,21 +5,21 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_gateway::fetch;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Elsewhere, Remote, Setting};
+use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteSetting};
 use tokio::time::{Instant, timeout};
 
 use super::remote::greet;
 use super::{Access, AccessError};
-use crate::status::clusters::{ClusterUse, Used, least_busy};
+use crate::status::clusters::{ClusterUse, Utilization, least_busy};
 
 /// The name that stands for whichever cluster has the most to spare. No remote can have it.
 pub const LEAST_BUSY: &str = "least-busy";
 /// Buckets are new for so long.
 const NEW_MS: u64 = 10 * 60 * 1000;
 /// How long another store may take to show how it is.
-const WITHIN: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Questions of which the median counts.
-const QUESTIONS: usize = 3;
+const PROBES: usize = 3;
 
 impl Access {
     /// This cluster first, then the others by name, as they are at this moment.
@@ -30,7 +30,7 @@ impl Access {
         let (buckets, now_ms) = (self.buckets().await?, self.seams.clock.unix_millis());
         let new = |remote: Option<&str>| {
             let is_new = |bucket: &&Bucket| now_ms.saturating_sub(bucket.created_ms) < NEW_MS;
-            let place = |bucket: &Bucket| Elsewhere::of(bucket).map(|at| at.remote);
+            let place = |bucket: &Bucket| RemoteBucket::of(bucket).map(|at| at.remote);
             buckets.iter().filter(is_new).filter(|bucket| place(bucket).as_deref() == remote).count() as u32
         };
         let others = remotes.stores.iter().map(async |(name, remote)| {
@@ -73,16 +73,16 @@ impl Access {
     }
 
     /// What another Holdfast tells of itself. Other stores tell nothing.
-    async fn used_there(&self, remote: &Remote) -> Used {
-        let (Some(ops), Ok(outside)) = (remote.settings.get(&Setting::Ops), self.outside()) else {
-            return Used::default();
+    async fn used_there(&self, remote: &Remote) -> Utilization {
+        let (Some(ops), Ok(outside)) = (remote.settings.get(&RemoteSetting::Ops), self.outside()) else {
+            return Utilization::default();
         };
-        let (url, ca) = (format!("{ops}/load"), remote.settings.get(&Setting::Ca).map(String::as_str));
+        let (url, ca) = (format!("{ops}/load"), remote.settings.get(&RemoteSetting::Ca).map(String::as_str));
         let reach = outside.reach();
         let net = |secure| if secure { reach.secure(ca) } else { Ok(reach.plain()) };
-        match timeout(WITHIN, fetch::get(&url, net)).await {
+        match timeout(TIMEOUT, fetch::get(&url, net)).await {
             Ok(Ok(document)) => serde_json::from_slice(&document).unwrap_or_default(),
-            Ok(Err(_)) | Err(_) => Used::default(),
+            Ok(Err(_)) | Err(_) => Utilization::default(),
         }
     }
 
@@ -91,14 +91,14 @@ impl Access {
         let store = self.known_store(name).await.ok()?;
         let asking = async {
             let mut took = Vec::new();
-            for _ in 0..QUESTIONS {
+            for _ in 0..PROBES {
                 let began = Instant::now();
                 greet(&store).await.ok()?;
                 took.push(began.elapsed().as_secs_f64() * 1e3);
             }
             took.sort_by(f64::total_cmp);
-            took.get(QUESTIONS / 2).copied()
+            took.get(PROBES / 2).copied()
         };
-        timeout(WITHIN, asking).await.ok().flatten()
+        timeout(TIMEOUT, asking).await.ok().flatten()
     }
 }

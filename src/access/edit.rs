@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use holdfast_gateway::auth::{records, session};
-use holdfast_gateway::policy::{Kind, Policy, value};
-use holdfast_wire::identity::{EntityKind, Group, Identities, IdentityChange, Role, User};
+use holdfast_gateway::policy::{Policy, PolicyKind, value};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, Role, User, UserGroup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -19,7 +19,8 @@ pub const TRUSTS_NOBODY: &str =
 /// What to make of a user. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct UserWish {
+#[schemars(rename = "UserWish")]
+pub struct UserSpec {
     /// Whether its keys work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
@@ -31,7 +32,8 @@ pub struct UserWish {
 /// What to make of a group. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct GroupWish {
+#[schemars(rename = "GroupWish")]
+pub struct GroupSpec {
     /// Its users: these and no others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<String>>,
@@ -43,7 +45,8 @@ pub struct GroupWish {
 /// What to make of a role. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RoleWish {
+#[schemars(rename = "RoleWish")]
+pub struct RoleSpec {
     /// Who may take it on: an IAM trust policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust: Option<Value>,
@@ -58,7 +61,8 @@ pub struct RoleWish {
 /// A policy's document: IAM's JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PolicyWish {
+#[schemars(rename = "PolicyWish")]
+pub struct PolicySpec {
     /// The document, as an object or as its text.
     pub document: Value,
 }
@@ -66,7 +70,8 @@ pub struct PolicyWish {
 /// A key that is to be.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NewKey {
+#[schemars(rename = "NewKey")]
+pub struct CreateKeyRequest {
     /// Whose.
     pub user: String,
     /// The public half; one is drawn if it is left out.
@@ -86,7 +91,8 @@ pub struct NewKey {
 /// What to make of a key. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct KeyWish {
+#[schemars(rename = "KeyWish")]
+pub struct KeySpec {
     /// Whether it works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
@@ -192,7 +198,7 @@ fn unless_same<T: PartialEq>(
 }
 
 /// Makes or changes a user.
-pub fn user(now: &Identities, who: &str, wish: &UserWish) -> Result<Vec<IdentityChange>, AccessError> {
+pub fn user(now: &Identities, who: &str, wish: &UserSpec) -> Result<Vec<IdentityChange>, AccessError> {
     let known = now.users.get(principal_name(who)?);
     let mut next = known.cloned().unwrap_or(User { enabled: true, policies: BTreeSet::new() });
     next.enabled = wish.enabled.unwrap_or(next.enabled);
@@ -201,21 +207,21 @@ pub fn user(now: &Identities, who: &str, wish: &UserWish) -> Result<Vec<Identity
 }
 
 /// Makes or changes a group.
-pub fn group(now: &Identities, which: &str, wish: &GroupWish) -> Result<Vec<IdentityChange>, AccessError> {
+pub fn group(now: &Identities, which: &str, wish: &GroupSpec) -> Result<Vec<IdentityChange>, AccessError> {
     let known = now.groups.get(name(which)?);
-    let mut next: Group = known.cloned().unwrap_or_default();
+    let mut next: UserGroup = known.cloned().unwrap_or_default();
     next.members = wish.members.clone().unwrap_or(next.members);
     next.policies = attached(wish.policies.as_ref(), next.policies)?;
     Ok(unless_same(known, next, |group| IdentityChange::Group(which.to_owned(), Some(group))))
 }
 
 /// Makes or changes a role.
-pub fn role(now: &Identities, which: &str, wish: &RoleWish) -> Result<Vec<IdentityChange>, AccessError> {
+pub fn role(now: &Identities, which: &str, wish: &RoleSpec) -> Result<Vec<IdentityChange>, AccessError> {
     let known = now.roles.get(principal_name(which)?);
     let first = Role { trust: TRUSTS_NOBODY.to_owned(), policies: BTreeSet::new(), session_max_s: 3600 };
     let mut next = known.cloned().unwrap_or(first);
     if let Some(trust) = wish.trust.as_ref().map(document).filter(|trust| *trust != next.trust) {
-        Policy::parse_replacing(&trust, Kind::Trust, "", Some(&next.trust))
+        Policy::parse_replacing(&trust, PolicyKind::Trust, "", Some(&next.trust))
             .map_err(|error| AccessError::Policy { name: which.to_owned(), error })?;
         next.trust = trust;
     }
@@ -228,12 +234,12 @@ pub fn role(now: &Identities, which: &str, wish: &RoleWish) -> Result<Vec<Identi
 }
 
 /// Makes or changes a policy.
-pub fn policy(now: &Identities, which: &str, wish: &PolicyWish) -> Result<Vec<IdentityChange>, AccessError> {
+pub fn policy(now: &Identities, which: &str, wish: &PolicySpec) -> Result<Vec<IdentityChange>, AccessError> {
     let (known, text) = (now.policies.get(name(which)?), document(&wish.document));
     if known == Some(&text) {
         return Ok(Vec::new());
     }
-    Policy::parse_replacing(&text, Kind::Identity, "", known.map(String::as_str))
+    Policy::parse_replacing(&text, PolicyKind::Identity, "", known.map(String::as_str))
         .map_err(|error| AccessError::Policy { name: which.to_owned(), error })?;
     Ok(vec![IdentityChange::Policy(which.to_owned(), Some(text))])
 }
@@ -255,16 +261,16 @@ mod tests {
     #[test]
     fn a_wish_that_is_fulfilled_changes_nothing() {
         let none = Identities::default();
-        let wish = UserWish::default();
+        let wish = UserSpec::default();
         let changes = user(&none, "ann", &wish).unwrap();
         let made = none.change(changes).unwrap();
         assert_eq!(user(&made, "ann", &wish).unwrap(), []);
-        let off = UserWish { enabled: Some(false), ..wish };
+        let off = UserSpec { enabled: Some(false), ..wish };
         assert_eq!(user(&made, "ann", &off).unwrap().len(), 1);
         for bad in ["", " a", "a,b", "a;1", "a/b", "role/x", &"x".repeat(129)] {
             assert!(user(&made, bad, &off).is_err(), "{bad}");
         }
-        let broken = PolicyWish { document: Value::String("{}".to_owned()) };
+        let broken = PolicySpec { document: Value::String("{}".to_owned()) };
         assert!(matches!(policy(&made, "p", &broken), Err(AccessError::Policy { .. })));
     }
 

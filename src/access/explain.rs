@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use holdfast_gateway::audit::place;
 use holdfast_gateway::auth::authorize::Authorizer;
-use holdfast_gateway::auth::directory::Compiler;
-use holdfast_gateway::auth::facts::Context;
-use holdfast_gateway::auth::required::{Place, Required};
+use holdfast_gateway::auth::directory::PolicyCompiler;
+use holdfast_gateway::auth::facts::CallerContext;
+use holdfast_gateway::auth::required::{RequiredAction, ResourceRef};
 use holdfast_gateway::auth::rights::{decide_without_bucket, plain_params};
-use holdfast_gateway::auth::{Buckets, Unreadable, records};
-use holdfast_gateway::call::{Provenance, Who};
+use holdfast_gateway::auth::{BucketSource, RecordUnavailable, records};
+use holdfast_gateway::call::{CallerIdentity, Provenance};
 use holdfast_gateway::policy::condition::fold;
-use holdfast_gateway::policy::keys::Key;
+use holdfast_gateway::policy::keys::ConditionKey;
 use holdfast_gateway::policy::principal::canonical_arn;
-use holdfast_gateway::policy::{Decision, Policy, Source, action};
+use holdfast_gateway::policy::{Decision, Policy, StatementSource, action};
 use holdfast_gateway::sts::role_name;
-use holdfast_gateway::sts::trust::{ASSUME_ROLE, Assumption};
+use holdfast_gateway::sts::trust::{ASSUME_ROLE, RoleAssumption};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{EntityKind, Identities};
@@ -25,13 +25,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::provision::BadFile;
+use super::provision::ProvisionFileError;
 use super::{Access, AccessError, edit, view};
 
 /// What to explain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ExplainAsk {
+#[schemars(rename = "ExplainAsk")]
+pub struct ExplainRequest {
     /// The access key that asks; left out: nobody that we know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
@@ -88,24 +89,24 @@ struct Explainer<'a> {
     /// The bucket of the resource, if it exists.
     bucket: Option<&'a Bucket>,
     /// Supplies the tags and the ACL of the object.
-    objects: Option<&'a dyn Buckets>,
+    objects: Option<&'a dyn BucketSource>,
     root: Option<&'a str>,
     region: &'a str,
     now_ms: u64,
 }
 
-impl ExplainAsk {
-    fn place(&self) -> Place<'_> {
+impl ExplainRequest {
+    fn place(&self) -> ResourceRef<'_> {
         let path = self.resource.strip_prefix("arn:aws:s3:::").unwrap_or(&self.resource);
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
         let version = self.facts.iter().find(|(key, _)| fold(key) == "s3:versionid").map(|(_, id)| id.as_str());
-        Place { bucket, key, version }
+        ResourceRef { bucket, key, version }
     }
 
-    fn given(&self) -> Result<Vec<(String, String)>, BadFile> {
-        let folded = |(key, value): (&String, &String)| match Key::parse(&fold(key)) {
+    fn given(&self) -> Result<Vec<(String, String)>, ProvisionFileError> {
+        let folded = |(key, value): (&String, &String)| match ConditionKey::parse(&fold(key)) {
             Some(_) => Ok((fold(key), value.clone())),
-            None => Err(BadFile::Body(format!("the condition key {key} never has a value in Holdfast"))),
+            None => Err(ProvisionFileError::Body(format!("the condition key {key} never has a value in Holdfast"))),
         };
         self.facts.iter().map(folded).collect()
     }
@@ -119,7 +120,7 @@ impl Explanation {
 }
 
 impl Explainer<'_> {
-    async fn explain(&self, ask: &ExplainAsk) -> Result<Explanation, AccessError> {
+    async fn explain(&self, ask: &ExplainRequest) -> Result<Explanation, AccessError> {
         let (action, given, headers) = (action(&ask.action)?, ask.given()?, HeaderMap::new());
         let who = match self.caller(ask)? {
             Ok(who) if who.is_root() => {
@@ -129,16 +130,18 @@ impl Explainer<'_> {
             Err(explained) => return Ok(explained),
         };
         let (now_ms, region) = (self.now_ms, self.region);
-        let context = Context { who: &who, origin: None, headers: &headers, call: None, now_ms, region, given: &given };
+        let context =
+            CallerContext { who: &who, origin: None, headers: &headers, call: None, now_ms, region, given: &given };
         let (mut resource_policy, mut caveat) = (None, "");
         let decision = if action.starts_with("s3:") {
             let bucket = self.bucket.filter(|_| action != "s3:CreateBucket");
             resource_policy =
                 bucket.and_then(|bucket| bucket.document(Document::Policy)).map(|text| ("bucket's", text));
-            let place = if ask.resource == "*" { Place::default() } else { ask.place() };
-            let (authorizer, required, params) = (Authorizer::default(), Required::new(&action, place), plain_params());
+            let place = if ask.resource == "*" { ResourceRef::default() } else { ask.place() };
+            let (authorizer, required, params) =
+                (Authorizer::default(), RequiredAction::new(&action, place), plain_params());
             let decided = match authorizer.decide(self.objects, &context, &required, &params, bucket).await {
-                Err(Unreadable) => {
+                Err(RecordUnavailable) => {
                     caveat = "; the object's tags could not be read, so give them as facts";
                     authorizer.decide(None, &context, &required, &params, bucket).await
                 }
@@ -147,10 +150,14 @@ impl Explainer<'_> {
             decided.map_or(Decision::NotAllowed, |(decision, _)| decision)
         } else if let Some(name) = role_name(&ask.resource).filter(|_| action.eq_ignore_ascii_case(ASSUME_ROLE)) {
             let missing = || AccessError::NoSuch { kind: EntityKind::Role, name: name.to_owned() };
-            let role = Compiler::new(self.identities).role(name).ok_or_else(missing)?;
+            let role = PolicyCompiler::new(self.identities).role(name).ok_or_else(missing)?;
             resource_policy = self.identities.roles.get(name).map(|role| ("role's trust", role.trust.as_str()));
-            let assumption = Assumption { context: &context, person: None, session_name: "any", external_id: None };
-            if matches!(who, Who::Anonymous) { Decision::NotAllowed } else { assumption.decide(name, &role.trust) }
+            let assumption = RoleAssumption { context: &context, person: None, session_name: "any", external_id: None };
+            if matches!(who, CallerIdentity::Anonymous) {
+                Decision::NotAllowed
+            } else {
+                assumption.decide(name, &role.trust)
+            }
         } else {
             decide_without_bucket(&context, &action, &canonical_arn(&ask.resource).unwrap_or(ask.resource.clone()))
         };
@@ -160,13 +167,13 @@ impl Explainer<'_> {
     }
 
     /// The caller, or the explanation if it is refused before any policy is read.
-    fn caller(&self, ask: &ExplainAsk) -> Result<Result<Who, Explanation>, AccessError> {
-        let (now, mut compiler) = (self.identities, Compiler::new(self.identities));
+    fn caller(&self, ask: &ExplainRequest) -> Result<Result<CallerIdentity, Explanation>, AccessError> {
+        let (now, mut compiler) = (self.identities, PolicyCompiler::new(self.identities));
         let refused = |why, who: &str| Explanation::without_statement(false, why, who.to_owned());
         const UNREADABLE: &str = "one of its policies cannot be read";
         if let Some(id) = ask.key.as_deref() {
             if self.root == Some(id) {
-                return Ok(Ok(Who::Root { access_key: id.into() }));
+                return Ok(Ok(CallerIdentity::Root { access_key: id.into() }));
             }
             let key =
                 now.keys.get(id).ok_or_else(|| AccessError::NoSuch { kind: EntityKind::Key, name: id.to_owned() })?;
@@ -178,7 +185,7 @@ impl Explainer<'_> {
                 compiler.user(id).ok_or_else(|| refused(UNREADABLE, &key.user))
             });
         }
-        let Some(named) = ask.role.as_deref() else { return Ok(Ok(Who::Anonymous)) };
+        let Some(named) = ask.role.as_deref() else { return Ok(Ok(CallerIdentity::Anonymous)) };
         let (name, session) = named.split_once('/').unwrap_or((named, "any"));
         if !now.roles.contains_key(name) {
             return Err(AccessError::NoSuch { kind: EntityKind::Role, name: name.to_owned() });
@@ -186,7 +193,7 @@ impl Explainer<'_> {
         let Some(role) = compiler.role(name) else { return Ok(Err(refused(UNREADABLE, named))) };
         let limit = ask.session_policy.as_deref().map(Policy::identity).transpose();
         let limit = limit.map_err(|error| AccessError::Policy { name: "session".to_owned(), error })?;
-        Ok(Ok(Who::Session {
+        Ok(Ok(CallerIdentity::Session {
             role: name.into(),
             id: role.id,
             session: session.into(),
@@ -201,8 +208,8 @@ impl Explainer<'_> {
     fn describe(
         &self,
         decision: &Decision,
-        who: &Who,
-        ask: &ExplainAsk,
+        who: &CallerIdentity,
+        ask: &ExplainRequest,
         resource_policy: Option<(&str, &str)>,
     ) -> Explanation {
         let whose = resource_policy.map(|(whose, _)| format!("the {whose} policy"));
@@ -216,12 +223,12 @@ impl Explainer<'_> {
         let of_key = ask.key.as_deref().and_then(|id| records::key_policy(self.identities, id));
         let statement = source.and_then(|source| {
             let (text, index) = match source {
-                Source::Identity { policy, statement, .. } => {
+                StatementSource::Identity { policy, statement, .. } => {
                     (self.identities.policies.get(policy)?.as_str(), statement)
                 }
-                Source::Bucket { statement, .. } => (resource_policy?.1, statement),
-                Source::Session { statement, .. } => (of_key.or(ask.session_policy.as_deref())?, statement),
-                Source::Ownership | Source::List => return None,
+                StatementSource::Bucket { statement, .. } => (resource_policy?.1, statement),
+                StatementSource::Session { statement, .. } => (of_key.or(ask.session_policy.as_deref())?, statement),
+                StatementSource::Ownership | StatementSource::List => return None,
             };
             edit::statement(&view::json(text), *index)
         });
@@ -230,7 +237,7 @@ impl Explainer<'_> {
         policies.sort();
         policies.dedup();
         policies.extend(of_key.map(|_| "the key's policy".to_owned()).into_iter().chain(whose));
-        let in_bucket_policy = matches!(source, Some(Source::Bucket { .. }));
+        let in_bucket_policy = matches!(source, Some(StatementSource::Bucket { .. }));
         let explained = Explanation::without_statement(decision.is_allowed(), &why, who.arn());
         Explanation { policies, statement, in_bucket_policy, ..explained }
     }
@@ -238,7 +245,7 @@ impl Explainer<'_> {
 
 impl Access {
     /// Explains what would become of a request.
-    pub async fn explain(&self, ask: &ExplainAsk) -> Result<Explanation, AccessError> {
+    pub async fn explain(&self, ask: &ExplainRequest) -> Result<Explanation, AccessError> {
         let identities = self.identities().await?;
         let bucket = match self.bucket(ask.place().bucket).await {
             Ok(bucket) => Some(bucket),
@@ -288,11 +295,11 @@ mod tests {
             ])
             .unwrap();
         let ask = |key: Option<&str>, action: &str, resource: &str, at| {
-            let ask = ExplainAsk {
+            let ask = ExplainRequest {
                 key: key.map(str::to_owned),
                 action: action.to_owned(),
                 resource: resource.to_owned(),
-                ..ExplainAsk::default()
+                ..ExplainRequest::default()
             };
             let explainer = Explainer {
                 identities: &now,

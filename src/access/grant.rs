@@ -13,7 +13,8 @@ use super::{Access, AccessError};
 /// Who gets which rights.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct GrantWish {
+#[schemars(rename = "GrantWish")]
+pub struct GrantRequest {
     /// The user of this access key.
     pub key: String,
     /// Whether about listing and reading.
@@ -30,7 +31,8 @@ pub struct GrantWish {
 /// What everybody may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PublishWish {
+#[schemars(rename = "PublishWish")]
+pub struct PublishRequest {
     /// Only objects with this prefix.
     #[serde(default)]
     pub prefix: String,
@@ -41,7 +43,8 @@ pub struct PublishWish {
 
 /// What holds now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct Granted {
+#[schemars(rename = "Granted")]
+pub struct GrantResult {
     /// The bucket.
     pub bucket: String,
     /// Who: a user, or `everybody`.
@@ -94,7 +97,7 @@ fn with(policy: Option<&str>, sid: &str, new: Option<Value>) -> Option<String> {
 
 impl Access {
     /// Lets the user of a key read or write a bucket, or no longer.
-    pub async fn grant(&self, bucket: &str, wish: &GrantWish) -> Result<Granted, AccessError> {
+    pub async fn grant(&self, bucket: &str, wish: &GrantRequest) -> Result<GrantResult, AccessError> {
         if self.root() == Some(&wish.key) {
             return Err(AccessError::Root(wish.key.clone()));
         }
@@ -102,7 +105,7 @@ impl Access {
         let user = self.identities().await?.keys.get(&wish.key).ok_or_else(missing)?.user.clone();
         let principal = json!({ "AWS": Caller::User(&user).arn() });
         let resources = [format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/*")];
-        let mut granted = Granted { bucket: bucket.to_owned(), who: user.clone(), changed: Vec::new() };
+        let mut granted = GrantResult { bucket: bucket.to_owned(), who: user.clone(), changed: Vec::new() };
         for (wished, right, actions) in [(wish.read, "read", READ), (wish.write, "write", WRITE)] {
             let sid = format!("{right} {user}");
             let new = (!wish.undo).then(|| statement(&sid, &principal, actions, &resources));
@@ -114,7 +117,7 @@ impl Access {
     }
 
     /// Lets everybody read objects of a bucket, or no longer.
-    pub async fn publish(&self, bucket: &str, wish: &PublishWish) -> Result<Granted, AccessError> {
+    pub async fn publish(&self, bucket: &str, wish: &PublishRequest) -> Result<GrantResult, AccessError> {
         let block = PublicAccess::of(&self.bucket(bucket).await?);
         if !wish.undo && (block.block_public_policy || block.restrict_public_buckets) {
             return Err(AccessError::Blocked(bucket.to_owned()));
@@ -124,7 +127,7 @@ impl Access {
         let new = (!wish.undo).then(|| statement(&sid, &json!("*"), &["GetObject"], &objects));
         let changed = self.set_statement(bucket, &sid, new).await?;
         let changed = changed.then(|| format!("read {}*", wish.prefix)).into_iter().collect();
-        Ok(Granted { bucket: bucket.to_owned(), who: "everybody".to_owned(), changed })
+        Ok(GrantResult { bucket: bucket.to_owned(), who: "everybody".to_owned(), changed })
     }
 
     /// Says whether the policy was another.

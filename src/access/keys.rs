@@ -1,13 +1,13 @@
 //! Access keys: their secrets, and the optional policy that limits a key to a part of its user's rights.
 
 use holdfast_gateway::auth::records;
-use holdfast_gateway::policy::{Kind, Policy};
+use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange};
 use serde_json::Value;
 
-use super::edit::{self, KeyWish, NewKey};
-use super::provision::BadFile;
-use super::view::MadeKey;
+use super::edit::{self, CreateKeyRequest, KeySpec};
+use super::provision::ProvisionFileError;
+use super::view::CreatedKey;
 use super::{Access, AccessError};
 
 /// The values to set on an access key. `None` keeps what is stored.
@@ -27,7 +27,7 @@ pub struct KeyUpdate<'a> {
 
 impl Access {
     /// Creates a key, and generates the halves that are not given.
-    pub async fn create_key(&self, wish: &NewKey) -> Result<MadeKey, AccessError> {
+    pub async fn create_key(&self, wish: &CreateKeyRequest) -> Result<CreatedKey, AccessError> {
         let letters = |letters: &[u8], count: usize| {
             let mut bytes = vec![0; count];
             self.seams.random.fill(&mut bytes);
@@ -55,14 +55,14 @@ impl Access {
             self.key_changes(now, &access_key, update)
         })
         .await?;
-        Ok(MadeKey { access_key, secret_key })
+        Ok(CreatedKey { access_key, secret_key })
     }
 
     /// Changes an existing key.
-    pub async fn set_key(&self, id: &str, wish: &KeyWish) -> Result<bool, AccessError> {
+    pub async fn set_key(&self, id: &str, wish: &KeySpec) -> Result<bool, AccessError> {
         let policy = match (&wish.policy, wish.remove_policy) {
             (Some(_), true) => {
-                return Err(BadFile::Body("give `policy` or `remove_policy`, not both".to_owned()).into());
+                return Err(ProvisionFileError::Body("give `policy` or `remove_policy`, not both".to_owned()).into());
             }
             (None, false) => None,
             (policy, _) => Some(policy.as_ref()),
@@ -89,7 +89,7 @@ impl Access {
             if let Some(node) = self.cluster.older_node() {
                 return Err(AccessError::OlderNode(node));
             }
-            Policy::parse_replacing(text, Kind::Identity, "", stored_policy)
+            Policy::parse_replacing(text, PolicyKind::Identity, "", stored_policy)
                 .map_err(|error| AccessError::Policy { name: id.to_owned(), error })?;
         }
         let stored_secret = known.and_then(|key| self.seal.open(&records::context_of(now, id), &key.sealed).ok());

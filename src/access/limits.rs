@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::due::{Due, DueKind, DuePage, LifecycleReport};
-use holdfast_wire::lifecycle::{Expiration, Filter, Form, Lifecycle, Noncurrent, Rule};
+use holdfast_wire::lifecycle::{Expiration, FilterForm, Lifecycle, Noncurrent, Rule, RuleFilter};
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::request::{Read, Response};
 use holdfast_wire::usage::{Quota, Usage};
@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::provision::BadFile;
+use super::provision::ProvisionFileError;
 use super::view::time;
 use super::{Access, AccessError};
 use crate::cluster::OperationError;
@@ -25,7 +25,8 @@ pub const DUE_MAX: u32 = 10_000;
 /// What a bucket may hold. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct QuotaWish {
+#[schemars(rename = "QuotaWish")]
+pub struct QuotaSpec {
     /// Bytes, as a number, with a unit (`10GiB`, `500MB`), or `none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Value>,
@@ -115,12 +116,13 @@ pub struct LifecycleView {
     /// Whether they are so new that not all that was there before them is indexed yet.
     pub indexing: bool,
     /// What was done since the nodes started.
-    pub done: DoneView,
+    pub done: LifecycleStatsView,
 }
 
 /// What the nodes have done for lifecycle rules since they started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct DoneView {
+#[schemars(rename = "DoneView")]
+pub struct LifecycleStatsView {
     /// Current objects that went, or were covered by a delete marker.
     pub objects: u64,
     /// Versions that went.
@@ -156,7 +158,11 @@ pub fn amount(what: &str, value: &Value, units: bool) -> Result<Option<u64>, Acc
         true => "a whole number, perhaps with a unit (500MB, 10GiB), or none",
         false => "a whole number, or none",
     };
-    let bad = |what: &str, value: &str| BadFile::Value { what: what.to_owned(), value: value.to_owned(), expected };
+    let bad = |what: &str, value: &str| ProvisionFileError::Value {
+        what: what.to_owned(),
+        value: value.to_owned(),
+        expected,
+    };
     let text = match value {
         Value::Null => return Ok(None),
         Value::Number(number) => return number.as_u64().map(Some).ok_or_else(|| bad(what, &number.to_string()).into()),
@@ -169,7 +175,7 @@ pub fn amount(what: &str, value: &Value, units: bool) -> Result<Option<u64>, Acc
 }
 
 /// The quota that a wish makes of one; `None`: no bound at all.
-pub fn quota(now: Option<Quota>, wish: &QuotaWish) -> Result<Option<Quota>, AccessError> {
+pub fn quota(now: Option<Quota>, wish: &QuotaSpec) -> Result<Option<Quota>, AccessError> {
     let mut quota = now.unwrap_or_default();
     if let Some(bytes) = &wish.bytes {
         quota.bytes = amount("bytes", bytes, true)?;
@@ -203,7 +209,7 @@ pub fn lifecycle(entries: &[RuleEntry], day_ms: u64) -> Result<Option<Lifecycle>
         if entry.id.is_empty() || entry.id.chars().count() > 255 || rules.iter().any(|rule| rule.id == entry.id) {
             let expected = "1 to 255 characters that no other rule of the bucket has";
             let what = "a lifecycle rule's id".to_owned();
-            return Err(BadFile::Value { what, value: entry.id.clone(), expected }.into());
+            return Err(ProvisionFileError::Value { what, value: entry.id.clone(), expected }.into());
         }
         rules.push(rule(entry)?);
     }
@@ -211,7 +217,8 @@ pub fn lifecycle(entries: &[RuleEntry], day_ms: u64) -> Result<Option<Lifecycle>
 }
 
 fn rule(entry: &RuleEntry) -> Result<Rule, AccessError> {
-    let unfit = |what: &str| AccessError::from(BadFile::Rule { id: entry.id.clone(), what: what.to_owned() });
+    let unfit =
+        |what: &str| AccessError::from(ProvisionFileError::Rule { id: entry.id.clone(), what: what.to_owned() });
     let days = |days: Option<u32>, what: &str| match days {
         Some(0) => Err(unfit(&format!("{what} = 0"))),
         days => Ok(days),
@@ -253,11 +260,11 @@ fn rule(entry: &RuleEntry) -> Result<Rule, AccessError> {
     }
     let (prefix, greater_than, less_than) = (entry.prefix.clone(), entry.larger_than, entry.smaller_than);
     let conditions = [prefix.is_some(), greater_than.is_some(), less_than.is_some()].into_iter().filter(|there| *there);
-    let form = if conditions.count() + tags.len() > 1 { Form::And } else { Form::Filter };
+    let form = if conditions.count() + tags.len() > 1 { FilterForm::And } else { FilterForm::Filter };
     Ok(Rule {
         id: entry.id.clone(),
         enabled: entry.enabled.unwrap_or(true),
-        filter: Filter { prefix, tags, greater_than, less_than },
+        filter: RuleFilter { prefix, tags, greater_than, less_than },
         form,
         expiration,
         expired_markers,
@@ -268,7 +275,7 @@ fn rule(entry: &RuleEntry) -> Result<Rule, AccessError> {
 
 /// The inverse of [`lifecycle`].
 fn entry(rule: &Rule) -> RuleEntry {
-    let Filter { prefix, tags, greater_than, less_than } = &rule.filter;
+    let RuleFilter { prefix, tags, greater_than, less_than } = &rule.filter;
     RuleEntry {
         id: rule.id.clone(),
         enabled: Some(rule.enabled),
@@ -322,7 +329,7 @@ impl Access {
     }
 
     /// Sets what a bucket may hold; says what it is now, and whether it was another.
-    pub async fn set_quota(&self, name: &str, wish: &QuotaWish) -> Result<(QuotaView, bool), AccessError> {
+    pub async fn set_quota(&self, name: &str, wish: &QuotaSpec) -> Result<(QuotaView, bool), AccessError> {
         let bucket = self.bucket(name).await?;
         let quota = quota(bucket.configuration.quota, wish)?;
         let changed = quota != bucket.configuration.quota;
@@ -368,7 +375,7 @@ impl Access {
             rules: lifecycle.map(|lifecycle| lifecycle.rules.iter().map(entry).collect()).unwrap_or_default(),
             day_seconds: lifecycle.map_or(self.day_ms(), |lifecycle| lifecycle.day_ms) / 1000,
             indexing: pages.iter().any(|page| page.indexing),
-            done: DoneView {
+            done: LifecycleStatsView {
                 objects: sum(|report| report.objects),
                 versions: sum(|report| report.versions),
                 markers: sum(|report| report.markers),
@@ -417,11 +424,11 @@ mod tests {
     #[test]
     fn a_quota_keeps_what_is_not_wished() {
         let both = Some(Quota { bytes: Some(5), objects: Some(6) });
-        let bytes = |value| QuotaWish { bytes: Some(value), objects: None };
+        let bytes = |value| QuotaSpec { bytes: Some(value), objects: None };
         assert_eq!(quota(both, &bytes(json!(7))).unwrap(), Some(Quota { bytes: Some(7), objects: Some(6) }));
-        let none = QuotaWish { bytes: Some(json!("none")), objects: Some(json!("none")) };
+        let none = QuotaSpec { bytes: Some(json!("none")), objects: Some(json!("none")) };
         assert_eq!(quota(both, &none).unwrap(), None);
-        assert_eq!(quota(None, &QuotaWish::default()).unwrap(), None);
+        assert_eq!(quota(None, &QuotaSpec::default()).unwrap(), None);
     }
 
     #[test]

@@ -27,11 +27,11 @@ use std::sync::Arc;
 use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::auth::records;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::policy::{Kind, Malformed, Policy};
+use holdfast_gateway::policy::{MalformedPolicy, Policy, PolicyKind};
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketName, RequestId};
@@ -96,7 +96,7 @@ pub enum AccessError {
         /// Which.
         name: String,
         /// Why.
-        error: Malformed,
+        error: MalformedPolicy,
     },
     /// No such bucket, or none of that name possible.
     #[error("there is no bucket {0:?}")]
@@ -131,7 +131,7 @@ pub enum AccessError {
     },
     /// Something else is wrong with a file that is to be applied.
     #[error("{0}")]
-    File(#[from] provision::BadFile),
+    File(#[from] provision::ProvisionFileError),
     /// Root does not want it so.
     #[error(transparent)]
     Refused(IdentityRefusal),
@@ -157,7 +157,7 @@ pub enum AccessError {
     },
     /// A move cannot do that now.
     #[error("bucket {0:?} {1}")]
-    Move(String, moving::NotNow),
+    Move(String, moving::MigrationStateError),
     /// Others kept changing the identities.
     #[error("others keep changing the identities: try again")]
     Contention,
@@ -171,11 +171,11 @@ pub struct Access {
     seams: Seams,
     /// The root key's public half, where this process knows it.
     root: Option<Arc<str>>,
-    audit: audit::Log,
+    audit: audit::AuditLog,
     day_ms: u64,
     ownership: Ownership,
     region: Arc<str>,
-    outside: Option<remote::Outside>,
+    outside: Option<remote::RemoteAccess>,
 }
 
 impl Access {
@@ -185,7 +185,7 @@ impl Access {
         secret: &ClusterSecret,
         seams: Seams,
         root: Option<String>,
-        audit: audit::Log,
+        audit: audit::AuditLog,
     ) -> Self {
         Self {
             cluster,
@@ -216,7 +216,7 @@ impl Access {
     }
 
     /// With a way to other stores.
-    pub fn with_outside(self, outside: remote::Outside) -> Self {
+    pub fn with_outside(self, outside: remote::RemoteAccess) -> Self {
         Self { outside: Some(outside), ..self }
     }
 
@@ -241,7 +241,7 @@ impl Access {
     }
 
     /// The audit log.
-    pub fn audit(&self) -> &audit::Log {
+    pub fn audit(&self) -> &audit::AuditLog {
         &self.audit
     }
 
@@ -319,7 +319,7 @@ impl Access {
 
     /// Removes an empty bucket, also where it is elsewhere.
     pub async fn delete_bucket(&self, name: &str) -> Result<(), AccessError> {
-        if let Some(at) = Elsewhere::of(&self.bucket(name).await?) {
+        if let Some(at) = RemoteBucket::of(&self.bucket(name).await?) {
             self.delete_there(&at).await?;
         }
         self.forget_bucket(name).await
@@ -327,7 +327,7 @@ impl Access {
 
     /// Forgets a bucket elsewhere, which stays there with all that is in it.
     pub async fn release_bucket(&self, name: &str) -> Result<(), AccessError> {
-        match Elsewhere::of(&self.bucket(name).await?) {
+        match RemoteBucket::of(&self.bucket(name).await?) {
             Some(_) => self.forget_bucket(name).await,
             None => Err(AccessError::NotElsewhere(name.to_owned())),
         }
@@ -352,7 +352,7 @@ impl Access {
         }
         let checked = policy
             .as_deref()
-            .map(|text| Policy::parse_replacing(text, Kind::Bucket, name, bucket.document(Document::Policy)))
+            .map(|text| Policy::parse_replacing(text, PolicyKind::Bucket, name, bucket.document(Document::Policy)))
             .transpose();
         checked.map_err(|error| AccessError::Policy { name: name.to_owned(), error })?;
         self.change_bucket(name, BucketChange::Document(Document::Policy, policy)).await?;

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Elsewhere;
-use holdfast_wire::moving::{Findings, Move, MoveChange, Stage};
+use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::moving::{Migration, MigrationChange, MigrationFindings, MigrationStage};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::provision::BadFile;
+use super::provision::ProvisionFileError;
 use super::{ATTEMPTS, Access, AccessError};
 use crate::cluster::OperationError;
 
 /// Why a move cannot do something now; each follows the bucket's name.
 #[derive(Debug, thiserror::Error)]
-pub enum NotNow {
+pub enum MigrationStateError {
     /// Nothing to move.
     #[error("is here already")]
     Here,
@@ -24,7 +24,7 @@ pub enum NotNow {
     Never,
     /// In this stage.
     #[error("is at the stage \"{}\" of its move, in which that cannot be done", .0.as_str())]
-    Stage(Stage),
+    Stage(MigrationStage),
     /// Too early to finish.
     #[error("is not copied and compared yet: `holdfast migrate BUCKET` waits for that")]
     NotCompared,
@@ -36,7 +36,8 @@ pub enum NotNow {
 /// A move that is to begin.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct MoveWish {
+#[schemars(rename = "MoveWish")]
+pub struct StartMigrationRequest {
     /// The remote that has the bucket, if it is not known here yet.
     pub from: Option<String>,
     /// With `from`: its name there, if that is another.
@@ -48,7 +49,8 @@ pub struct MoveWish {
 /// A move that is to be finished.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct FinishWish {
+#[schemars(rename = "FinishWish")]
+pub struct FinishMigrationRequest {
     /// Keys that may be missing or differ; one that ends in `*` is a prefix. `*` alone finishes without asking the other store.
     pub accept: Vec<String>,
 }
@@ -56,14 +58,16 @@ pub struct FinishWish {
 /// A move that is to be aborted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct AbortWish {
+#[schemars(rename = "AbortWish")]
+pub struct AbortMigrationRequest {
     /// Whether to give up what clients have changed here.
     pub accept: bool,
 }
 
 /// How far a move is, and its report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct MoveView {
+#[schemars(rename = "MoveView")]
+pub struct MigrationView {
     /// The bucket.
     pub bucket: String,
     /// `REMOTE/BUCKET`.
@@ -102,9 +106,9 @@ pub struct KeysView {
     pub named: BTreeMap<String, String>,
 }
 
-impl From<Move> for MoveView {
-    fn from(record: Move) -> Self {
-        let keys = |found: Findings| KeysView { count: found.count, named: found.named.into_iter().collect() };
+impl From<Migration> for MigrationView {
+    fn from(record: Migration) -> Self {
+        let keys = |found: MigrationFindings| KeysView { count: found.count, named: found.named.into_iter().collect() };
         Self {
             bucket: record.name.to_string(),
             from: record.origin.at.to_string(),
@@ -125,35 +129,37 @@ impl From<Move> for MoveView {
 
 impl Access {
     /// The last move of a bucket.
-    pub async fn show_move(&self, name: &str) -> Result<MoveView, AccessError> {
-        self.change_move(name, |_, last| last.ok_or(NotNow::Never)).await
+    pub async fn show_move(&self, name: &str) -> Result<MigrationView, AccessError> {
+        self.change_move(name, |_, last| last.ok_or(MigrationStateError::Never)).await
     }
 
     /// Begins a move, unless it is under way. One whose report has differences compares again.
-    pub async fn begin_move(&self, name: &str, wish: &MoveWish) -> Result<MoveView, AccessError> {
+    pub async fn begin_move(&self, name: &str, wish: &StartMigrationRequest) -> Result<MigrationView, AccessError> {
         if let Some(remote) = &wish.from {
-            let owner = wish.owner.as_deref().or(self.root()).ok_or_else(|| BadFile::NoOwner(name.to_owned()))?;
+            let owner =
+                wish.owner.as_deref().or(self.root()).ok_or_else(|| ProvisionFileError::NoOwner(name.to_owned()))?;
             self.create_bucket_on(name, owner, remote, Some(wish.existing.as_deref().unwrap_or(name))).await?;
-        } else if *wish != MoveWish::default() {
-            return Err(BadFile::Body("`existing` and `owner` need `from`".to_owned()).into());
+        } else if *wish != StartMigrationRequest::default() {
+            return Err(ProvisionFileError::Body("`existing` and `owner` need `from`".to_owned()).into());
         }
         let (id, all) = (self.seams.random.next_u64(), self.buckets().await?);
-        let begin = |bucket: &Bucket, last: Option<Move>| match last.filter(|last| last.origin.stage != Stage::Aborted)
+        let begin = |bucket: &Bucket, last: Option<Migration>| match last
+            .filter(|last| last.origin.stage != MigrationStage::Aborted)
         {
             Some(mut last) => {
-                if last.origin.stage == Stage::Compared && last.differences.count > 0 {
-                    last.begin_pass(Stage::Comparing);
+                if last.origin.stage == MigrationStage::Compared && last.differences.count > 0 {
+                    last.begin_pass(MigrationStage::Comparing);
                 }
                 Ok(last)
             }
             None => {
-                let at = Elsewhere::of(bucket).ok_or(NotNow::Here)?;
+                let at = RemoteBucket::of(bucket).ok_or(MigrationStateError::Here)?;
                 match all
                     .iter()
-                    .find(|other| other.id != bucket.id && Elsewhere::needed_by(other).as_ref() == Some(&at))
+                    .find(|other| other.id != bucket.id && RemoteBucket::needed_by(other).as_ref() == Some(&at))
                 {
-                    Some(other) => Err(NotNow::Shared(other.name.to_string())),
-                    None => Ok(Move::new(bucket, at, id)),
+                    Some(other) => Err(MigrationStateError::Shared(other.name.to_string())),
+                    None => Ok(Migration::new(bucket, at, id)),
                 }
             }
         };
@@ -161,37 +167,47 @@ impl Access {
     }
 
     /// Has both sides compared for the last time, and the move finished if nothing is missing.
-    pub async fn finish_move(&self, name: &str, wish: &FinishWish) -> Result<MoveView, AccessError> {
-        let finish = |_: &Bucket, last: Option<Move>| {
-            let mut record = last.ok_or(NotNow::Never)?;
+    pub async fn finish_move(&self, name: &str, wish: &FinishMigrationRequest) -> Result<MigrationView, AccessError> {
+        let finish = |_: &Bucket, last: Option<Migration>| {
+            let mut record = last.ok_or(MigrationStateError::Never)?;
             match record.origin.stage {
-                Stage::Finished => return Ok(record),
-                Stage::Finishing if record.accepted == wish.accept => return Ok(record),
-                Stage::Compared | Stage::Finishing => {}
-                Stage::Copying | Stage::Comparing if wish.accept == ["*"] => {}
-                Stage::Announced | Stage::Draining | Stage::Opening | Stage::Copying | Stage::Comparing => {
-                    return Err(NotNow::NotCompared);
+                MigrationStage::Finished => return Ok(record),
+                MigrationStage::Finishing if record.accepted == wish.accept => return Ok(record),
+                MigrationStage::Compared | MigrationStage::Finishing => {}
+                MigrationStage::Copying | MigrationStage::Comparing if wish.accept == ["*"] => {}
+                MigrationStage::Announced
+                | MigrationStage::Draining
+                | MigrationStage::Opening
+                | MigrationStage::Copying
+                | MigrationStage::Comparing => {
+                    return Err(MigrationStateError::NotCompared);
                 }
-                stage => return Err(NotNow::Stage(stage)),
+                stage => return Err(MigrationStateError::Stage(stage)),
             }
-            record.begin_pass(Stage::Finishing);
-            Ok(Move { accepted: wish.accept.clone(), ..record })
+            record.begin_pass(MigrationStage::Finishing);
+            Ok(Migration { accepted: wish.accept.clone(), ..record })
         };
         self.change_move(name, finish).await
     }
 
     /// Has the bucket become one elsewhere again, if that loses nothing or the loss is accepted.
-    pub async fn abort_move(&self, name: &str, wish: &AbortWish) -> Result<MoveView, AccessError> {
-        let abort = |_: &Bucket, last: Option<Move>| {
-            let mut record = last.ok_or(NotNow::Never)?;
+    pub async fn abort_move(&self, name: &str, wish: &AbortMigrationRequest) -> Result<MigrationView, AccessError> {
+        let abort = |_: &Bucket, last: Option<Migration>| {
+            let mut record = last.ok_or(MigrationStateError::Never)?;
             match record.origin.stage {
-                Stage::Announced | Stage::Draining | Stage::Opening => record.origin.stage = Stage::Closing,
-                stage @ (Stage::Copying | Stage::Comparing | Stage::Compared | Stage::Finishing) => {
-                    (record.origin.stage, record.resume, record.discard) = (Stage::Reviewing, stage, wish.accept);
+                MigrationStage::Announced | MigrationStage::Draining | MigrationStage::Opening => {
+                    record.origin.stage = MigrationStage::Closing
                 }
-                Stage::Reviewing | Stage::Frozen => record.discard = wish.accept,
-                Stage::Closing | Stage::Aborted => {}
-                Stage::Finished => return Err(NotNow::Here),
+                stage @ (MigrationStage::Copying
+                | MigrationStage::Comparing
+                | MigrationStage::Compared
+                | MigrationStage::Finishing) => {
+                    (record.origin.stage, record.resume, record.discard) =
+                        (MigrationStage::Reviewing, stage, wish.accept);
+                }
+                MigrationStage::Reviewing | MigrationStage::Frozen => record.discard = wish.accept,
+                MigrationStage::Closing | MigrationStage::Aborted => {}
+                MigrationStage::Finished => return Err(MigrationStateError::Here),
             }
             Ok(record)
         };
@@ -202,8 +218,8 @@ impl Access {
     async fn change_move(
         &self,
         name: &str,
-        decide: impl Fn(&Bucket, Option<Move>) -> Result<Move, NotNow>,
-    ) -> Result<MoveView, AccessError> {
+        decide: impl Fn(&Bucket, Option<Migration>) -> Result<Migration, MigrationStateError>,
+    ) -> Result<MigrationView, AccessError> {
         for _ in 0..ATTEMPTS {
             let bucket = self.bucket(name).await?;
             let Response::Moves(mut moves) = self.cluster.root(RootRequest::Moves(Some(bucket.id))).await? else {
@@ -215,9 +231,16 @@ impl Access {
                 return Ok(next.into());
             }
             let revision = last.map_or(0, |last| last.revision) + 1;
-            let next =
-                Move { revision, worker: None, refusal: None, waiting: None, changes: Findings::default(), ..next };
-            match self.bucket_answer(name, RootRequest::ChangeMove(MoveChange::Save(Box::new(next.clone())))).await {
+            let next = Migration {
+                revision,
+                worker: None,
+                refusal: None,
+                waiting: None,
+                changes: MigrationFindings::default(),
+                ..next
+            };
+            match self.bucket_answer(name, RootRequest::ChangeMove(MigrationChange::Save(Box::new(next.clone())))).await
+            {
                 Err(AccessError::Operation(OperationError::Refused(RootRefusal::Changed))) => {}
                 saved => return saved.map(|_| next.into()),
             }

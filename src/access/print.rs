@@ -6,27 +6,27 @@ mod rules;
 use holdfast_gateway::policy::{Policy, public};
 use serde_json::{Value, json};
 
-use super::question::View;
+use super::question::TextView;
 
 /// The answer as text.
-pub fn text(view: View, answer: &Value) -> String {
+pub fn text(view: TextView, answer: &Value) -> String {
     match view {
-        View::Plain | View::Undeleted => plain(answer),
-        View::Document => format!("{:#}\n", answer["document"]),
-        View::Buckets => table(&answer.as_array().into_iter().flatten().map(bucket).collect::<Vec<_>>()),
-        View::Keys => table(&answer.as_array().into_iter().flatten().map(key).collect::<Vec<_>>()),
-        View::Removed => reports::removed(answer),
-        View::Findings => reports::findings(answer),
-        View::Lifecycle => rules::text(answer),
+        TextView::Plain | TextView::Undeleted => plain(answer),
+        TextView::Document => format!("{:#}\n", answer["document"]),
+        TextView::Buckets => table(&answer.as_array().into_iter().flatten().map(bucket).collect::<Vec<_>>()),
+        TextView::Keys => table(&answer.as_array().into_iter().flatten().map(key).collect::<Vec<_>>()),
+        TextView::Removed => reports::removed(answer),
+        TextView::Findings => reports::findings(answer),
+        TextView::Lifecycle => rules::text(answer),
     }
 }
 
 /// What was asked for and did not come about, though the answer is sound.
-pub fn missing(view: View, answer: &Value) -> Option<String> {
-    if view == View::Findings {
+pub fn missing(view: TextView, answer: &Value) -> Option<String> {
+    if view == TextView::Findings {
         return reports::open_findings(answer);
     }
-    let rows = answer.as_array().filter(|_| view == View::Undeleted)?;
+    let rows = answer.as_array().filter(|_| view == TextView::Undeleted)?;
     let left = rows.iter().filter(|row| row["back"] != true).count();
     match (rows.len(), left) {
         (0, _) => Some("nothing came back: nothing of that kind is gone (`--list` shows what is)".to_owned()),
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn lists_are_tables_and_objects_are_lines() {
         let users = json!([{ "name": "ann", "policies": ["a", "b"] }, { "name": "b", "policies": [] }]);
-        let text = |answer: &Value| text(View::Plain, answer);
+        let text = |answer: &Value| text(TextView::Plain, answer);
         assert_eq!(text(&users), "NAME  POLICIES\nann   a,b\nb     –\n");
         assert_eq!(
             text(&json!([{ "name": "a", "days": 1 }, { "name": "b", "count": 2 }])),
@@ -159,13 +159,13 @@ mod tests {
         let mut ann = policy("*");
         ann["Statement"]["Principal"] = json!({ "AWS": "arn:aws:iam:::user/ann" });
         let buckets = json!([named(Value::Null), named(policy("*")), named(ann)]);
-        assert_eq!(text(View::Buckets, &buckets), "NAME  ACCESS\nb     owner\nb     public\nb     by policy\n");
+        assert_eq!(text(TextView::Buckets, &buckets), "NAME  ACCESS\nb     owner\nb     public\nb     by policy\n");
     }
 
     #[test]
     fn what_did_not_come_back_is_missing() {
         let row = |back: bool| json!({ "key": "k", "back": back });
-        let missing = |rows: Value| missing(View::Undeleted, &rows);
+        let missing = |rows: Value| missing(TextView::Undeleted, &rows);
         assert_eq!(missing(json!([row(true)])), None);
         assert!(missing(json!([])).is_some_and(|said| said.contains("nothing came back")));
         assert_eq!(missing(json!([row(true), row(false)])).as_deref(), Some("1 of 2 objects did not come back"));

@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use self::apply::Applied;
-use super::limits::{QuotaWish, RuleEntry};
-use crate::text::{self, BadText, Markup, Read, pem, secret};
+pub use self::apply::ProvisionResult;
+use super::limits::{QuotaSpec, RuleEntry};
+use crate::text::{self, Markup, ReadFile, TextFileError, pem, secret};
 
 /// The file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -164,14 +164,14 @@ pub struct BucketEntry {
     /// The file that has it, beside this one.
     pub policy_file: Option<PathBuf>,
     /// What it may hold; what is left out stays as it is.
-    pub quota: Option<QuotaWish>,
+    pub quota: Option<QuotaSpec>,
     /// Its lifecycle rules: these and no others.
     pub lifecycle: Option<Vec<RuleEntry>>,
 }
 
 /// Why a file cannot be applied.
 #[derive(Debug, thiserror::Error)]
-pub enum BadFile {
+pub enum ProvisionFileError {
     /// The body of a request has other elements than it may have.
     #[error("body: {0}")]
     Body(String),
@@ -216,7 +216,7 @@ pub enum BadFile {
 
 impl Provision {
     /// Reads the file at `path` with the files that it names.
-    pub fn load(path: &Path, read: Read<'_>) -> Result<Self, BadText> {
+    pub fn load(path: &Path, read: ReadFile<'_>) -> Result<Self, TextFileError> {
         let text = text::markup(path, Markup::Toml, read)?;
         let mut wish: Self = toml::from_str(&text).map_err(|error| text::toml(path, &text, &error))?;
         let beside = |named: &Path| path.parent().map_or_else(|| named.to_owned(), |dir| dir.join(named));

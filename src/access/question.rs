@@ -5,24 +5,24 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use super::provision::Provision;
-use crate::text::{self, BadText, Markup, Read, pem, secret};
+use crate::text::{self, Markup, ReadFile, TextFileError, pem, secret};
 
 /// One question to the admin API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct AdminCall {
     /// The method.
     pub method: &'static str,
     /// The path, encoded.
     pub path: String,
     /// The body.
-    pub body: Body,
+    pub body: AdminCallBody,
     /// How the answer is shown as text.
-    pub view: View,
+    pub view: TextView,
 }
 
 /// How an answer is shown as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum View {
+pub enum TextView {
     /// As a table, or a line for each member.
     Plain,
     /// As the JSON of a policy alone, so that it can be put back.
@@ -43,7 +43,7 @@ pub enum View {
 
 /// A body that may stand in files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Body {
+pub enum AdminCallBody {
     /// None.
     None,
     /// This one.
@@ -65,7 +65,7 @@ pub enum Body {
     },
 }
 
-impl Body {
+impl AdminCallBody {
     /// The policy's file, if it has one.
     pub fn document(&self) -> Option<&Path> {
         match self {
@@ -75,7 +75,7 @@ impl Body {
     }
 
     /// The body's bytes, with its files read by `read`.
-    pub fn bytes(self, read: Read<'_>) -> Result<Vec<u8>, BadText> {
+    pub fn bytes(self, read: ReadFile<'_>) -> Result<Vec<u8>, TextFileError> {
         let file = |path: PathBuf| text::markup(&path, Markup::Json, read).map(Value::String);
         let body = match self {
             Self::None => return Ok(Vec::new()),

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway::auth::Secret;
+use holdfast_gateway::auth::SigningSecret;
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::remote::endpoint::Endpoint;
-use holdfast_gateway::remote::request::Outgoing;
-use holdfast_gateway::remote::store::{Payload, Refused};
-use holdfast_gateway::remote::{Common, Reach, Store};
+use holdfast_gateway::remote::request::OutgoingRequest;
+use holdfast_gateway::remote::store::{RemoteRequestError, RequestPayload};
+use holdfast_gateway::remote::{RemoteNets, RemoteShared, RemoteStore};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{Elsewhere, KEYS, Remote, RemoteRefusal, Remotes, Setting};
+use holdfast_wire::elsewhere::{KEYS, Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketName, RequestId};
-use holdfast_wire::moving::Origin;
+use holdfast_wire::moving::MigrationOrigin;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::seal::Seal;
@@ -30,25 +30,25 @@ use super::{ATTEMPTS, Access, AccessError, edit};
 use crate::cluster::OperationError;
 
 /// How long another store may take to answer an administrator.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// The region of which S3 wants no word when a bucket is made.
 const CLASSIC_REGION: &str = "us-east-1";
 
 /// What an administrator needs to ask other stores.
 #[derive(Clone)]
-pub struct Outside {
-    common: Arc<Common>,
+pub struct RemoteAccess {
+    common: Arc<RemoteShared>,
     seal: Seal,
 }
 
-impl Outside {
+impl RemoteAccess {
     /// Asks as the gateways of this process do; keys are sealed under the cluster's secret.
-    pub fn new(common: Arc<Common>, secret: &ClusterSecret) -> Self {
+    pub fn new(common: Arc<RemoteShared>, secret: &ClusterSecret) -> Self {
         Self { common, seal: Seal::new(secret, KEYS) }
     }
 
     /// How other stores are reached.
-    pub(super) fn reach(&self) -> &dyn Reach {
+    pub(super) fn reach(&self) -> &dyn RemoteNets {
         self.common.reach()
     }
 }
@@ -56,7 +56,8 @@ impl Outside {
 /// Another store, as it is to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RemoteWish {
+#[schemars(rename = "RemoteWish")]
+pub struct RemoteSpec {
     /// `http://HOST:PORT` or `https://HOST:PORT`.
     pub endpoint: String,
     /// The region that it wants in signatures; `us-east-1` by default.
@@ -91,7 +92,8 @@ pub struct RemoteView {
 
 /// How another store answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct CheckView {
+#[schemars(rename = "CheckView")]
+pub struct RemoteCheckView {
     /// Its name here.
     pub name: String,
     /// `ok`, or what is wrong.
@@ -103,10 +105,10 @@ pub struct CheckView {
 }
 
 /// What went wrong over there, with the code of S3 and nothing else that a server said.
-fn why(refused: Refused) -> String {
+fn why(refused: RemoteRequestError) -> String {
     match refused {
-        Refused::Said(error) => format!("it answers {}", error.code().as_str()),
-        Refused::Trouble(trouble) => trouble.to_string(),
+        RemoteRequestError::Said(error) => format!("it answers {}", error.code().as_str()),
+        RemoteRequestError::Trouble(trouble) => trouble.to_string(),
     }
 }
 
@@ -120,30 +122,30 @@ fn is_bucket(name: &str) -> bool {
     (1..=255).contains(&name.len()) && name.bytes().all(legal) && !matches!(name, "." | "..")
 }
 
-async fn asked(store: &Store, outgoing: &Outgoing, body: Bytes) -> Result<(), Refused> {
-    store.ask(outgoing, Payload::Whole(body), PATIENCE).await.map(drop)
+async fn asked(store: &RemoteStore, outgoing: &OutgoingRequest, body: Bytes) -> Result<(), RemoteRequestError> {
+    store.ask(outgoing, RequestPayload::Whole(body), TIMEOUT).await.map(drop)
 }
 
 /// Whether it takes our key. Who may not list its buckets has one that works.
-pub(super) async fn greet(store: &Store) -> Result<(), Refused> {
-    match asked(store, &Outgoing::new(Method::GET, "", ""), Bytes::new()).await {
-        Err(Refused::Said(error)) if error.code().as_str() == "AccessDenied" => Ok(()),
+pub(super) async fn greet(store: &RemoteStore) -> Result<(), RemoteRequestError> {
+    match asked(store, &OutgoingRequest::new(Method::GET, "", ""), Bytes::new()).await {
+        Err(RemoteRequestError::Said(error)) if error.code().as_str() == "AccessDenied" => Ok(()),
         answer => answer,
     }
 }
 
 /// Whether a bucket is there.
-async fn has(store: &Store, bucket: &str) -> Result<bool, Refused> {
-    let versioning = Outgoing::new(Method::GET, bucket, "").with("versioning", "");
+async fn has(store: &RemoteStore, bucket: &str) -> Result<bool, RemoteRequestError> {
+    let versioning = OutgoingRequest::new(Method::GET, bucket, "").with("versioning", "");
     match asked(store, &versioning, Bytes::new()).await {
         Ok(()) => Ok(true),
-        Err(Refused::Said(error)) if error.code().as_str() == "NoSuchBucket" => Ok(false),
+        Err(RemoteRequestError::Said(error)) if error.code().as_str() == "NoSuchBucket" => Ok(false),
         Err(refused) => Err(refused),
     }
 }
 
 impl Access {
-    pub(super) fn outside(&self) -> Result<&Outside, AccessError> {
+    pub(super) fn outside(&self) -> Result<&RemoteAccess, AccessError> {
         self.outside.as_ref().ok_or_else(|| wrong("", "this process cannot reach other stores"))
     }
 
@@ -159,7 +161,7 @@ impl Access {
     pub async fn show_remotes(&self) -> Result<Vec<RemoteView>, AccessError> {
         let (remotes, buckets) = (self.remotes().await?, self.buckets().await?);
         let there = |name: &str| {
-            let is_there = |bucket: &&Bucket| Elsewhere::needed_by(bucket).is_some_and(|at| at.remote == name);
+            let is_there = |bucket: &&Bucket| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name);
             buckets.iter().filter(is_there).map(|bucket| bucket.name.to_string()).collect()
         };
         let view = |(name, remote): (String, Remote)| RemoteView {
@@ -172,13 +174,13 @@ impl Access {
         Ok(remotes.stores.into_iter().map(view).collect())
     }
 
-    fn store(&self, name: &str, remote: &Remote, secret: &str) -> Result<Store, AccessError> {
+    fn store(&self, name: &str, remote: &Remote, secret: &str) -> Result<RemoteStore, AccessError> {
         let common = self.outside()?.common.clone();
-        Store::new(name, remote, Secret::new(secret), common).map_err(|trouble| wrong(name, trouble))
+        RemoteStore::new(name, remote, SigningSecret::new(secret), common).map_err(|trouble| wrong(name, trouble))
     }
 
     /// One that the cluster knows, to be asked.
-    pub(super) async fn known_store(&self, name: &str) -> Result<Store, AccessError> {
+    pub(super) async fn known_store(&self, name: &str) -> Result<RemoteStore, AccessError> {
         let mut remotes = self.remotes().await?;
         let remote = remotes.stores.remove(name).ok_or_else(|| AccessError::NoSuchRemote(name.to_owned()))?;
         let secret = self.outside()?.seal.open(&Remote::context(name, &remote.endpoint), &remote.sealed);
@@ -188,7 +190,7 @@ impl Access {
     }
 
     /// What would be kept of another store, and the way to it. Asks nobody.
-    pub(super) fn wished_remote(&self, name: &str, wish: &RemoteWish) -> Result<(Remote, Store), AccessError> {
+    pub(super) fn wished_remote(&self, name: &str, wish: &RemoteSpec) -> Result<(Remote, RemoteStore), AccessError> {
         edit::name(name)?;
         if name == LEAST_BUSY {
             return Err(wrong(name, "this name stands for the least busy of all"));
@@ -215,7 +217,7 @@ impl Access {
             region,
             access_key: access.clone(),
             sealed: outside.seal.seal(&*self.seams.random, &context, secret.as_bytes()),
-            settings: [(Setting::Ca, wish.ca.as_deref()), (Setting::Ops, ops)]
+            settings: [(RemoteSetting::Ca, wish.ca.as_deref()), (RemoteSetting::Ops, ops)]
                 .into_iter()
                 .filter_map(|(setting, value)| Some((setting, value?.to_owned())))
                 .collect(),
@@ -225,7 +227,7 @@ impl Access {
     }
 
     /// Names another store, or gives it a new key; says whether anything is other than before. `greeted`: only if it takes the key.
-    pub async fn set_remote(&self, name: &str, wish: &RemoteWish, greeted: bool) -> Result<bool, AccessError> {
+    pub async fn set_remote(&self, name: &str, wish: &RemoteSpec, greeted: bool) -> Result<bool, AccessError> {
         let (remote, store) = self.wished_remote(name, wish)?;
         let (outside, context, secret) = (self.outside()?, Remote::context(name, &wish.endpoint), &wish.secret_key);
         if greeted {
@@ -288,7 +290,7 @@ impl Access {
     }
 
     /// Asks another store how it is, and whether our buckets are there.
-    pub async fn check_remote(&self, name: &str) -> Result<CheckView, AccessError> {
+    pub async fn check_remote(&self, name: &str) -> Result<RemoteCheckView, AccessError> {
         let store = self.known_store(name).await?;
         let said = |answer: Result<(), String>| answer.err().unwrap_or_else(|| "ok".to_owned());
         let began = Instant::now();
@@ -297,7 +299,7 @@ impl Access {
         let works = greeted.is_ok();
         let mut buckets = BTreeMap::new();
         for bucket in self.buckets().await?.into_iter().filter(|_| works) {
-            let Some(at) = Elsewhere::needed_by(&bucket).filter(|at| at.remote == name) else { continue };
+            let Some(at) = RemoteBucket::needed_by(&bucket).filter(|at| at.remote == name) else { continue };
             let state = match has(&store, &at.bucket).await {
                 Ok(true) => Ok(()),
                 Ok(false) => Err(format!("there is no bucket {:?}", at.bucket)),
@@ -305,7 +307,7 @@ impl Access {
             };
             buckets.insert(bucket.name.to_string(), said(state));
         }
-        Ok(CheckView { name: name.to_owned(), state: said(greeted.map_err(why)), took_ms, buckets })
+        Ok(RemoteCheckView { name: name.to_owned(), state: said(greeted.map_err(why)), took_ms, buckets })
     }
 
     /// Makes a bucket whose objects are in another store; `existing`: it is there already, under this name.
@@ -317,14 +319,14 @@ impl Access {
         existing: Option<&str>,
     ) -> Result<Bucket, AccessError> {
         let parsed: BucketName = name.parse().map_err(|_| AccessError::BucketName(name.to_owned()))?;
-        let at = Elsewhere { remote: remote.to_owned(), bucket: existing.unwrap_or(name).to_owned() };
+        let at = RemoteBucket { remote: remote.to_owned(), bucket: existing.unwrap_or(name).to_owned() };
         if !is_bucket(&at.bucket) {
             return Err(AccessError::BucketName(at.bucket));
         }
         match self.bucket(name).await {
-            Ok(bucket) if Elsewhere::of(&bucket).as_ref() == Some(&at) => return Ok(bucket),
+            Ok(bucket) if RemoteBucket::of(&bucket).as_ref() == Some(&at) => return Ok(bucket),
             // A provision file may still say where it came from.
-            Ok(bucket) if Origin::of(&bucket).is_some_and(|origin| origin.at == at) => return Ok(bucket),
+            Ok(bucket) if MigrationOrigin::of(&bucket).is_some_and(|origin| origin.at == at) => return Ok(bucket),
             Ok(_) => return Err(wrong(remote, format!("there is another bucket {name:?} here already"))),
             Err(AccessError::NoSuchBucket(_)) => {}
             Err(error) => return Err(error),
@@ -359,7 +361,7 @@ impl Access {
         })
     }
 
-    async fn make_there(&self, store: &Store, remote: &str, bucket: &str) -> Result<(), AccessError> {
+    async fn make_there(&self, store: &RemoteStore, remote: &str, bucket: &str) -> Result<(), AccessError> {
         let region = self.remotes().await?.stores.remove(remote).map(|remote| remote.region);
         let place = region.filter(|region| region != CLASSIC_REGION).map(|region| {
             format!(
@@ -367,16 +369,16 @@ impl Access {
                  <LocationConstraint>{region}</LocationConstraint></CreateBucketConfiguration>"
             )
         });
-        let create = Outgoing::new(Method::PUT, bucket, "");
+        let create = OutgoingRequest::new(Method::PUT, bucket, "");
         let made = asked(store, &create, place.unwrap_or_default().into()).await;
         made.map_err(|refused| wrong(remote, why(refused)))
     }
 
     /// Removes an empty bucket in another store; one that is not there any more is removed.
-    pub(super) async fn delete_there(&self, at: &Elsewhere) -> Result<(), AccessError> {
+    pub(super) async fn delete_there(&self, at: &RemoteBucket) -> Result<(), AccessError> {
         let store = self.known_store(&at.remote).await?;
-        match asked(&store, &Outgoing::new(Method::DELETE, &at.bucket, ""), Bytes::new()).await {
-            Err(Refused::Said(error)) if error.code().as_str() == "NoSuchBucket" => Ok(()),
+        match asked(&store, &OutgoingRequest::new(Method::DELETE, &at.bucket, ""), Bytes::new()).await {
+            Err(RemoteRequestError::Said(error)) if error.code().as_str() == "NoSuchBucket" => Ok(()),
             answer => answer.map_err(|refused| wrong(&at.remote, why(refused))),
         }
     }

@@ -21,7 +21,8 @@ pub enum Principal<'a> {
 
 /// What the removal of a user or role has affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct Removed {
+#[schemars(rename = "Removed")]
+pub struct PrincipalRemoval {
     /// The buckets that it owned. They keep their objects, and only the root key and policies give access to them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub owned_buckets: Vec<String>,
@@ -130,10 +131,10 @@ impl Principal<'_> {
 
 impl Access {
     /// Removes a user or a role. Bucket policies are changed first, so that repeating an interrupted removal completes it.
-    pub async fn remove_principal(&self, principal: Principal<'_>) -> Result<Removed, AccessError> {
+    pub async fn remove_principal(&self, principal: Principal<'_>) -> Result<PrincipalRemoval, AccessError> {
         let before = self.identities().await?;
         principal.check_exists(&before)?;
-        let (id, mut removed) = (records::owner_id(&before, &principal.owner()), Removed::default());
+        let (id, mut removed) = (records::owner_id(&before, &principal.owner()), PrincipalRemoval::default());
         for bucket in self.buckets().await? {
             let (name, stored) = (bucket.name.as_str(), bucket.document(Document::Policy));
             removed.owned_buckets.extend((bucket.owner == id).then(|| name.to_owned()));

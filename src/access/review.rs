@@ -2,7 +2,7 @@
 
 use holdfast_gateway::auth::records;
 use holdfast_gateway::policy::review::review;
-use holdfast_gateway::policy::{Kind, Policy};
+use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::Identities;
@@ -41,23 +41,23 @@ impl PolicyFinding {
 pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     let mut found = Vec::new();
     for (name, text) in now.policies.iter().filter(|(name, _)| !records::is_record(name)) {
-        found.extend(of_policy(format!("policy {name}"), text, Kind::Identity, ""));
+        found.extend(of_policy(format!("policy {name}"), text, PolicyKind::Identity, ""));
     }
     for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
-        found.extend(of_policy(format!("key {id}"), text, Kind::Identity, ""));
+        found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
     }
     for (name, role) in &now.roles {
-        found.extend(of_policy(format!("role {name}"), &role.trust, Kind::Trust, ""));
+        found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
     }
     for (name, text) in buckets.iter().filter_map(|it| Some((it.name.as_str(), it.document(Document::Policy)?))) {
-        found.extend(of_policy(format!("bucket {name}"), text, Kind::Bucket, name));
+        found.extend(of_policy(format!("bucket {name}"), text, PolicyKind::Bucket, name));
     }
     let accepted = records::accepted(now);
     found.iter_mut().for_each(|finding| finding.accepted = accepted.contains(&finding.fingerprint()));
     found
 }
 
-fn of_policy(policy: String, text: &str, kind: Kind, bucket: &str) -> Vec<PolicyFinding> {
+fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<PolicyFinding> {
     let issues: Vec<(usize, String, String)> = match Policy::parse(text, kind, bucket) {
         Ok(parsed) => {
             review(&parsed, kind).iter().map(|it| (it.statement, it.issue.to_string(), it.issue.remedy())).collect()

@@ -8,7 +8,7 @@ use holdfast_wire::request::{Read, Refusal, Response, Write, WriteOutcome};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::provision::BadFile;
+use super::provision::ProvisionFileError;
 use super::view::time;
 use super::{Access, AccessError};
 use crate::cluster::OperationError;
@@ -17,12 +17,13 @@ use crate::cluster::OperationError;
 pub const LIST_MAX: u32 = 10_000;
 const VERSION: &str = "one that --list shows, of a single key";
 /// Writes under way at once.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// What to bring back: some keys, or all that have a prefix and no object now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct UndeleteWish {
+#[schemars(rename = "UndeleteWish")]
+pub struct UndeleteRequest {
     /// These keys.
     #[serde(default)]
     pub keys: Vec<String>,
@@ -80,7 +81,7 @@ fn view(found: DeletedObject) -> DeletedView {
 }
 
 fn bad(what: &str, value: &str, expected: &'static str) -> AccessError {
-    BadFile::Value { what: what.to_owned(), value: value.to_owned(), expected }.into()
+    ProvisionFileError::Value { what: what.to_owned(), value: value.to_owned(), expected }.into()
 }
 
 /// Where every shard begins, and what they have together, in order.
@@ -127,7 +128,7 @@ impl Access {
     }
 
     /// Brings objects back.
-    pub async fn undelete(&self, name: &str, wish: &UndeleteWish) -> Result<Vec<Undeleted>, AccessError> {
+    pub async fn undelete(&self, name: &str, wish: &UndeleteRequest) -> Result<Vec<Undeleted>, AccessError> {
         let bucket = self.bucket(name).await?;
         let version = match &wish.version {
             None => None,
@@ -145,7 +146,7 @@ impl Access {
             return Err(bad("keys", &format!("{} keys", wanted.len()), "at most 10000 at once"));
         }
         let work = wanted.into_iter().map(|(key, seq)| self.bring_back(&bucket, key, seq, wish.replace));
-        stream::iter(work).buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+        stream::iter(work).buffered(CONCURRENCY).collect::<Vec<_>>().await.into_iter().collect()
     }
 
     async fn bring_back(
@@ -184,7 +185,7 @@ fn newest(kept: Vec<DeletedObject>, replace: bool) -> Vec<(String, Option<Seq>)>
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::deleted::Why;
+    use holdfast_wire::deleted::DeletionCause;
     use holdfast_wire::id::GroupId;
 
     use super::*;
@@ -197,7 +198,7 @@ mod tests {
             etag: "e".to_owned(),
             modified_ms: 1,
             since_ms: 2,
-            why: Why::Deleted,
+            why: DeletionCause::Deleted,
             covered,
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_gateway::auth::records;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::identity::Identities;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -81,7 +81,8 @@ pub struct KeyView {
 
 /// A key that was just made: the only time that its secret is shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct MadeKey {
+#[schemars(rename = "MadeKey")]
+pub struct CreatedKey {
     /// The public half.
     pub access_key: String,
     /// The secret half.
@@ -192,6 +193,6 @@ pub fn bucket(bucket: &Bucket) -> BucketView {
         }
         .to_owned(),
         policy: bucket.document(Document::Policy).map(json),
-        on: Elsewhere::of(bucket).map(|at| at.to_string()),
+        on: RemoteBucket::of(bucket).map(|at| at.to_string()),
     }
 }

@@ -10,24 +10,25 @@ use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::Context;
-use super::route::{Answer, Ask, Right, Route, SchemaOf};
-use crate::access::edit::{self, GroupWish, KeyWish, NewKey, PolicyWish, RoleWish, UserWish};
-use crate::access::explain::{ExplainAsk, Explanation};
-use crate::access::provision::{Applied, BadFile, Provision};
-use crate::access::removal::{Principal, Removed};
+use super::AdminContext;
+use super::route::{ResponseKind, Right, Route, RouteRequest, SchemaOf};
+use crate::access::edit::{self, CreateKeyRequest, GroupSpec, KeySpec, PolicySpec, RoleSpec, UserSpec};
+use crate::access::explain::{ExplainRequest, Explanation};
+use crate::access::provision::{Provision, ProvisionFileError, ProvisionResult};
+use crate::access::removal::{Principal, PrincipalRemoval};
 use crate::access::review::PolicyFinding;
-use crate::access::view::{self, BucketView, GroupView, KeyView, MadeKey, PolicyView, RoleView, UserView};
+use crate::access::view::{self, BucketView, CreatedKey, GroupView, KeyView, PolicyView, RoleView, UserView};
 use crate::access::{Access, AccessError, keys};
 use crate::cluster::OperationError;
-use crate::http::{Content, error, json};
+use crate::http::{HttpBody, error, json};
 
-pub(super) type Answered = Result<Response<Content>, AccessError>;
+pub(super) type AccessResponse = Result<Response<HttpBody>, AccessError>;
 
 /// What to make of a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BucketWish {
+#[schemars(rename = "BucketWish")]
+pub struct BucketSpec {
     /// Whose it is; the root key's if the process asked knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
@@ -44,7 +45,7 @@ const fn read(
     about: &'static str,
     command: &'static str,
     answer: SchemaOf,
-    handle: super::route::Handle,
+    handle: super::route::RouteHandler,
 ) -> Route {
     Route {
         method: Method::GET,
@@ -54,7 +55,7 @@ const fn read(
         command,
         query: &[],
         body: None,
-        answer: Answer::Json(answer),
+        answer: ResponseKind::Json(answer),
         handle,
     }
 }
@@ -64,7 +65,7 @@ const fn put(
     about: &'static str,
     command: &'static str,
     body: SchemaOf,
-    handle: super::route::Handle,
+    handle: super::route::RouteHandler,
 ) -> Route {
     Route {
         method: Method::PUT,
@@ -74,12 +75,17 @@ const fn put(
         command,
         query: &[],
         body: Some(body),
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle,
     }
 }
 
-const fn remove(path: &'static str, about: &'static str, command: &'static str, handle: super::route::Handle) -> Route {
+const fn remove(
+    path: &'static str,
+    about: &'static str,
+    command: &'static str,
+    handle: super::route::RouteHandler,
+) -> Route {
     Route {
         method: Method::DELETE,
         path,
@@ -88,7 +94,7 @@ const fn remove(path: &'static str, about: &'static str, command: &'static str, 
         command,
         query: &[],
         body: None,
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle,
     }
 }
@@ -97,9 +103,9 @@ const fn remove_principal(
     path: &'static str,
     about: &'static str,
     command: &'static str,
-    handle: super::route::Handle,
+    handle: super::route::RouteHandler,
 ) -> Route {
-    let answer = Answer::Json(SchemaGenerator::subschema_for::<Removed>);
+    let answer = ResponseKind::Json(SchemaGenerator::subschema_for::<PrincipalRemoval>);
     Route { method: Method::DELETE, path, right: Right::Write, about, command, query: &[], body: None, answer, handle }
 }
 
@@ -109,9 +115,9 @@ const fn post(
     command: &'static str,
     body: SchemaOf,
     answer: SchemaOf,
-    handle: super::route::Handle,
+    handle: super::route::RouteHandler,
 ) -> Route {
-    let answer = Answer::Json(answer);
+    let answer = ResponseKind::Json(answer);
     Route {
         method: Method::POST,
         path,
@@ -134,7 +140,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/users/{name}",
         "Make or change a user",
         "user set",
-        SchemaGenerator::subschema_for::<UserWish>,
+        SchemaGenerator::subschema_for::<UserSpec>,
         |c, ask| change(c, ask, |now, ask| edit::user(now, ask.parameter(0), &wish(ask)?)),
     ),
     remove_principal(
@@ -154,7 +160,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/groups/{name}",
         "Make or change a group",
         "group set",
-        SchemaGenerator::subschema_for::<GroupWish>,
+        SchemaGenerator::subschema_for::<GroupSpec>,
         |c, ask| change(c, ask, |now, ask| edit::group(now, ask.parameter(0), &wish(ask)?)),
     ),
     remove("/v1/groups/{name}", "Remove a group", "group remove", |c, ask| {
@@ -167,7 +173,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/roles/{name}",
         "Make or change a role",
         "role set",
-        SchemaGenerator::subschema_for::<RoleWish>,
+        SchemaGenerator::subschema_for::<RoleSpec>,
         |c, ask| change(c, ask, |now, ask| edit::role(now, ask.parameter(0), &wish(ask)?)),
     ),
     remove_principal("/v1/roles/{name}", "Remove a role with its sessions and grants", "role remove", |c, ask| {
@@ -185,7 +191,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/policies/{name}",
         "Make or change a policy",
         "policy set",
-        SchemaGenerator::subschema_for::<PolicyWish>,
+        SchemaGenerator::subschema_for::<PolicySpec>,
         |c, ask| change(c, ask, |now, ask| edit::policy(now, ask.parameter(0), &wish(ask)?)),
     ),
     remove("/v1/policies/{name}", "Remove a policy that nobody has", "policy remove", |c, ask| {
@@ -206,7 +212,7 @@ pub const ROUTES: &[Route] = &[
         command: "policy check",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<PolicyFinding>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<PolicyFinding>>),
         handle: |c, ask| acted(c, ask, |access, _| async move { ok(&access.accept_findings().await?) }.boxed()),
     },
     read(
@@ -220,15 +226,15 @@ pub const ROUTES: &[Route] = &[
         "/v1/keys",
         "Make an access key; its secret is shown this once",
         "key create",
-        SchemaGenerator::subschema_for::<NewKey>,
-        SchemaGenerator::subschema_for::<MadeKey>,
+        SchemaGenerator::subschema_for::<CreateKeyRequest>,
+        SchemaGenerator::subschema_for::<CreatedKey>,
         |c, ask| acted(c, ask, |access, ask| create_key(access, ask).boxed()),
     ),
     put(
         "/v1/keys/{access_key}",
         "Enable, disable or expire an access key, or change its policy",
         "key set",
-        SchemaGenerator::subschema_for::<KeyWish>,
+        SchemaGenerator::subschema_for::<KeySpec>,
         |c, ask| acted(c, ask, |access, ask| set_key(access, ask).boxed()),
     ),
     remove("/v1/keys/{access_key}", "Remove an access key", "key remove", |c, ask| {
@@ -241,7 +247,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/buckets/{name}",
         "Make a bucket, for any owner",
         "bucket create",
-        SchemaGenerator::subschema_for::<BucketWish>,
+        SchemaGenerator::subschema_for::<BucketSpec>,
         |c, ask| acted(c, ask, |access, ask| create_bucket(access, ask).boxed()),
     ),
     remove("/v1/buckets/{name}", "Remove an empty bucket", "bucket remove", |c, ask| {
@@ -255,7 +261,7 @@ pub const ROUTES: &[Route] = &[
         command: "bucket release",
         query: &[],
         body: None,
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle: |c, ask| acted(c, ask, |access, ask| release_bucket(access, ask).boxed()),
     },
     read(
@@ -269,7 +275,7 @@ pub const ROUTES: &[Route] = &[
         "/v1/buckets/{name}/policy",
         "Set a bucket's policy",
         "bucket policy",
-        SchemaGenerator::subschema_for::<PolicyWish>,
+        SchemaGenerator::subschema_for::<PolicySpec>,
         |c, ask| acted(c, ask, |access, ask| bucket_policy(access, ask, true).boxed()),
     ),
     remove("/v1/buckets/{name}/policy", "Remove a bucket's policy", "bucket policy", |c, ask| {
@@ -283,8 +289,8 @@ pub const ROUTES: &[Route] = &[
         about: "Say whether a key may do something, and which statement decides",
         command: "explain",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<ExplainAsk>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Explanation>),
+        body: Some(SchemaGenerator::subschema_for::<ExplainRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Explanation>),
         handle: |c, ask| explain(c, ask).boxed(),
     },
     post(
@@ -292,86 +298,86 @@ pub const ROUTES: &[Route] = &[
         "Make and change all that is named; doing it again changes nothing",
         "provision",
         SchemaGenerator::subschema_for::<Provision>,
-        SchemaGenerator::subschema_for::<Applied>,
+        SchemaGenerator::subschema_for::<ProvisionResult>,
         |c, ask| acted(c, ask, |access, ask| provision(access, ask).boxed()),
     ),
 ];
 
-pub(super) fn wish<T: serde::de::DeserializeOwned>(ask: &Ask) -> Result<T, AccessError> {
-    ask.body().map_err(|problem| AccessError::File(BadFile::Body(problem)))
+pub(super) fn wish<T: serde::de::DeserializeOwned>(ask: &RouteRequest) -> Result<T, AccessError> {
+    ask.body().map_err(|problem| AccessError::File(ProvisionFileError::Body(problem)))
 }
 
 fn list<T: Serialize + 'static>(
-    context: Arc<Context>,
+    context: Arc<AdminContext>,
     show: fn(&Identities) -> Vec<T>,
-) -> BoxFuture<'static, Response<Content>> {
+) -> BoxFuture<'static, Response<HttpBody>> {
     async move { answer(context.access.identities().await.map(|now| json(StatusCode::OK, &show(&now)))) }.boxed()
 }
 
-type Decide = fn(&Identities, &Ask) -> Result<Vec<IdentityChange>, AccessError>;
+type Decide = fn(&Identities, &RouteRequest) -> Result<Vec<IdentityChange>, AccessError>;
 
-fn change(context: Arc<Context>, ask: Ask, decide: Decide) -> BoxFuture<'static, Response<Content>> {
+fn change(context: Arc<AdminContext>, ask: RouteRequest, decide: Decide) -> BoxFuture<'static, Response<HttpBody>> {
     acted(context, ask, move |access, ask| changed(access, ask, decide).boxed())
 }
 
 async fn changed(
     access: Access,
-    ask: Arc<Ask>,
-    decide: impl Fn(&Identities, &Ask) -> Result<Vec<IdentityChange>, AccessError> + Send + 'static,
-) -> Answered {
+    ask: Arc<RouteRequest>,
+    decide: impl Fn(&Identities, &RouteRequest) -> Result<Vec<IdentityChange>, AccessError> + Send + 'static,
+) -> AccessResponse {
     access.change(|now| decide(now, &ask)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
 /// Does what is asked for.
 pub(super) fn acted(
-    context: Arc<Context>,
-    ask: Ask,
-    act: impl FnOnce(Access, Arc<Ask>) -> BoxFuture<'static, Answered> + Send + 'static,
-) -> BoxFuture<'static, Response<Content>> {
+    context: Arc<AdminContext>,
+    ask: RouteRequest,
+    act: impl FnOnce(Access, Arc<RouteRequest>) -> BoxFuture<'static, AccessResponse> + Send + 'static,
+) -> BoxFuture<'static, Response<HttpBody>> {
     async move { answer(act(context.access.clone(), Arc::new(ask)).await) }.boxed()
 }
 
-fn ok(body: &impl Serialize) -> Answered {
+fn ok(body: &impl Serialize) -> AccessResponse {
     Ok(json(StatusCode::OK, body))
 }
 
-async fn create_key(access: Access, ask: Arc<Ask>) -> Answered {
+async fn create_key(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     ok(&access.create_key(&wish(&ask)?).await?)
 }
 
-async fn set_key(access: Access, ask: Arc<Ask>) -> Answered {
+async fn set_key(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     access.set_key(ask.parameter(0), &wish(&ask)?).await?;
     ok(&serde_json::json!({}))
 }
 
-async fn buckets(context: Arc<Context>) -> Response<Content> {
+async fn buckets(context: Arc<AdminContext>) -> Response<HttpBody> {
     let found = context.access.buckets().await;
     answer(found.map(|found| json(StatusCode::OK, &found.iter().map(view::bucket).collect::<Vec<_>>())))
 }
 
-async fn create_bucket(access: Access, ask: Arc<Ask>) -> Answered {
-    let wish: BucketWish = wish(&ask)?;
+async fn create_bucket(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
+    let wish: BucketSpec = wish(&ask)?;
     let name = ask.parameter(0);
-    let owner = wish.owner.as_deref().or(access.root()).ok_or_else(|| BadFile::NoOwner(name.to_owned()))?;
+    let owner = wish.owner.as_deref().or(access.root()).ok_or_else(|| ProvisionFileError::NoOwner(name.to_owned()))?;
     if wish.on.is_none() && wish.existing.is_some() {
-        return Err(BadFile::Body("`existing` needs `on`".to_owned()).into());
+        return Err(ProvisionFileError::Body("`existing` needs `on`".to_owned()).into());
     }
     access.make_bucket(name, owner, wish.on.as_deref(), wish.existing.as_deref()).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn remove_bucket(access: Access, ask: Arc<Ask>) -> Answered {
+async fn remove_bucket(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     access.delete_bucket(ask.parameter(0)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn release_bucket(access: Access, ask: Arc<Ask>) -> Answered {
+async fn release_bucket(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     access.release_bucket(ask.parameter(0)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn policy(access: Access, ask: Arc<Ask>) -> Answered {
+async fn policy(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     let name = edit::policy_name(ask.parameter(0))?.to_owned();
     match access.identities().await?.policies.get(&name) {
         Some(text) => Ok(json(StatusCode::OK, &PolicyView { document: view::json(text), name })),
@@ -379,7 +385,7 @@ async fn policy(access: Access, ask: Arc<Ask>) -> Answered {
     }
 }
 
-async fn policy_of_bucket(access: Access, ask: Arc<Ask>) -> Answered {
+async fn policy_of_bucket(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     let name = ask.parameter(0).to_owned();
     match access.bucket(&name).await?.document(Document::Policy) {
         Some(text) => Ok(json(StatusCode::OK, &PolicyView { document: view::json(text), name })),
@@ -387,26 +393,26 @@ async fn policy_of_bucket(access: Access, ask: Arc<Ask>) -> Answered {
     }
 }
 
-async fn bucket_policy(access: Access, ask: Arc<Ask>, set: bool) -> Answered {
-    let policy = if set { Some(edit::document(&wish::<PolicyWish>(&ask)?.document)) } else { None };
+async fn bucket_policy(access: Access, ask: Arc<RouteRequest>, set: bool) -> AccessResponse {
+    let policy = if set { Some(edit::document(&wish::<PolicySpec>(&ask)?.document)) } else { None };
     access.set_bucket_policy(ask.parameter(0), policy).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn explain(context: Arc<Context>, ask: Ask) -> Response<Content> {
-    let asked = match wish::<ExplainAsk>(&ask) {
+async fn explain(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
+    let asked = match wish::<ExplainRequest>(&ask) {
         Ok(asked) => asked,
         Err(problem) => return answer(Err(problem)),
     };
     answer(context.access.explain(&asked).await.map(|explained| json(StatusCode::OK, &explained)))
 }
 
-async fn provision(access: Access, ask: Arc<Ask>) -> Answered {
+async fn provision(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     let wish: Provision = wish(&ask)?;
     Ok(json(StatusCode::OK, &access.provision(&wish).await?))
 }
 
-pub(super) fn answer(outcome: Answered) -> Response<Content> {
+pub(super) fn answer(outcome: AccessResponse) -> Response<HttpBody> {
     let problem = match outcome {
         Ok(response) => return response,
         Err(problem) => problem,

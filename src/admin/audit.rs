@@ -3,22 +3,22 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use holdfast_gateway::audit::{AuditSink, Record, result};
+use holdfast_gateway::audit::{AuditRecord, AuditSink, result};
 use http::{Method, Response};
 use serde_json::Value;
 
-use super::route::{Ask, Route};
+use super::route::{Route, RouteRequest};
 use crate::access::Access;
-use crate::http::Content;
+use crate::http::HttpBody;
 
 /// Asked by POST, and changes nothing.
-const QUESTIONS: [&str; 1] = ["explain"];
+const READ_ONLY_POSTS: [&str; 1] = ["explain"];
 /// Fields of bodies that name what a request is about.
 const NAMES: [&str; 5] = ["node", "access_key", "bucket", "name", "user"];
 
 /// Who asks from where, on which request.
 #[derive(Clone, Debug)]
-pub struct Asker {
+pub struct AdminCaller {
     /// Their ARN; `admin` for whoever has the token.
     pub who: String,
     /// The key that they signed in with.
@@ -31,11 +31,11 @@ pub struct Asker {
 
 /// Whether a route's requests belong into the log.
 pub fn concerns(route: &Route) -> bool {
-    route.method != Method::GET && !QUESTIONS.contains(&route.command)
+    route.method != Method::GET && !READ_ONLY_POSTS.contains(&route.command)
 }
 
 /// What a request is about: what its path names, or its body.
-pub fn resource(ask: &Ask) -> String {
+pub fn resource(ask: &RouteRequest) -> String {
     let named = ask.parameter(0);
     if !named.is_empty() {
         return named.to_owned();
@@ -45,15 +45,15 @@ pub fn resource(ask: &Ask) -> String {
 }
 
 /// Writes down what became of a request.
-pub fn record(access: &Access, asker: &Asker, what: &str, resource: &str, response: &Response<Content>) {
+pub fn record(access: &Access, asker: &AdminCaller, what: &str, resource: &str, response: &Response<HttpBody>) {
     let status = response.status();
     let body = match response.body() {
-        Content::Whole(bytes) => said(bytes),
-        Content::Streamed(_) => Value::Null,
+        HttpBody::Whole(bytes) => said(bytes),
+        HttpBody::Streamed(_) => Value::Null,
     };
     let why = if status.is_success() { None } else { body["error"].as_str().map(str::to_owned) };
     let write = |resource: &str| {
-        access.audit().record(&Record {
+        access.audit().record(&AuditRecord {
             time_ms: access.seams().clock.unix_millis(),
             interface: "admin",
             who: &asker.who,

@@ -11,10 +11,10 @@ use http::{HeaderName, Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::Context;
+use super::AdminContext;
 use super::cluster::{done, failed};
-use super::route::{Answer, Ask, Right, Route};
-use crate::http::{Content, error, streamed};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
+use crate::http::{HttpBody, error, streamed};
 
 /// The log index of which rows are.
 pub const INDEX: HeaderName = HeaderName::from_static("x-holdfast-index");
@@ -32,8 +32,8 @@ pub const ROUTES: &[Route] = &[
             "id",
             "A number that identifies the backup: the request then replaces its hold, and 0 seconds release it",
         )],
-        body: Some(SchemaGenerator::subschema_for::<Hold>),
-        answer: Answer::Nothing,
+        body: Some(SchemaGenerator::subschema_for::<HoldRequest>),
+        answer: ResponseKind::Nothing,
         handle: |context, ask| hold(context, ask).boxed(),
     },
     Route {
@@ -44,7 +44,7 @@ pub const ROUTES: &[Route] = &[
         command: "backup create",
         query: &[],
         body: None,
-        answer: Answer::Stream(BYTES),
+        answer: ResponseKind::Stream(BYTES),
         handle: |context, ask| cut(context, ask).boxed(),
     },
     Route {
@@ -55,7 +55,7 @@ pub const ROUTES: &[Route] = &[
         command: "backup create",
         query: &[],
         body: None,
-        answer: Answer::Stream(BYTES),
+        answer: ResponseKind::Stream(BYTES),
         handle: |context, ask| blob(context, ask).boxed(),
     },
 ];
@@ -63,23 +63,24 @@ pub const ROUTES: &[Route] = &[
 /// Body of `hold`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Hold {
+#[schemars(rename = "Hold")]
+pub struct HoldRequest {
     /// For how long; at most 900.
     pub seconds: u32,
 }
 
-async fn hold(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn hold(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     // The id is in the query because earlier releases ignore unknown parameters but refuse unknown fields.
     let Ok(backup) = ask.query("id").map(|id| id.parse()).transpose() else {
         return error(StatusCode::BAD_REQUEST, "id must be an unsigned 64-bit number");
     };
     match ask.body() {
-        Ok(Hold { seconds }) => done(context.cluster.hold_blobs(backup, seconds.saturating_mul(1000)).await),
+        Ok(HoldRequest { seconds }) => done(context.cluster.hold_blobs(backup, seconds.saturating_mul(1000)).await),
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
     }
 }
 
-async fn cut(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn cut(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let Ok(group) = ask.parameter(0).parse::<GroupId>() else { return no_such() };
     match context.cluster.cut(group).await {
         Ok((index, body)) => {
@@ -91,7 +92,7 @@ async fn cut(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
-async fn blob(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn blob(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let (Ok(group), Ok(blob)) = (ask.parameter(0).parse::<GroupId>(), ask.parameter(1).parse::<BlobId>()) else {
         return no_such();
     };
@@ -101,10 +102,10 @@ async fn blob(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
-fn bytes(body: Body) -> Response<Content> {
+fn bytes(body: Body) -> Response<HttpBody> {
     streamed(BYTES, body.stream.map(|chunk| chunk.map_err(io::Error::other)).boxed())
 }
 
-fn no_such() -> Response<Content> {
+fn no_such() -> Response<HttpBody> {
     error(StatusCode::NOT_FOUND, "there is no such resource")
 }

@@ -5,22 +5,22 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::split::SplitOrder;
+use holdfast_wire::split::SplitRequest;
 use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::Context;
-use super::route::{Answer, Ask, Right, Route};
+use super::AdminContext;
+use super::route::{ResponseKind, Right, Route, RouteRequest};
 use crate::cluster::{OperationError, Removal};
-use crate::http::{Content, error, json};
-use crate::status::Status;
+use crate::http::{HttpBody, error, json};
+use crate::status::ClusterStatus;
 use crate::status::balance::{ClusterPlan, ShardSplit};
-use crate::status::drain::Progress;
+use crate::status::drain::DrainProgress;
 
 /// How long a status waits for what other clusters say.
-const COMPARED_WITHIN: Duration = Duration::from_secs(3);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long one request works on a removal. Clients give up after 15 seconds.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(13);
 /// Between two steps of a removal.
@@ -36,7 +36,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster status",
         query: &[("clusters", "`true`: also how busy this cluster is beside the other stores that it knows")],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Status>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ClusterStatus>),
         handle: |context, ask| status(context, ask).boxed(),
     },
     Route {
@@ -47,7 +47,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster transfer-leader",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<TransferLeader>),
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle: |context, ask| transfer_leader(context, ask).boxed(),
     },
     Route {
@@ -58,7 +58,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster remove",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<RemoveNode>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Progress>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<DrainProgress>),
         handle: |context, ask| remove_node(context, ask).boxed(),
     },
     Route {
@@ -72,7 +72,7 @@ pub const ROUTES: &[Route] = &[
             ("removed", "Instead of `node`: the id of a node in the state `leaving`"),
         ],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Progress>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<DrainProgress>),
         handle: |context, ask| drained(context, ask).boxed(),
     },
     Route {
@@ -83,7 +83,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster drain",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<DrainNode>),
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle: |context, ask| drain_node(context, ask).boxed(),
     },
     Route {
@@ -94,7 +94,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster plan",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<ClusterPlan>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ClusterPlan>),
         handle: |context, _| balance(context, None).boxed(),
     },
     Route {
@@ -105,7 +105,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster rebalance",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<Rebalance>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<ClusterPlan>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ClusterPlan>),
         handle: |context, ask| rebalance(context, ask).boxed(),
     },
     Route {
@@ -116,7 +116,7 @@ pub const ROUTES: &[Route] = &[
         command: "cluster split",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<SplitShard>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<ShardSplit>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ShardSplit>),
         handle: |context, ask| split(context, ask).boxed(),
     },
 ];
@@ -177,14 +177,14 @@ pub struct Rebalance {
     pub pause: bool,
 }
 
-async fn status(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn status(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match context.cluster.status() {
         Some(mut status) => {
             if ask.query("clusters").as_deref() == Some("true") {
                 // Whoever asks why a cluster is not well is not to wait for it.
                 let (clusters, reminder) = tokio::join!(
-                    timeout(COMPARED_WITHIN, context.access.clusters()),
-                    timeout(COMPARED_WITHIN, context.access.policy_reminder())
+                    timeout(COMPARE_TIMEOUT, context.access.clusters()),
+                    timeout(COMPARE_TIMEOUT, context.access.policy_reminder())
                 );
                 status.todo.extend(reminder.ok().flatten());
                 status.clusters = clusters.ok().and_then(Result::ok).filter(|all| all.len() > 1).unwrap_or_default();
@@ -195,7 +195,7 @@ async fn status(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
-async fn transfer_leader(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn transfer_leader(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match ask.body() {
         Ok(TransferLeader { group, node }) => done(context.cluster.transfer_leader(GroupId(group), &node).await),
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
@@ -203,20 +203,20 @@ async fn transfer_leader(context: Arc<Context>, ask: Ask) -> Response<Content> {
 }
 
 /// Without `no_wait`, success means that the node's disk may be destroyed.
-async fn remove_node(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn remove_node(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let RemoveNode { node, last_spare, lose_data, no_wait } = match ask.body() {
         Ok(body) => body,
         Err(problem) => return error(StatusCode::BAD_REQUEST, &problem),
     };
     let mut last =
-        Progress::Unconfirmed { name: node.clone(), waits: vec!["the cluster is slow to respond".to_owned()] };
+        DrainProgress::Unconfirmed { name: node.clone(), waits: vec!["the cluster is slow to respond".to_owned()] };
     let steps = async {
         loop {
             last = match last {
-                Progress::Leaving { id, .. } => context.cluster.removed(id).await?,
+                DrainProgress::Leaving { id, .. } => context.cluster.removed(id).await?,
                 _ => context.cluster.remove_node(&node, Removal { last_spare, lose_data }).await?,
             };
-            if no_wait || matches!(last, Progress::Removed { .. }) {
+            if no_wait || matches!(last, DrainProgress::Removed { .. }) {
                 return Ok(());
             }
             sleep(REMOVAL_INTERVAL).await;
@@ -224,15 +224,15 @@ async fn remove_node(context: Arc<Context>, ask: Ask) -> Response<Content> {
     };
     match (timeout(REMOVAL_TIMEOUT, steps).await, last) {
         (Ok(Err(problem)), _) => failed(&problem),
-        (_, last) if no_wait || matches!(last, Progress::Removed { .. }) => json(StatusCode::OK, &last),
-        (_, last @ Progress::Leaving { id, .. }) => {
+        (_, last) if no_wait || matches!(last, DrainProgress::Removed { .. }) => json(StatusCode::OK, &last),
+        (_, last @ DrainProgress::Leaving { id, .. }) => {
             error(StatusCode::CONFLICT, &format!("not finished yet, poll /v1/cluster/drained?removed={id}: {last}"))
         }
         (_, last) => error(StatusCode::CONFLICT, &format!("not removed yet, repeat the request: {last}")),
     }
 }
 
-async fn drained(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn drained(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let progress = match (ask.query("node"), ask.query("removed").map(|id| id.parse())) {
         (Some(node), None) => context.cluster.drained(&node).await,
         (None, Some(Ok(id))) => context.cluster.removed(id).await,
@@ -241,24 +241,24 @@ async fn drained(context: Arc<Context>, ask: Ask) -> Response<Content> {
     progress.map_or_else(|problem| failed(&problem), |progress| json(StatusCode::OK, &progress))
 }
 
-async fn drain_node(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn drain_node(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match ask.body() {
         Ok(DrainNode { node, drain }) => done(context.cluster.drain_node(&node, drain).await),
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
     }
 }
 
-async fn rebalance(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn rebalance(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match ask.body() {
         Ok(Rebalance { pause }) => balance(context, Some(pause)).await,
         Err(problem) => error(StatusCode::BAD_REQUEST, &problem),
     }
 }
 
-async fn split(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn split(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match ask.body() {
         Ok(SplitShard { group, dry_run }) => {
-            match context.cluster.split(SplitOrder { shard: GroupId(group), dry_run }).await {
+            match context.cluster.split(SplitRequest { shard: GroupId(group), dry_run }).await {
                 Ok(split) => json(StatusCode::OK, &split),
                 Err(problem) => failed(&problem),
             }
@@ -267,7 +267,7 @@ async fn split(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
-async fn balance(context: Arc<Context>, pause: Option<bool>) -> Response<Content> {
+async fn balance(context: Arc<AdminContext>, pause: Option<bool>) -> Response<HttpBody> {
     match context.cluster.balance(pause).await {
         Ok(plan) => json(StatusCode::OK, &plan),
         Err(problem) => failed(&problem),
@@ -275,7 +275,7 @@ async fn balance(context: Arc<Context>, pause: Option<bool>) -> Response<Content
 }
 
 /// The answer to an operation that has nothing to tell.
-pub fn done(result: Result<(), OperationError>) -> Response<Content> {
+pub fn done(result: Result<(), OperationError>) -> Response<HttpBody> {
     match result {
         Ok(()) => json(StatusCode::OK, &serde_json::json!({})),
         Err(problem) => failed(&problem),
@@ -283,7 +283,7 @@ pub fn done(result: Result<(), OperationError>) -> Response<Content> {
 }
 
 /// The answer to an operation that was not carried out.
-pub fn failed(problem: &OperationError) -> Response<Content> {
+pub fn failed(problem: &OperationError) -> Response<HttpBody> {
     let status = match problem {
         OperationError::NoSuchGroup(_) | OperationError::NoSuchNode(_) => StatusCode::NOT_FOUND,
         OperationError::NotAVoter { .. }

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use holdfast_wire::fault::{Reached, Remembered};
-use holdfast_wire::id::NotAKey;
+use holdfast_wire::fault::{CrashedVersion, LogProgress};
+use holdfast_wire::id::ObjectKeyError;
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::NotRead;
 use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::Context;
+use super::AdminContext;
 use super::access::answer;
 use super::cluster::failed;
-use super::route::{Answer, Ask, Right, Route};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
 use crate::access::view::time;
-use crate::http::{Content, error, json};
+use crate::http::{HttpBody, error, json};
 
 /// What there is.
 pub const ROUTES: &[Route] = &[
@@ -29,7 +29,7 @@ pub const ROUTES: &[Route] = &[
         command: "fault",
         query: &[],
         body: Some(SchemaGenerator::subschema_for::<FaultRequest>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<NodeFaults>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<NodeFaults>>),
         handle: |context, ask| fault(context, ask).boxed(),
     },
     Route {
@@ -40,12 +40,12 @@ pub const ROUTES: &[Route] = &[
         command: "fault version",
         query: &[("bucket", "the bucket"), ("key", "the key")],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<NodeVersion>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<NodeVersion>),
         handle: |context, ask| version(context, ask).boxed(),
     },
 ];
 
-async fn fault(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn fault(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     match ask.body() {
         Ok(FaultRequest { node, fault }) => match context.cluster.fault(node.as_deref(), fault).await {
             Ok(faults) => json(StatusCode::OK, &faults),
@@ -55,11 +55,11 @@ async fn fault(context: Arc<Context>, ask: Ask) -> Response<Content> {
     }
 }
 
-async fn version(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn version(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let (bucket, key) = (ask.query("bucket").unwrap_or_default(), ask.query("key").unwrap_or_default());
     let (bucket, key) = match (context.access.bucket(&bucket).await, key.parse()) {
         (Err(problem), _) => return answer(Err(problem)),
-        (_, Err(problem)) => return error(StatusCode::BAD_REQUEST, &NotAKey::to_string(&problem)),
+        (_, Err(problem)) => return error(StatusCode::BAD_REQUEST, &ObjectKeyError::to_string(&problem)),
         (Ok(bucket), Ok(key)) => (bucket, key),
     };
     match context.cluster.version(ask.parameter(0), &bucket, key).await {
@@ -117,12 +117,13 @@ pub struct NodeFaults {
     pub slow_disk_ms: u32,
     /// How far its groups are, if it is crashed.
     #[serde(default)]
-    pub reached: Vec<GroupReached>,
+    pub reached: Vec<GroupPosition>,
 }
 
 /// How far a group is on a crashed node: log indexes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct GroupReached {
+#[schemars(rename = "GroupReached")]
+pub struct GroupPosition {
     /// The group.
     pub group: u32,
     /// The last entry of its log there.
@@ -133,9 +134,9 @@ pub struct GroupReached {
     pub applied: u64,
 }
 
-impl From<&Reached> for GroupReached {
-    fn from(reached: &Reached) -> Self {
-        let Reached { group, last_log, committed, applied } = *reached;
+impl From<&LogProgress> for GroupPosition {
+    fn from(reached: &LogProgress) -> Self {
+        let LogProgress { group, last_log, committed, applied } = *reached;
         Self { group: group.0, last_log, committed, applied }
     }
 }
@@ -148,16 +149,17 @@ pub struct NodeVersion {
     /// `s3://BUCKET/KEY`
     pub object: String,
     /// The current version there; `None`: there is none.
-    pub version: Option<VersionThere>,
+    pub version: Option<StoredVersion>,
     /// Whether the newest thing there is a delete marker.
     pub deleted: bool,
     /// How far its shard is there.
-    pub reached: GroupReached,
+    pub reached: GroupPosition,
 }
 
 /// A version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct VersionThere {
+#[schemars(rename = "VersionThere")]
+pub struct StoredVersion {
     /// Its number: group and log index of the write that made it, as in `x-holdfast-seq`.
     pub seq: String,
     /// Its id, or `null`.
@@ -172,8 +174,8 @@ pub struct VersionThere {
 
 impl NodeVersion {
     /// As the node tells it.
-    pub fn new(node: &str, object: String, Remembered { reached, found }: Remembered) -> Self {
-        let there = |summary: Box<Summary>| VersionThere {
+    pub fn new(node: &str, object: String, CrashedVersion { reached, found }: CrashedVersion) -> Self {
+        let there = |summary: Box<Summary>| StoredVersion {
             seq: summary.seq.to_string(),
             id: summary.version().to_string(),
             etag: summary.etag.clone(),
@@ -189,7 +191,7 @@ impl std::fmt::Display for NodeVersion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { node, object, version, deleted, reached } = self;
         match version {
-            Some(VersionThere { seq, id, etag, bytes, modified }) => {
+            Some(StoredVersion { seq, id, etag, bytes, modified }) => {
                 writeln!(
                     f,
                     "{object} on {node}: version {seq} (id {id}), {bytes} bytes, ETag {etag}, written {modified}"
@@ -198,7 +200,7 @@ impl std::fmt::Display for NodeVersion {
             None if *deleted => writeln!(f, "{object} on {node}: deleted")?,
             None => writeln!(f, "{object} on {node}: not there")?,
         }
-        let GroupReached { group, last_log, applied, .. } = reached;
+        let GroupPosition { group, last_log, applied, .. } = reached;
         write!(f, "as of {group}-{applied}")?;
         match last_log > applied {
             true => {

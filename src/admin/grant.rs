@@ -6,10 +6,10 @@ use futures::FutureExt;
 use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 
-use super::access::{Answered, acted, wish};
-use super::route::{Answer, Ask, Right, Route};
+use super::access::{AccessResponse, acted, wish};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
 use crate::access::Access;
-use crate::access::grant::{GrantWish, Granted, PublishWish};
+use crate::access::grant::{GrantRequest, GrantResult, PublishRequest};
 use crate::http::json;
 
 /// What there is.
@@ -21,8 +21,8 @@ pub const ROUTES: &[Route] = &[
         about: "Let the user of a key read or write a bucket, or no longer",
         command: "bucket allow",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<GrantWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Granted>),
+        body: Some(SchemaGenerator::subschema_for::<GrantRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<GrantResult>),
         handle: |c, ask| acted(c, ask, |access, ask| allow(access, ask).boxed()),
     },
     Route {
@@ -32,16 +32,16 @@ pub const ROUTES: &[Route] = &[
         about: "Let everybody read objects of a bucket, or no longer",
         command: "bucket publish",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<PublishWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Granted>),
+        body: Some(SchemaGenerator::subschema_for::<PublishRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<GrantResult>),
         handle: |c, ask| acted(c, ask, |access, ask| publish(access, ask).boxed()),
     },
 ];
 
-async fn allow(access: Access, ask: Arc<Ask>) -> Answered {
+async fn allow(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.grant(ask.parameter(0), &wish(&ask)?).await?))
 }
 
-async fn publish(access: Access, ask: Arc<Ask>) -> Answered {
+async fn publish(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.publish(ask.parameter(0), &wish(&ask)?).await?))
 }

@@ -6,13 +6,13 @@ use futures::FutureExt;
 use http::{Method, Response, StatusCode};
 use schemars::SchemaGenerator;
 
-use super::Context;
-use super::access::{Answered, acted, answer, wish};
-use super::route::{Answer, Ask, Right, Route};
-use crate::access::limits::{DueView, LifecycleView, QuotaView, QuotaWish, UsageView};
-use crate::access::provision::BadFile;
+use super::AdminContext;
+use super::access::{AccessResponse, acted, answer, wish};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
+use crate::access::limits::{DueView, LifecycleView, QuotaSpec, QuotaView, UsageView};
+use crate::access::provision::ProvisionFileError;
 use crate::access::{Access, AccessError};
-use crate::http::{Content, json};
+use crate::http::{HttpBody, json};
 
 /// What is shown of the expiry index if nothing is said.
 const LIMIT: u32 = 100;
@@ -27,7 +27,7 @@ pub const ROUTES: &[Route] = &[
         command: "bucket usage",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<UsageView>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<UsageView>>),
         handle: |context, _| usage(context, None).boxed(),
     },
     Route {
@@ -38,7 +38,7 @@ pub const ROUTES: &[Route] = &[
         command: "bucket usage",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<UsageView>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<UsageView>>),
         handle: |context, ask| usage(context, Some(ask)).boxed(),
     },
     Route {
@@ -48,8 +48,8 @@ pub const ROUTES: &[Route] = &[
         about: "Set what a bucket may hold, and show it; what is left out stays as it is",
         command: "bucket quota",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<QuotaWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<QuotaView>),
+        body: Some(SchemaGenerator::subschema_for::<QuotaSpec>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<QuotaView>),
         handle: |c, ask| acted(c, ask, |access, ask| quota(access, ask).boxed()),
     },
     Route {
@@ -60,7 +60,7 @@ pub const ROUTES: &[Route] = &[
         command: "lifecycle show",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<LifecycleView>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<LifecycleView>),
         handle: |context, ask| lifecycle(context, ask).boxed(),
     },
     Route {
@@ -71,30 +71,30 @@ pub const ROUTES: &[Route] = &[
         command: "lifecycle dry-run",
         query: &[("limit", "how many, from the first; 100 if left out, at most 10000")],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<DueView>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<DueView>>),
         handle: |context, ask| due(context, ask).boxed(),
     },
 ];
 
-async fn usage(context: Arc<Context>, ask: Option<Ask>) -> Response<Content> {
+async fn usage(context: Arc<AdminContext>, ask: Option<RouteRequest>) -> Response<HttpBody> {
     let held = context.access.usage(ask.as_ref().map(|ask| ask.parameter(0))).await;
     answer(held.map(|held| json(StatusCode::OK, &held)))
 }
 
-async fn quota(access: Access, ask: Arc<Ask>) -> Answered {
-    let (quota, _) = access.set_quota(ask.parameter(0), &wish::<QuotaWish>(&ask)?).await?;
+async fn quota(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
+    let (quota, _) = access.set_quota(ask.parameter(0), &wish::<QuotaSpec>(&ask)?).await?;
     Ok(json(StatusCode::OK, &quota))
 }
 
-async fn lifecycle(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn lifecycle(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     answer(context.access.lifecycle(ask.parameter(0)).await.map(|found| json(StatusCode::OK, &found)))
 }
 
-async fn due(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn due(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let limit = match ask.query("limit").map_or(Ok(LIMIT), |text| text.parse().map_err(|_| text)) {
         Ok(limit) => limit,
         Err(value) => {
-            return answer(Err(AccessError::File(BadFile::Value {
+            return answer(Err(AccessError::File(ProvisionFileError::Value {
                 what: "limit".to_owned(),
                 value,
                 expected: "a whole number",

@@ -28,12 +28,12 @@ use futures::future::BoxFuture;
 use holdfast_gateway::metrics::GatewayMetrics;
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 
-pub use self::audit::Asker;
-use self::route::{Ask, Route};
+pub use self::audit::AdminCaller;
+use self::route::{Route, RouteRequest};
 use crate::access::Access;
 use crate::cluster::Cluster;
 use crate::config::{Secret, peers};
-use crate::http::{Content, Handler, Peer, error};
+use crate::http::{HttpBody, HttpHandler, HttpPeer, error};
 
 /// Everything that the API answers, in the order of its documentation.
 pub fn routes() -> impl Iterator<Item = &'static Route> {
@@ -56,7 +56,7 @@ pub fn routes() -> impl Iterator<Item = &'static Route> {
 }
 
 /// What handlers work with.
-pub struct Context {
+pub struct AdminContext {
     /// The cluster, seen from this process.
     pub cluster: Cluster,
     /// Whom it knows.
@@ -67,12 +67,12 @@ pub struct Context {
 
 /// The routes with what they work with; whoever asks has been let in. Cheap to clone.
 #[derive(Clone)]
-pub struct Api(Arc<Context>);
+pub struct Api(Arc<AdminContext>);
 
 impl Api {
     /// Over `cluster`; `gateway`: this process's, if it has one.
     pub fn new(cluster: Cluster, access: Access, gateway: Option<Arc<GatewayMetrics>>) -> Self {
-        Self(Arc::new(Context { cluster, access, gateway }))
+        Self(Arc::new(AdminContext { cluster, access, gateway }))
     }
 
     /// Everybody whom the cluster knows.
@@ -81,7 +81,12 @@ impl Api {
     }
 
     /// Answers a request to a route, and tells the audit log what belongs there.
-    pub fn answer(&self, route: &'static Route, ask: Ask, asker: Asker) -> BoxFuture<'static, Response<Content>> {
+    pub fn answer(
+        &self,
+        route: &'static Route,
+        ask: RouteRequest,
+        asker: AdminCaller,
+    ) -> BoxFuture<'static, Response<HttpBody>> {
         let (context, resource) = (self.0.clone(), audit::resource(&ask));
         let handled = (route.handle)(context.clone(), ask);
         if !audit::concerns(route) {
@@ -97,7 +102,7 @@ impl Api {
 }
 
 /// The route of a request, with the parameters of its path.
-pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Box<Response<Content>>> {
+pub fn find(method: &Method, path: &str) -> Result<(&'static Route, Vec<String>), Box<Response<HttpBody>>> {
     let mut other_method = false;
     for route in routes() {
         let Some(parameters) = route.matches(path) else { continue };
@@ -124,13 +129,13 @@ impl Admin {
         Self { api, token }
     }
 
-    fn asker(&self, request: &Request<Bytes>) -> Asker {
-        let source = request.extensions().get::<Peer>().map(|peer| peer.0.ip().to_canonical());
+    fn asker(&self, request: &Request<Bytes>) -> AdminCaller {
+        let source = request.extensions().get::<HttpPeer>().map(|peer| peer.0.ip().to_canonical());
         let id = format!("{:016X}", self.api.access().seams().random.next_u64());
-        Asker { who: "admin".to_owned(), access_key: None, source, id }
+        AdminCaller { who: "admin".to_owned(), access_key: None, source, id }
     }
 
-    fn refusal(&self, request: &Request<Bytes>) -> Option<Response<Content>> {
+    fn refusal(&self, request: &Request<Bytes>) -> Option<Response<HttpBody>> {
         let headers = request.headers();
         match &self.token {
             Some(token) => {
@@ -150,8 +155,8 @@ impl Admin {
     }
 }
 
-impl Handler for Admin {
-    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<Content>> {
+impl HttpHandler for Admin {
+    fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
         let path = request.uri().path().to_owned();
         let asker = self.asker(&request);
         if let Some(refusal) = self.refusal(&request) {
@@ -161,7 +166,7 @@ impl Handler for Admin {
         match find(request.method(), &path) {
             Ok((route, parameters)) => {
                 let query = request.uri().query().unwrap_or_default().to_owned();
-                self.api.answer(route, Ask::new(parameters, query, request.into_body()), asker)
+                self.api.answer(route, RouteRequest::new(parameters, query, request.into_body()), asker)
             }
             Err(refusal) => futures::future::ready(*refusal).boxed(),
         }

@@ -6,10 +6,10 @@ use futures::FutureExt;
 use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 
-use super::access::{Answered, acted, wish};
-use super::route::{Answer, Ask, Right, Route};
+use super::access::{AccessResponse, acted, wish};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
 use crate::access::Access;
-use crate::access::moving::{AbortWish, FinishWish, MoveView, MoveWish};
+use crate::access::moving::{AbortMigrationRequest, FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::http::json;
 
 /// What there is.
@@ -22,7 +22,7 @@ pub const ROUTES: &[Route] = &[
         command: "migrate status",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<MoveView>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<MigrationView>),
         handle: |c, ask| acted(c, ask, |access, ask| show(access, ask).boxed()),
     },
     Route {
@@ -32,8 +32,8 @@ pub const ROUTES: &[Route] = &[
         about: "Begin to move a bucket here from another store",
         command: "migrate",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<MoveWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<MoveView>),
+        body: Some(SchemaGenerator::subschema_for::<StartMigrationRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<MigrationView>),
         handle: |c, ask| acted(c, ask, |access, ask| begin(access, ask).boxed()),
     },
     Route {
@@ -43,8 +43,8 @@ pub const ROUTES: &[Route] = &[
         about: "Compare both sides once more, and end the move if nothing is missing",
         command: "migrate finish",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<FinishWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<MoveView>),
+        body: Some(SchemaGenerator::subschema_for::<FinishMigrationRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<MigrationView>),
         handle: |c, ask| acted(c, ask, |access, ask| finish(access, ask).boxed()),
     },
     Route {
@@ -54,24 +54,24 @@ pub const ROUTES: &[Route] = &[
         about: "Leave the bucket in the other store after all",
         command: "migrate abort",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<AbortWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<MoveView>),
+        body: Some(SchemaGenerator::subschema_for::<AbortMigrationRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<MigrationView>),
         handle: |c, ask| acted(c, ask, |access, ask| abort(access, ask).boxed()),
     },
 ];
 
-async fn show(access: Access, ask: Arc<Ask>) -> Answered {
+async fn show(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.show_move(ask.parameter(0)).await?))
 }
 
-async fn begin(access: Access, ask: Arc<Ask>) -> Answered {
+async fn begin(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.begin_move(ask.parameter(0), &wish(&ask)?).await?))
 }
 
-async fn finish(access: Access, ask: Arc<Ask>) -> Answered {
+async fn finish(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.finish_move(ask.parameter(0), &wish(&ask)?).await?))
 }
 
-async fn abort(access: Access, ask: Arc<Ask>) -> Answered {
+async fn abort(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.abort_move(ask.parameter(0), &wish(&ask)?).await?))
 }

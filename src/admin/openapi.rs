@@ -7,7 +7,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::route::{Answer, Right, Route};
+use super::route::{ResponseKind, Right, Route};
 
 /// What there is.
 pub const ROUTES: &[Route] = &[Route {
@@ -18,13 +18,14 @@ pub const ROUTES: &[Route] = &[Route {
     command: "openapi",
     query: &[],
     body: None,
-    answer: Answer::Json(SchemaGenerator::subschema_for::<Map<String, Value>>),
+    answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Map<String, Value>>),
     handle: |_, _| async { crate::http::json(StatusCode::OK, &document(super::routes())) }.boxed(),
 }];
 
 /// What every refusal looks like.
 #[derive(Serialize, JsonSchema)]
-struct Error {
+#[schemars(rename = "Error")]
+struct ErrorBody {
     /// One line that says what is wrong.
     error: String,
 }
@@ -37,7 +38,7 @@ pub fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
         settings.meta_schema = None;
     });
     let mut generator = settings.into_generator();
-    let refusal = generator.subschema_for::<Error>();
+    let refusal = generator.subschema_for::<ErrorBody>();
     let mut paths: Map<String, Value> = Map::new();
     for route in routes {
         let path = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
@@ -48,9 +49,9 @@ pub fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
             json!({ "name": name, "in": "query", "description": about, "schema": { "type": "string" } })
         }));
         let answer = match &route.answer {
-            Answer::Json(schema) => json!({ "application/json": { "schema": schema(&mut generator) } }),
-            Answer::Nothing => json!({ "application/json": { "schema": { "type": "object" } } }),
-            Answer::Stream(kind) => json!({ *kind: { "schema": { "type": "string", "format": "binary" } } }),
+            ResponseKind::Json(schema) => json!({ "application/json": { "schema": schema(&mut generator) } }),
+            ResponseKind::Nothing => json!({ "application/json": { "schema": { "type": "object" } } }),
+            ResponseKind::Stream(kind) => json!({ *kind: { "schema": { "type": "string", "format": "binary" } } }),
         };
         let mut operation = json!({
             "summary": route.about,

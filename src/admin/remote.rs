@@ -6,10 +6,10 @@ use futures::FutureExt;
 use http::{Method, StatusCode};
 use schemars::SchemaGenerator;
 
-use super::access::{Answered, acted, wish};
-use super::route::{Answer, Ask, Right, Route};
+use super::access::{AccessResponse, acted, wish};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
 use crate::access::Access;
-use crate::access::remote::{CheckView, RemoteView, RemoteWish};
+use crate::access::remote::{RemoteCheckView, RemoteSpec, RemoteView};
 use crate::http::json;
 
 /// What there is.
@@ -22,7 +22,7 @@ pub const ROUTES: &[Route] = &[
         command: "remote list",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<RemoteView>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<RemoteView>>),
         handle: |c, ask| acted(c, ask, |access, _| list(access).boxed()),
     },
     Route {
@@ -32,8 +32,8 @@ pub const ROUTES: &[Route] = &[
         about: "Name another store, or give it a new key, which it must take",
         command: "remote add",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<RemoteWish>),
-        answer: Answer::Nothing,
+        body: Some(SchemaGenerator::subschema_for::<RemoteSpec>),
+        answer: ResponseKind::Nothing,
         handle: |c, ask| acted(c, ask, |access, ask| set(access, ask).boxed()),
     },
     Route {
@@ -44,7 +44,7 @@ pub const ROUTES: &[Route] = &[
         command: "remote remove",
         query: &[],
         body: None,
-        answer: Answer::Nothing,
+        answer: ResponseKind::Nothing,
         handle: |c, ask| acted(c, ask, |access, ask| remove(access, ask).boxed()),
     },
     Route {
@@ -55,25 +55,25 @@ pub const ROUTES: &[Route] = &[
         command: "remote check",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<CheckView>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<RemoteCheckView>),
         handle: |c, ask| acted(c, ask, |access, ask| check(access, ask).boxed()),
     },
 ];
 
-async fn list(access: Access) -> Answered {
+async fn list(access: Access) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.show_remotes().await?))
 }
 
-async fn set(access: Access, ask: Arc<Ask>) -> Answered {
+async fn set(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     access.set_remote(ask.parameter(0), &wish(&ask)?, true).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn remove(access: Access, ask: Arc<Ask>) -> Answered {
+async fn remove(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     access.remove_remote(ask.parameter(0)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({})))
 }
 
-async fn check(access: Access, ask: Arc<Ask>) -> Answered {
+async fn check(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
     Ok(json(StatusCode::OK, &access.check_remote(ask.parameter(0)).await?))
 }

@@ -9,13 +9,13 @@ use percent_encoding::percent_decode_str;
 use schemars::{Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 
-use super::Context;
-use crate::http::Content;
+use super::AdminContext;
+use crate::http::HttpBody;
 
 /// Makes the JSON schema of a type: `SchemaGenerator::subschema_for::<T>`.
 pub type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
 /// Answers a request.
-pub type Handle = fn(Arc<Context>, Ask) -> BoxFuture<'static, Response<Content>>;
+pub type RouteHandler = fn(Arc<AdminContext>, RouteRequest) -> BoxFuture<'static, Response<HttpBody>>;
 
 /// One resource and method.
 pub struct Route {
@@ -34,9 +34,9 @@ pub struct Route {
     /// The schema of the request's body.
     pub body: Option<SchemaOf>,
     /// What comes back with 200.
-    pub answer: Answer,
+    pub answer: ResponseKind,
     /// Answers it.
-    pub handle: Handle,
+    pub handle: RouteHandler,
 }
 
 /// What somebody must be allowed who has no token.
@@ -57,7 +57,7 @@ pub enum Right {
 }
 
 /// What a route answers with 200.
-pub enum Answer {
+pub enum ResponseKind {
     /// JSON of this schema.
     Json(SchemaOf),
     /// `{}`.
@@ -85,13 +85,13 @@ impl Route {
 }
 
 /// A request to a route.
-pub struct Ask {
+pub struct RouteRequest {
     parameters: Vec<String>,
     query: String,
     body: Bytes,
 }
 
-impl Ask {
+impl RouteRequest {
     /// Of its parts; `query` as it stands in the URL.
     pub fn new(parameters: Vec<String>, query: String, body: Bytes) -> Self {
         Self { parameters, query, body }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use holdfast_wire::scrub::{ScrubOrder, ScrubReport};
+use holdfast_wire::scrub::{ScrubCommand, ScrubReport};
 use http::{Method, Response, StatusCode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::Context;
+use super::AdminContext;
 use super::cluster::failed;
-use super::route::{Answer, Right, Route};
-use crate::http::{Content, json};
+use super::route::{ResponseKind, Right, Route};
+use crate::http::{HttpBody, json};
 
 /// What there is.
 pub const ROUTES: &[Route] = &[
@@ -23,8 +23,8 @@ pub const ROUTES: &[Route] = &[
         command: "scrub status",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<ClusterScrub>),
-        handle: |context, _| scrub(context, ScrubOrder::Status).boxed(),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ClusterScrub>),
+        handle: |context, _| scrub(context, ScrubCommand::Status).boxed(),
     },
     Route {
         method: Method::POST,
@@ -34,8 +34,8 @@ pub const ROUTES: &[Route] = &[
         command: "scrub start",
         query: &[],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<ClusterScrub>),
-        handle: |context, _| scrub(context, ScrubOrder::Start).boxed(),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<ClusterScrub>),
+        handle: |context, _| scrub(context, ScrubCommand::Start).boxed(),
     },
 ];
 
@@ -73,14 +73,15 @@ pub struct NodeScrub {
     /// Whether it answered.
     pub reached: bool,
     /// What the one under way has found so far.
-    pub running: Option<Findings>,
+    pub running: Option<ScrubFindings>,
     /// What the last one had found.
-    pub last: Option<Findings>,
+    pub last: Option<ScrubFindings>,
 }
 
 /// What a scrub has found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Findings {
+#[schemars(rename = "Findings")]
+pub struct ScrubFindings {
     /// When it began, Unix milliseconds.
     pub started_ms: u64,
     /// When it ended, Unix milliseconds; 0 while it is under way.
@@ -107,7 +108,7 @@ pub struct Findings {
     pub index_damaged: u64,
 }
 
-impl From<ScrubReport> for Findings {
+impl From<ScrubReport> for ScrubFindings {
     fn from(report: ScrubReport) -> Self {
         let ScrubReport { started_ms, finished_ms, blobs, bytes, corrupt, missing, .. } = report;
         let ScrubReport { repaired, total_bytes, log_entries, log_damaged, index_files, index_damaged, .. } = report;
@@ -131,13 +132,13 @@ impl From<ScrubReport> for Findings {
 impl ClusterScrub {
     /// Of all nodes, at this time.
     pub fn of(nodes: Vec<NodeScrub>, now_ms: u64) -> Self {
-        let running: Vec<&Findings> = nodes.iter().filter_map(|node| node.running.as_ref()).collect();
-        let told: Vec<&Findings> = match running.is_empty() {
+        let running: Vec<&ScrubFindings> = nodes.iter().filter_map(|node| node.running.as_ref()).collect();
+        let told: Vec<&ScrubFindings> = match running.is_empty() {
             false => running.clone(),
             true => nodes.iter().filter_map(|node| node.last.as_ref()).collect(),
         };
-        let sum = |of: fn(&Findings) -> u64| told.iter().map(|found| of(found)).sum::<u64>();
-        let rate = |found: &&Findings| found.bytes * 1000 / now_ms.saturating_sub(found.started_ms).max(1);
+        let sum = |of: fn(&ScrubFindings) -> u64| told.iter().map(|found| of(found)).sum::<u64>();
+        let rate = |found: &&ScrubFindings| found.bytes * 1000 / now_ms.saturating_sub(found.started_ms).max(1);
         let (read, total) = running
             .iter()
             .fold((0, 0), |(read, total), found| (read + found.bytes, total + found.total_bytes.max(found.bytes)));
@@ -189,8 +190,8 @@ impl std::fmt::Display for NodeScrub {
         if !reached {
             return write!(f, "{node}: does not answer");
         }
-        let tell = |f: &mut std::fmt::Formatter<'_>, found: &Findings| {
-            let Findings { blobs, bytes, corrupt, missing, repaired, log_entries, index_files, .. } = found;
+        let tell = |f: &mut std::fmt::Formatter<'_>, found: &ScrubFindings| {
+            let ScrubFindings { blobs, bytes, corrupt, missing, repaired, log_entries, index_files, .. } = found;
             write!(f, "{blobs} blobs, {bytes} bytes, {corrupt} corrupt, {missing} missing, {repaired} repaired")?;
             write!(f, ", {log_entries} log entries, {index_files} index files")?;
             match (found.log_damaged, found.index_damaged) {
@@ -216,7 +217,7 @@ impl std::fmt::Display for NodeScrub {
     }
 }
 
-async fn scrub(context: Arc<Context>, order: ScrubOrder) -> Response<Content> {
+async fn scrub(context: Arc<AdminContext>, order: ScrubCommand) -> Response<HttpBody> {
     match context.cluster.scrub(order).await {
         Ok(nodes) => {
             let now_ms = context.access.seams().clock.unix_millis();
@@ -230,7 +231,7 @@ async fn scrub(context: Arc<Context>, order: ScrubOrder) -> Response<Content> {
 mod tests {
     use super::*;
 
-    fn node(running: Option<Findings>, last: Option<Findings>) -> NodeScrub {
+    fn node(running: Option<ScrubFindings>, last: Option<ScrubFindings>) -> NodeScrub {
         NodeScrub { node: "n".to_owned(), reached: true, running, last }
     }
 
@@ -238,7 +239,7 @@ mod tests {
     fn the_cluster_is_the_sum_of_its_nodes() {
         let report = |started_ms, finished_ms, bytes| {
             let report = ScrubReport { started_ms, finished_ms, bytes, total_bytes: 4000, ..ScrubReport::default() };
-            Findings::from(ScrubReport { corrupt: 1, missing: 2, repaired: 3, index_damaged: 1, ..report })
+            ScrubFindings::from(ScrubReport { corrupt: 1, missing: 2, repaired: 3, index_damaged: 1, ..report })
         };
         let (old, newer) = (report(0, 500, 4000), report(0, 900, 4000));
         let idle = ClusterScrub::of(vec![node(None, Some(old.clone())), node(None, Some(newer))], 9999);

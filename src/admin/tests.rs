@@ -104,7 +104,7 @@ fn a_path_matches_by_segments() {
 
 #[test]
 fn a_query_is_decoded() {
-    let ask = Ask::new(vec![], "a=1&b=x%20y&c".to_owned(), Bytes::new());
+    let ask = RouteRequest::new(vec![], "a=1&b=x%20y&c".to_owned(), Bytes::new());
     assert_eq!(ask.query("b").as_deref(), Some("x y"));
     assert_eq!((ask.query("c").as_deref(), ask.query("d")), (Some(""), None));
 }
@@ -118,7 +118,7 @@ fn cluster_route() -> Route {
         command: "",
         query: &[],
         body: None,
-        answer: route::Answer::Nothing,
+        answer: route::ResponseKind::Nothing,
         handle: |_, _| futures::future::ready(error(StatusCode::NOT_FOUND, "")).boxed(),
     }
 }

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
-use holdfast_gateway::trace::Ended;
+use holdfast_gateway::trace::FinishedRequest;
 use http::{Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast::error::RecvError;
 
-use super::Context;
-use super::route::{Answer, Ask, Right, Route};
-use crate::http::{Content, error, streamed};
+use super::AdminContext;
+use super::route::{ResponseKind, Right, Route, RouteRequest};
+use crate::http::{HttpBody, error, streamed};
 
 const LINES: &str = "application/x-ndjson";
 
@@ -27,13 +27,13 @@ pub const ROUTES: &[Route] = &[Route {
         ("failed", "With `true`: only answers of 400 and above"),
     ],
     body: None,
-    answer: Answer::Stream(LINES),
+    answer: ResponseKind::Stream(LINES),
     handle: |context, ask| futures::future::ready(trace(&context, &ask)).boxed(),
 }];
 
 /// A line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line {
+pub struct TraceLine {
     /// As in `x-amz-request-id`.
     pub id: String,
     /// The method.
@@ -54,8 +54,8 @@ pub struct Line {
     pub whole: bool,
 }
 
-impl Line {
-    fn of(ended: &Ended) -> Self {
+impl TraceLine {
+    fn of(ended: &FinishedRequest) -> Self {
         Self {
             id: ended.id.clone(),
             method: ended.method.to_string(),
@@ -78,7 +78,7 @@ impl Line {
     }
 }
 
-fn trace(context: &Arc<Context>, ask: &Ask) -> Response<Content> {
+fn trace(context: &Arc<AdminContext>, ask: &RouteRequest) -> Response<HttpBody> {
     let Some(counters) = &context.gateway else {
         return error(StatusCode::NOT_FOUND, "this process has no gateway: ask one that has");
     };
@@ -86,7 +86,7 @@ fn trace(context: &Arc<Context>, ask: &Ask) -> Response<Content> {
     let lines = futures::stream::unfold(counters.tap().look_on(), |mut requests| async move {
         loop {
             match requests.recv().await {
-                Ok(ended) => return Some((Line::of(&ended), requests)),
+                Ok(ended) => return Some((TraceLine::of(&ended), requests)),
                 // It did not read fast enough: what is too old is skipped.
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return None,

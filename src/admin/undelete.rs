@@ -6,13 +6,13 @@ use futures::FutureExt;
 use http::{Method, Response, StatusCode};
 use schemars::SchemaGenerator;
 
-use super::Context;
-use super::access::{Answered, acted, answer, wish};
-use super::route::{Answer, Ask, Right, Route};
-use crate::access::provision::BadFile;
-use crate::access::undelete::{DeletedView, LIST_MAX, UndeleteWish, Undeleted};
+use super::AdminContext;
+use super::access::{AccessResponse, acted, answer, wish};
+use super::route::{ResponseKind, Right, Route, RouteRequest};
+use crate::access::provision::ProvisionFileError;
+use crate::access::undelete::{DeletedView, LIST_MAX, UndeleteRequest, Undeleted};
 use crate::access::{Access, AccessError};
-use crate::http::{Content, json};
+use crate::http::{HttpBody, json};
 
 /// What there is.
 pub const ROUTES: &[Route] = &[
@@ -29,7 +29,7 @@ pub const ROUTES: &[Route] = &[
             ("after-version", "and behind this version of it"),
         ],
         body: None,
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<DeletedView>>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<DeletedView>>),
         handle: |context, ask| deleted(context, ask).boxed(),
     },
     Route {
@@ -39,18 +39,18 @@ pub const ROUTES: &[Route] = &[
         about: "Bring objects back, one by one: says what became of each",
         command: "undelete",
         query: &[],
-        body: Some(SchemaGenerator::subschema_for::<UndeleteWish>),
-        answer: Answer::Json(SchemaGenerator::subschema_for::<Vec<Undeleted>>),
+        body: Some(SchemaGenerator::subschema_for::<UndeleteRequest>),
+        answer: ResponseKind::Json(SchemaGenerator::subschema_for::<Vec<Undeleted>>),
         handle: |c, ask| acted(c, ask, |access, ask| undelete(access, ask).boxed()),
     },
 ];
 
-async fn deleted(context: Arc<Context>, ask: Ask) -> Response<Content> {
+async fn deleted(context: Arc<AdminContext>, ask: RouteRequest) -> Response<HttpBody> {
     let prefix = ask.query("prefix").unwrap_or_default();
     let limit = match ask.query("limit").map_or(Ok(LIST_MAX), |text| text.parse().map_err(|_| text)) {
         Ok(limit) => limit,
         Err(value) => {
-            return answer(Err(AccessError::File(BadFile::Value {
+            return answer(Err(AccessError::File(ProvisionFileError::Value {
                 what: "limit".to_owned(),
                 value,
                 expected: "a whole number",
@@ -62,7 +62,7 @@ async fn deleted(context: Arc<Context>, ask: Ask) -> Response<Content> {
     answer(found.map(|found| json(StatusCode::OK, &found)))
 }
 
-async fn undelete(access: Access, ask: Arc<Ask>) -> Answered {
-    let done = access.undelete(ask.parameter(0), &wish::<UndeleteWish>(&ask)?).await?;
+async fn undelete(access: Access, ask: Arc<RouteRequest>) -> AccessResponse {
+    let done = access.undelete(ask.parameter(0), &wish::<UndeleteRequest>(&ask)?).await?;
     Ok(json(StatusCode::OK, &done))
 }

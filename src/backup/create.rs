@@ -17,27 +17,27 @@ use indicatif::ProgressBar;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-use super::manifest::{self, Group, Manifest};
-use super::store::Store;
-use super::trailer::Trailer;
+use super::manifest::{self, Manifest, ManifestGroup};
+use super::store::BackupStore;
+use super::trailer::TrailerHasher;
 use super::{BackupError, hold, progress, remove};
-use crate::admin::backup::{Hold, INDEX};
+use crate::admin::backup::{HoldRequest, INDEX};
 use crate::command::client::{AdminClient, ClientError};
 
 /// Blobs under way at once.
 const PARALLEL: usize = 8;
 /// A split that has begun is over, and shown to everybody, after so long.
-const SPLIT_WITHIN: Duration = Duration::from_secs(2);
+const SPLIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a stream that breaks off, or a whole pass, is attempted.
 const ATTEMPTS: usize = 3;
 /// The longest chunk of rows.
 const CHUNK_MAX: usize = 64 << 20;
 
 /// Makes a backup of the cluster behind `client`.
-pub async fn create(client: &AdminClient, store: &dyn Store, seams: &Seams) -> Result<Manifest, BackupError> {
+pub async fn create(client: &AdminClient, store: &dyn BackupStore, seams: &Seams) -> Result<Manifest, BackupError> {
     manifest::check(store, true).await?;
     let path = format!("/v1/backup/hold?id={}", seams.random.next_u128() as u64);
-    let hold = async |seconds| client.post(&path, &Hold { seconds }).await.map_err(BackupError::from);
+    let hold = async |seconds| client.post(&path, &HoldRequest { seconds }).await.map_err(BackupError::from);
     hold::during(hold, until_consistent(|| make(client, store, seams.clock.unix_millis()))).await
 }
 
@@ -48,14 +48,14 @@ async fn until_consistent<T, F: Future<Output = Result<T, BackupError>>>(
 ) -> Result<T, BackupError> {
     for _ in 1..ATTEMPTS {
         match pass().await {
-            Err(BackupError::Split | BackupError::Unavailable { .. }) => tokio::time::sleep(SPLIT_WITHIN).await,
+            Err(BackupError::Split | BackupError::Unavailable { .. }) => tokio::time::sleep(SPLIT_TIMEOUT).await,
             made => return made,
         }
     }
     pass().await
 }
 
-async fn make(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Manifest, BackupError> {
+async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Result<Manifest, BackupError> {
     let status = client.status().await?;
     let name = name_of(now_ms);
     let mut ids: Vec<u32> = status.groups.iter().map(|group| group.id).collect();
@@ -65,7 +65,7 @@ async fn make(client: &AdminClient, store: &dyn Store, now_ms: u64) -> Result<Ma
     let (mut held_ranges, mut given) = (BTreeMap::new(), Vec::new());
     let bar = progress::counter("rows");
     for id in ids {
-        let Cut { group, blobs, form, ranges } = anew(|| cut(client, store, &name, id, &bar)).await?;
+        let GroupSnapshot { group, blobs, form, ranges } = anew(|| cut(client, store, &name, id, &bar)).await?;
         match ranges {
             Some(Ranges::Held(range)) => drop(held_ranges.insert(GroupId(id), range)),
             Some(Ranges::Given(map)) => given = map,
@@ -124,8 +124,8 @@ fn name_of(now_ms: u64) -> String {
 }
 
 /// A group's rows that were copied.
-struct Cut {
-    group: Group,
+struct GroupSnapshot {
+    group: ManifestGroup,
     /// The blobs that they name, with their bytes.
     blobs: Vec<(BlobId, u64)>,
     /// The form of stored data that they need.
@@ -137,16 +137,16 @@ struct Cut {
 /// Copies a group's rows.
 async fn cut(
     client: &AdminClient,
-    store: &dyn Store,
+    store: &dyn BackupStore,
     name: &str,
     id: u32,
     bar: &ProgressBar,
-) -> Result<Cut, BackupError> {
+) -> Result<GroupSnapshot, BackupError> {
     let (headers, mut stream) = client.stream(&format!("/v1/backup/groups/{id}")).await?;
     let index = headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
     let index = index.ok_or_else(|| client.not_ours())?;
     let mut writer = store.create(&manifest::group_path(name, id)).await?;
-    let (mut trailer, mut blobs, mut chunks) = (Trailer::default(), Vec::new(), Chunks::default());
+    let (mut trailer, mut blobs, mut chunks) = (TrailerHasher::default(), Vec::new(), ChunkDecoder::default());
     let (mut form, mut ranges) = (1, None);
     let rows = |source| BackupError::Rows { group: id, source };
     while let Some(bytes) = stream.next().await.transpose()? {
@@ -165,13 +165,13 @@ async fn cut(
     writer.write(trailer.trailer()).await?;
     writer.finish().await?;
     let blob_bytes = blobs.iter().map(|(_, len)| len).sum();
-    let group = Group { id, index, rows_bytes, blobs: blobs.len() as u64, blob_bytes };
-    Ok(Cut { group, blobs, form, ranges })
+    let group = ManifestGroup { id, index, rows_bytes, blobs: blobs.len() as u64, blob_bytes };
+    Ok(GroupSnapshot { group, blobs, form, ranges })
 }
 
 async fn copy(
     client: &AdminClient,
-    store: &dyn Store,
+    store: &dyn BackupStore,
     group: u32,
     blob: BlobId,
     len: u64,
@@ -183,7 +183,7 @@ async fn copy(
             other => other.into(),
         })?;
     let mut writer = store.create(&manifest::blob_path(&blob.to_string())).await?;
-    let mut trailer = Trailer::default();
+    let mut trailer = TrailerHasher::default();
     while let Some(bytes) = stream.next().await.transpose()? {
         bar.inc(bytes.len() as u64);
         trailer.update(&bytes);
@@ -198,9 +198,9 @@ async fn copy(
 
 /// Chunks out of `length u32 LE | chunk`, however the bytes come.
 #[derive(Default)]
-pub struct Chunks(BytesMut);
+pub struct ChunkDecoder(BytesMut);
 
-impl Chunks {
+impl ChunkDecoder {
     /// More bytes.
     pub fn push(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
@@ -265,7 +265,7 @@ mod tests {
     fn chunks_come_out_whole_however_the_bytes_come() {
         let bytes = [&[2, 0, 0, 0, 7, 8, 0, 0, 0, 0, 1, 0, 0, 0, 9][..]].concat();
         for step in 1..bytes.len() {
-            let (mut chunks, mut found) = (Chunks::default(), Vec::new());
+            let (mut chunks, mut found) = (ChunkDecoder::default(), Vec::new());
             for part in bytes.chunks(step) {
                 chunks.push(part);
                 while let Some(chunk) = chunks.next().unwrap() {
@@ -275,7 +275,7 @@ mod tests {
             chunks.end().unwrap();
             assert_eq!(found, [vec![7, 8], vec![], vec![9]]);
         }
-        let mut cut = Chunks::default();
+        let mut cut = ChunkDecoder::default();
         cut.push(&bytes[..5]);
         assert!(cut.next().unwrap().is_none() && cut.end().is_err());
     }

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_replica::file::{File, Files, Lane, Open};
+use holdfast_replica::file::{File, Files, Lane, OpenMode};
 
-use super::store::{Store, StoreError, Writer};
+use super::store::{BackupStore, BackupWriter, StoreError};
 
 /// Read at once.
 const READ: usize = 1 << 20;
@@ -19,7 +19,7 @@ const READ: usize = 1 << 20;
 const PART: &str = "part";
 
 /// A directory.
-pub struct Directory {
+pub struct DirectoryStore {
     url: String,
     root: PathBuf,
     files: Arc<dyn Files>,
@@ -27,7 +27,7 @@ pub struct Directory {
     serial: AtomicU64,
 }
 
-impl Directory {
+impl DirectoryStore {
     /// The directory `path`; it is made when something is written.
     pub fn new(path: &str, files: Arc<dyn Files>) -> Self {
         let lane = files.lane("backup");
@@ -57,7 +57,7 @@ fn collect(files: &dyn Files, root: &Path, directory: &str, found: &mut Vec<(Str
 }
 
 #[async_trait]
-impl Store for Directory {
+impl BackupStore for DirectoryStore {
     fn url(&self) -> &str {
         &self.url
     }
@@ -72,14 +72,14 @@ impl Store for Directory {
         listed.await.map_err(failed)
     }
 
-    async fn create(&self, name: &str) -> Result<Box<dyn Writer>, StoreError> {
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError> {
         let path = self.root.join(name);
         let serial = self.serial.fetch_add(1, Ordering::Relaxed);
         let part = path.with_extension(format!("{}-{serial}.{PART}", std::process::id()));
         let (files, beside) = (self.files.clone(), part.clone());
         let opened = self.lane.run(move || {
             files.create_dir_all(beside.parent().unwrap_or(Path::new(".")))?;
-            files.open(&beside, Open::Create)
+            files.open(&beside, OpenMode::Create)
         });
         let file = opened.await.map_err(failed(&part))?;
         let (files, lane) = (self.files.clone(), self.lane.clone());
@@ -98,7 +98,7 @@ impl Store for Directory {
     async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
-        let file = match self.lane.run(move || files.open(&of, Open::Read)).await {
+        let file = match self.lane.run(move || files.open(&of, OpenMode::Read)).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file.map_err(failed(&path))?,
         };
@@ -133,7 +133,7 @@ struct PartFile {
 }
 
 #[async_trait]
-impl Writer for PartFile {
+impl BackupWriter for PartFile {
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         let (file, at) = (self.file.clone(), self.len);
         self.len += bytes.len() as u64;
@@ -174,7 +174,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_is_there_when_it_is_finished_and_not_before() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Directory::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
+        let store = DirectoryStore::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
         let mut writer = store.create("blobs/ab/abcd").await.unwrap();
         writer.write(Bytes::from_static(b"one ")).await.unwrap();
         writer.write(Bytes::from_static(b"two")).await.unwrap();

@@ -3,7 +3,7 @@
 use futures::TryStreamExt;
 use serde::{Deserialize, Serialize};
 
-use super::store::Store;
+use super::store::BackupStore;
 use super::{BackupError, FORMAT};
 
 /// The newest version of manifests that this program reads. One has that of the form of stored data that its rows need.
@@ -24,7 +24,7 @@ pub struct Manifest {
     /// When it was begun, Unix milliseconds.
     pub created_ms: u64,
     /// The cuts, in the order in which they were made: root last.
-    pub groups: Vec<Group>,
+    pub groups: Vec<ManifestGroup>,
     /// Large objects' bytes that were copied for this backup; the others were there from earlier ones.
     pub copied_blobs: u64,
     /// Their bytes.
@@ -33,7 +33,7 @@ pub struct Manifest {
 
 /// One group's cut.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct ManifestGroup {
     /// The group; 0 is root.
     pub id: u32,
     /// The log index of which its rows are.
@@ -57,7 +57,7 @@ impl Manifest {
     }
 
     /// Writes it: from now on there is a backup of its name.
-    pub async fn save(&self, store: &dyn Store) -> Result<(), BackupError> {
+    pub async fn save(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
         let bytes = serde_json::to_vec_pretty(self).expect("a manifest is always serializable");
         let mut writer = store.create(&Self::path(&self.name)).await?;
         writer.write(bytes.into()).await?;
@@ -65,7 +65,7 @@ impl Manifest {
     }
 
     /// The manifest of this name.
-    pub async fn load(store: &dyn Store, name: &str) -> Result<Self, BackupError> {
+    pub async fn load(store: &dyn BackupStore, name: &str) -> Result<Self, BackupError> {
         let path = Self::path(name);
         let bytes = whole(store, &path).await?.ok_or_else(|| BackupError::NoSuchBackup(name.to_owned()))?;
         let manifest: Option<Self> = serde_json::from_slice(&bytes).ok();
@@ -83,14 +83,14 @@ pub fn blob_path(blob: &str) -> String {
     format!("blobs/{}/{blob}", &blob[..2])
 }
 
-async fn whole(store: &dyn Store, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
+async fn whole(store: &dyn BackupStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
     let Some(stream) = store.read(name).await? else { return Ok(None) };
     let chunks: Vec<_> = stream.try_collect().await?;
     Ok(Some(chunks.concat()))
 }
 
 /// Makes sure that backups of this format are kept here; `make` marks an unmarked place.
-pub async fn check(store: &dyn Store, make: bool) -> Result<(), BackupError> {
+pub async fn check(store: &dyn BackupStore, make: bool) -> Result<(), BackupError> {
     match whole(store, MARKER).await? {
         Some(found) if found == FORMAT => Ok(()),
         Some(_) => Err(BackupError::OtherFormat(store.url().to_owned())),
@@ -104,7 +104,7 @@ pub async fn check(store: &dyn Store, make: bool) -> Result<(), BackupError> {
 }
 
 /// All backups, oldest first.
-pub async fn list(store: &dyn Store) -> Result<Vec<Manifest>, BackupError> {
+pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     check(store, false).await?;
     let mut manifests = Vec::new();
     for (path, _) in store.list("backups/").await? {

@@ -34,9 +34,9 @@ use crate::process::lock::LockError;
 
 pub use create::create;
 pub use manifest::{Manifest, list};
-pub use remove::{Choose, remove};
+pub use remove::{BackupSelection, remove};
 pub use restore::{Restored, restore};
-pub use store::{Store, StoreError, open};
+pub use store::{BackupStore, StoreError, open};
 
 /// The content of `holdfast-backup`.
 const FORMAT: &[u8] = b"holdfast-backup 1\n";

@@ -39,7 +39,7 @@ pub fn newest(backups: &[Manifest], now_ms: u64) -> Option<&Manifest> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::manifest::Group;
+    use super::super::manifest::ManifestGroup;
     use super::*;
 
     const NOW: u64 = 100;
@@ -52,7 +52,7 @@ mod tests {
             cluster: cluster.to_owned(),
             version: "0".to_owned(),
             created_ms,
-            groups: vec![Group { id: 1, index, rows_bytes: 0, blobs: 0, blob_bytes: 0 }],
+            groups: vec![ManifestGroup { id: 1, index, rows_bytes: 0, blobs: 0, blob_bytes: 0 }],
             copied_blobs: 0,
             copied_bytes: 0,
         };

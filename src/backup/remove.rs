@@ -11,9 +11,9 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_replica::index::transplant;
 use serde::Serialize;
 
-use super::create::Chunks;
+use super::create::ChunkDecoder;
 use super::manifest::{self, Manifest};
-use super::store::Store;
+use super::store::BackupStore;
 use super::trailer::CheckedFile;
 use super::{BackupError, order, progress};
 
@@ -24,7 +24,7 @@ const PARALLEL: usize = 8;
 
 /// What is to go.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Choose {
+pub enum BackupSelection {
     /// These backups, or what was left of ones that were broken off.
     Named(Vec<String>),
     /// All but so many of the newest of each cluster.
@@ -33,7 +33,7 @@ pub enum Choose {
 
 /// What went.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Removed {
+pub struct RemovedBackups {
     /// The backups.
     pub backups: Vec<String>,
     /// Blobs that no backup names any more.
@@ -46,7 +46,11 @@ pub struct Removed {
 ///
 /// # Errors
 /// [`BackupError::Unfinished`] while another backup is being made; nothing was removed then.
-pub async fn remove(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<Removed, BackupError> {
+pub async fn remove(
+    store: &dyn BackupStore,
+    choose: &BackupSelection,
+    now_ms: u64,
+) -> Result<RemovedBackups, BackupError> {
     manifest::check(store, false).await?;
     mark(store).await?;
     let removed = under_mark(store, choose, now_ms).await;
@@ -55,17 +59,21 @@ pub async fn remove(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<R
 }
 
 /// Whether something is being removed: then no backup may count on what it finds.
-pub async fn is_under_way(store: &dyn Store) -> Result<bool, BackupError> {
+pub async fn is_under_way(store: &dyn BackupStore) -> Result<bool, BackupError> {
     Ok(store.read(MARK).await?.is_some())
 }
 
-async fn mark(store: &dyn Store) -> Result<(), BackupError> {
+async fn mark(store: &dyn BackupStore) -> Result<(), BackupError> {
     let mut writer = store.create(MARK).await?;
     writer.write(bytes::Bytes::from_static(b"old backups are being removed\n")).await?;
     Ok(writer.finish().await?)
 }
 
-async fn under_mark(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<Removed, BackupError> {
+async fn under_mark(
+    store: &dyn BackupStore,
+    choose: &BackupSelection,
+    now_ms: u64,
+) -> Result<RemovedBackups, BackupError> {
     let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (path, _) in store.list("backups/").await? {
         if let Some((name, _)) = path.strip_prefix("backups/").and_then(|rest| rest.split_once('/')) {
@@ -74,13 +82,13 @@ async fn under_mark(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<R
     }
     let manifests = manifest::list(store).await?;
     let go: BTreeSet<String> = match choose {
-        Choose::Named(names) => {
+        BackupSelection::Named(names) => {
             if let Some(unknown) = names.iter().find(|name| !files.contains_key(*name)) {
                 return Err(BackupError::NoSuchBackup(unknown.clone()));
             }
             names.iter().cloned().collect()
         }
-        Choose::AllBut(keep) => order::expired(&manifests, *keep, now_ms),
+        BackupSelection::AllBut(keep) => order::expired(&manifests, *keep, now_ms),
     };
     let whole = |name: &str| manifests.iter().any(|manifest| manifest.name == name);
     if let Some(unfinished) = files.keys().find(|name| !whole(name) && !go.contains(*name)) {
@@ -108,18 +116,18 @@ async fn under_mark(store: &dyn Store, choose: &Choose, now_ms: u64) -> Result<R
     });
     futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     bar.finish_and_clear();
-    Ok(Removed { backups: go.into_iter().collect(), blobs: orphans.len() as u64, bytes })
+    Ok(RemovedBackups { backups: go.into_iter().collect(), blobs: orphans.len() as u64, bytes })
 }
 
 /// The paths of all blobs that these backups name.
-async fn named(store: &dyn Store, manifests: &[&Manifest]) -> Result<HashSet<String>, BackupError> {
+async fn named(store: &dyn BackupStore, manifests: &[&Manifest]) -> Result<HashSet<String>, BackupError> {
     let groups = || manifests.iter().flat_map(|manifest| manifest.groups.iter().map(|group| (&manifest.name, group)));
     let bar = progress::bar("rows", groups().map(|(_, group)| group.rows_bytes).sum());
     let mut named = HashSet::new();
     for (name, group) in groups() {
         let path = manifest::group_path(name, group.id);
         let stream = store.read(&path).await?.ok_or_else(|| BackupError::Damaged { name: path.clone() })?;
-        let (mut file, mut chunks) = (CheckedFile::new(path, stream), Chunks::default());
+        let (mut file, mut chunks) = (CheckedFile::new(path, stream), ChunkDecoder::default());
         let wrong = |source| BackupError::Rows { group: group.id, source };
         while let Some(bytes) = file.next().await? {
             bar.inc(bytes.len() as u64);
@@ -141,20 +149,20 @@ mod tests {
 
     use holdfast_replica::file::{Files, RealFiles};
 
-    use super::super::directory::Directory;
-    use super::super::trailer::Trailer;
+    use super::super::directory::DirectoryStore;
+    use super::super::trailer::TrailerHasher;
     use super::*;
 
-    async fn put(store: &dyn Store, name: &str, bytes: Vec<u8>) {
+    async fn put(store: &dyn BackupStore, name: &str, bytes: Vec<u8>) {
         let mut writer = store.create(name).await.unwrap();
         writer.write(bytes.into()).await.unwrap();
         writer.finish().await.unwrap();
     }
 
     /// A backup without rows, so that it names no blob.
-    async fn backup(store: &dyn Store, name: &str, created_ms: u64) {
-        let group = manifest::Group { id: 0, index: 1, rows_bytes: 0, blobs: 0, blob_bytes: 0 };
-        put(store, &manifest::group_path(name, 0), Trailer::default().trailer().to_vec()).await;
+    async fn backup(store: &dyn BackupStore, name: &str, created_ms: u64) {
+        let group = manifest::ManifestGroup { id: 0, index: 1, rows_bytes: 0, blobs: 0, blob_bytes: 0 };
+        put(store, &manifest::group_path(name, 0), TrailerHasher::default().trailer().to_vec()).await;
         let manifest = Manifest {
             format: 1,
             name: name.to_owned(),
@@ -168,15 +176,15 @@ mod tests {
         manifest.save(store).await.unwrap();
     }
 
-    async fn names(store: &dyn Store) -> Vec<String> {
+    async fn names(store: &dyn BackupStore) -> Vec<String> {
         manifest::list(store).await.unwrap().into_iter().map(|manifest| manifest.name).collect()
     }
 
     #[tokio::test]
     async fn old_ones_go_and_one_that_is_being_made_is_left_in_peace() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Directory::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
-        assert!(matches!(remove(&store, &Choose::AllBut(1), 9).await, Err(BackupError::Empty(_))));
+        let store = DirectoryStore::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
+        assert!(matches!(remove(&store, &BackupSelection::AllBut(1), 9).await, Err(BackupError::Empty(_))));
         manifest::check(&store, true).await.unwrap();
         for (at, name) in ["one", "two", "three"].into_iter().enumerate() {
             backup(&store, name, at as u64).await;
@@ -184,24 +192,24 @@ mod tests {
         put(&store, "blobs/ab/abcd", vec![0; 10]).await;
         // Rows and no manifest: it may count on that blob.
         put(&store, &manifest::group_path("four", 0), vec![]).await;
-        let refused = remove(&store, &Choose::AllBut(1), 9).await.unwrap_err();
+        let refused = remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap_err();
         assert!(matches!(&refused, BackupError::Unfinished(name) if name == "four"), "{refused}");
         assert!(!is_under_way(&store).await.unwrap());
         assert_eq!(names(&store).await.len(), 3);
         assert!(store.read("blobs/ab/abcd").await.unwrap().is_some());
 
-        let gone = remove(&store, &Choose::Named(vec!["four".to_owned(), "two".to_owned()]), 9).await.unwrap();
+        let gone = remove(&store, &BackupSelection::Named(vec!["four".to_owned(), "two".to_owned()]), 9).await.unwrap();
         assert_eq!((gone.backups, gone.blobs, gone.bytes), (vec!["four".to_owned(), "two".to_owned()], 1, 10));
         assert_eq!(names(&store).await, ["one", "three"]);
-        let none = remove(&store, &Choose::Named(vec!["two".to_owned()]), 9).await.unwrap_err();
+        let none = remove(&store, &BackupSelection::Named(vec!["two".to_owned()]), 9).await.unwrap_err();
         assert!(matches!(none, BackupError::NoSuchBackup(_)));
-        assert_eq!(remove(&store, &Choose::AllBut(1), 9).await.unwrap().backups, ["one"]);
-        assert_eq!(remove(&store, &Choose::AllBut(1), 9).await.unwrap(), Removed::default());
+        assert_eq!(remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap().backups, ["one"]);
+        assert_eq!(remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap(), RemovedBackups::default());
         // Damaged rows of what stays stop everything.
         put(&store, &manifest::group_path("three", 0), vec![7; 60]).await;
         put(&store, "blobs/ab/abce", vec![0; 10]).await;
-        let damaged = remove(&store, &Choose::AllBut(1), 9).await.unwrap_err();
+        let damaged = remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap_err();
         assert!(matches!(damaged, BackupError::Damaged { .. } | BackupError::Rows { .. }), "{damaged}");
-        assert!(RealFiles.open(&dir.path().join("blobs/ab/abce"), holdfast_replica::file::Open::Read).is_ok());
+        assert!(RealFiles.open(&dir.path().join("blobs/ab/abce"), holdfast_replica::file::OpenMode::Read).is_ok());
     }
 }

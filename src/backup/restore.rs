@@ -13,9 +13,9 @@ use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use super::create::Chunks;
+use super::create::ChunkDecoder;
 use super::manifest::{self, Manifest};
-use super::store::Store;
+use super::store::BackupStore;
 use super::trailer::CheckedFile;
 use super::{BackupError, order, progress};
 use crate::process::lock::DataLock;
@@ -40,7 +40,7 @@ pub struct Restored {
 
 /// Restores the backup `name`, or the newest, into the directory that `config` names.
 pub async fn restore(
-    store: &dyn Store,
+    store: &dyn BackupStore,
     name: Option<&str>,
     config: NodeConfig,
     seams: &Seams,
@@ -80,7 +80,7 @@ pub async fn restore(
     Ok(Restored { name, from_cluster: cluster, groups: groups.len() as u64, blobs, blob_bytes })
 }
 
-async fn open(store: &dyn Store, name: String) -> Result<CheckedFile, BackupError> {
+async fn open(store: &dyn BackupStore, name: String) -> Result<CheckedFile, BackupError> {
     match store.read(&name).await? {
         Some(stream) => Ok(CheckedFile::new(name, stream)),
         None => Err(BackupError::Damaged { name }),
@@ -89,14 +89,14 @@ async fn open(store: &dyn Store, name: String) -> Result<CheckedFile, BackupErro
 
 /// Restores a group's rows; what they name.
 async fn rows(
-    store: &dyn Store,
+    store: &dyn BackupStore,
     name: &str,
     id: u32,
     restore: &mut Restore,
     bar: &ProgressBar,
 ) -> Result<Vec<(BlobId, u64)>, BackupError> {
     let mut file = open(store, manifest::group_path(name, id)).await?;
-    let (mut chunks, mut blobs) = (Chunks::default(), Vec::new());
+    let (mut chunks, mut blobs) = (ChunkDecoder::default(), Vec::new());
     let wrong = |source| BackupError::Rows { group: id, source };
     restore.begin_group(GroupId(id))?;
     while let Some(bytes) = file.next().await? {
@@ -113,7 +113,7 @@ async fn rows(
 }
 
 async fn blob(
-    store: &dyn Store,
+    store: &dyn BackupStore,
     restore: &Restore,
     group: GroupId,
     id: BlobId,

@@ -10,23 +10,23 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use std::time::Duration;
 
-use super::store::{Store, StoreError, Writer};
-use crate::sdk::{Place, causes, told};
+use super::store::{BackupStore, BackupWriter, StoreError};
+use crate::sdk::{S3Endpoint, causes, told};
 
 /// A file longer than this is sent in parts of this length: 10,000 of them are 160 GiB.
 const PART: usize = 16 << 20;
 /// One attempt to send a part or to get an answer's head.
-const ATTEMPT_WITHIN: Duration = Duration::from_secs(120);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A bucket and a prefix.
-pub struct S3 {
+pub struct S3BackupStore {
     url: String,
     client: Client,
     bucket: String,
     prefix: String,
 }
 
-impl S3 {
+impl S3BackupStore {
     /// `rest` is what stands behind `s3://`.
     pub fn new(
         url: &str,
@@ -40,7 +40,7 @@ impl S3 {
         }
         let prefix = prefix.trim_matches('/');
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        let place = Place { attempt_within: Some(ATTEMPT_WITHIN), ..Place::of(endpoint, variable)? };
+        let place = S3Endpoint { attempt_within: Some(ATTEMPT_TIMEOUT), ..S3Endpoint::of(endpoint, variable)? };
         Ok(Self { url: url.to_owned(), client: place.client(), bucket: bucket.to_owned(), prefix })
     }
 
@@ -57,7 +57,7 @@ where
 }
 
 #[async_trait]
-impl Store for S3 {
+impl BackupStore for S3BackupStore {
     fn url(&self) -> &str {
         &self.url
     }
@@ -77,9 +77,9 @@ impl Store for S3 {
         Ok(found)
     }
 
-    async fn create(&self, name: &str) -> Result<Box<dyn Writer>, StoreError> {
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError> {
         let (client, bucket, key) = (self.client.clone(), self.bucket.clone(), self.key(name));
-        Ok(Box::new(Upload { client, bucket, key, buffer: BytesMut::new(), parts: None }))
+        Ok(Box::new(S3BackupUpload { client, bucket, key, buffer: BytesMut::new(), parts: None }))
     }
 
     async fn remove(&self, name: &str) -> Result<(), StoreError> {
@@ -107,7 +107,7 @@ impl Store for S3 {
 
 /// An object being written: in one request if it is short, in parts otherwise. A multipart upload whose writer is
 /// dropped stays open; the bucket's lifecycle rules are there for that.
-struct Upload {
+struct S3BackupUpload {
     client: Client,
     bucket: String,
     key: String,
@@ -115,7 +115,7 @@ struct Upload {
     parts: Option<(String, Vec<CompletedPart>)>,
 }
 
-impl Upload {
+impl S3BackupUpload {
     async fn send_part(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         let (client, bucket, key) = (&self.client, &self.bucket, &self.key);
         if self.parts.is_none() {
@@ -138,7 +138,7 @@ impl Upload {
 }
 
 #[async_trait]
-impl Writer for Upload {
+impl BackupWriter for S3BackupUpload {
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         self.buffer.extend_from_slice(&bytes);
         while self.buffer.len() >= PART {

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use holdfast_replica::file::Files;
 
-use super::directory::Directory;
-use super::s3::S3;
-use crate::sdk::NoKeys;
+use super::directory::DirectoryStore;
+use super::s3::S3BackupStore;
+use crate::sdk::MissingCredentials;
 
 /// Why a store did not do what was asked; one line each.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ pub enum StoreError {
     },
     /// S3 without keys.
     #[error(transparent)]
-    NoKeys(#[from] NoKeys),
+    NoKeys(#[from] MissingCredentials),
     /// A URL that names no bucket.
     #[error("{0:?}: expected a directory or s3://BUCKET/PREFIX")]
     Url(String),
@@ -44,13 +44,13 @@ pub enum StoreError {
 
 /// Named, immutable files. Names are relative paths with `/`.
 #[async_trait]
-pub trait Store: Send + Sync {
+pub trait BackupStore: Send + Sync {
     /// As the user named it.
     fn url(&self) -> &str;
     /// Names and lengths of all files whose names begin with this directory (which ends with `/`).
     async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError>;
     /// Begins a file; it is there when its writer is finished, and not at all if that is dropped before.
-    async fn create(&self, name: &str) -> Result<Box<dyn Writer>, StoreError>;
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError>;
     /// Makes a file be there no more, which it may be already.
     async fn remove(&self, name: &str) -> Result<(), StoreError>;
     /// A file's bytes; `None` if there is no such file.
@@ -59,7 +59,7 @@ pub trait Store: Send + Sync {
 
 /// A file being written.
 #[async_trait]
-pub trait Writer: Send {
+pub trait BackupWriter: Send {
     /// Adds bytes.
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError>;
     /// Makes the file be there, whole and durable.
@@ -72,10 +72,10 @@ pub fn open(
     endpoint: Option<String>,
     files: Arc<dyn Files>,
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<Arc<dyn Store>, StoreError> {
+) -> Result<Arc<dyn BackupStore>, StoreError> {
     match url.split_once("://") {
-        None if !url.is_empty() => Ok(Arc::new(Directory::new(url, files))),
-        Some(("s3", rest)) => Ok(Arc::new(S3::new(url, rest, endpoint, variable)?)),
+        None if !url.is_empty() => Ok(Arc::new(DirectoryStore::new(url, files))),
+        Some(("s3", rest)) => Ok(Arc::new(S3BackupStore::new(url, rest, endpoint, variable)?)),
         _ => Err(StoreError::Url(url.to_owned())),
     }
 }

@@ -15,12 +15,12 @@ pub const TRAILER: u64 = 48;
 
 /// Sees bytes pass and makes their trailer.
 #[derive(Default)]
-pub struct Trailer {
+pub struct TrailerHasher {
     hash: Sha256,
     len: u64,
 }
 
-impl Trailer {
+impl TrailerHasher {
     /// Bytes pass.
     pub fn update(&mut self, bytes: &[u8]) {
         self.hash.update(bytes);
@@ -47,13 +47,13 @@ pub struct CheckedFile {
     name: String,
     stream: BoxStream<'static, Result<Bytes, StoreError>>,
     held: BytesMut,
-    trailer: Trailer,
+    trailer: TrailerHasher,
 }
 
 impl CheckedFile {
     /// The file `name`, as a store streams it.
     pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, StoreError>>) -> Self {
-        Self { name, stream, held: BytesMut::new(), trailer: Trailer::default() }
+        Self { name, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
     }
 
     /// The next bytes; `None` when all of them came and were right.
@@ -92,7 +92,7 @@ mod tests {
     #[tokio::test]
     async fn every_changed_missing_or_added_byte_is_noticed() {
         let content: Vec<u8> = (0..200).collect();
-        let mut trailer = Trailer::default();
+        let mut trailer = TrailerHasher::default();
         trailer.update(&content);
         let mut file = content.clone();
         file.extend_from_slice(&trailer.trailer());
@@ -107,6 +107,9 @@ mod tests {
         }
         file.push(0);
         assert!(read(&file, 64).await.is_err());
-        assert!(read(&Trailer::default().trailer(), 64).await.unwrap().is_empty(), "an empty file has a trailer, too");
+        assert!(
+            read(&TrailerHasher::default().trailer(), 64).await.unwrap().is_empty(),
+            "an empty file has a trailer, too"
+        );
     }
 }

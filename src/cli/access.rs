@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command};
 use serde_json::{Map, Value, json};
 
-use crate::access::grant::{GrantWish, PublishWish};
-use crate::access::question::{Body, Question, View};
+use crate::access::grant::{GrantRequest, PublishRequest};
+use crate::access::question::{AdminCall, AdminCallBody, TextView};
 
 /// The names of the commands.
 pub const COMMANDS: [&str; 11] =
@@ -241,9 +241,9 @@ fn encoded(name: &str) -> percent_encoding::PercentEncode<'_> {
 }
 
 /// The question that a parsed command asks.
-pub fn question(command: &str, matches: &ArgMatches) -> Question {
-    let ask = |method, path: String, body| Question { method, path, body, view: View::Plain };
-    let seen = |view, question: Question| Question { view, ..question };
+pub fn question(command: &str, matches: &ArgMatches) -> AdminCall {
+    let ask = |method, path: String, body| AdminCall { method, path, body, view: TextView::Plain };
+    let seen = |view, question: AdminCall| AdminCall { view, ..question };
     match command {
         "explain" => {
             let facts = matches.get_many::<String>("fact").unwrap_or_default();
@@ -257,7 +257,7 @@ pub fn question(command: &str, matches: &ArgMatches) -> Question {
                     body[name] = Value::String(value);
                 }
             }
-            return ask("POST", "/v1/explain".to_owned(), Body::Json(body));
+            return ask("POST", "/v1/explain".to_owned(), AdminCallBody::Json(body));
         }
         "undelete" => {
             let (name, prefix) = (text(matches, "NAME").unwrap_or_default(), text(matches, "prefix"));
@@ -265,7 +265,7 @@ pub fn question(command: &str, matches: &ArgMatches) -> Question {
             let keys: Vec<&String> = matches.get_many("KEY").unwrap_or_default().collect();
             if set(matches, "list") || keys.is_empty() && prefix.is_none() {
                 let query = prefix.map(|prefix| format!("?prefix={}", encoded(&prefix))).unwrap_or_default();
-                return ask("GET", one + "/deleted" + &query, Body::None);
+                return ask("GET", one + "/deleted" + &query, AdminCallBody::None);
             }
             let wish = json!({
                 "keys": keys,
@@ -273,11 +273,11 @@ pub fn question(command: &str, matches: &ArgMatches) -> Question {
                 "version": text(matches, "version"),
                 "replace": set(matches, "replace"),
             });
-            return seen(View::Undeleted, ask("POST", one + "/undelete", Body::Json(wish)));
+            return seen(TextView::Undeleted, ask("POST", one + "/undelete", AdminCallBody::Json(wish)));
         }
         "provision" => {
             let file = text(matches, "FILE").unwrap_or_default();
-            return ask("POST", "/v1/provision".to_owned(), Body::Provision(file.into()));
+            return ask("POST", "/v1/provision".to_owned(), AdminCallBody::Provision(file.into()));
         }
         _ => {}
     }
@@ -291,59 +291,59 @@ pub fn question(command: &str, matches: &ArgMatches) -> Question {
     let one = format!("/v1/{plural}/{}", encoded(&name));
     let file = || PathBuf::from(text(matches, "FILE").unwrap_or_default());
     let with_file = |wish: Map<String, Value>, field: &'static str| match text(matches, field) {
-        Some(path) => Body::WithFile(wish.into(), field, path.into()),
-        None => Body::Json(wish.into()),
+        Some(path) => AdminCallBody::WithFile(wish.into(), field, path.into()),
+        None => AdminCallBody::Json(wish.into()),
     };
     let mut wish = wishes(matches);
     match (command, verb) {
-        ("bucket", "list") => seen(View::Buckets, ask("GET", "/v1/buckets".to_owned(), Body::None)),
-        ("key", "list") => seen(View::Keys, ask("GET", "/v1/keys".to_owned(), Body::None)),
-        ("user" | "role", "remove") => seen(View::Removed, ask("DELETE", one, Body::None)),
-        (_, "list") => ask("GET", format!("/v1/{plural}"), Body::None),
-        (_, "remove") => ask("DELETE", one, Body::None),
+        ("bucket", "list") => seen(TextView::Buckets, ask("GET", "/v1/buckets".to_owned(), AdminCallBody::None)),
+        ("key", "list") => seen(TextView::Keys, ask("GET", "/v1/keys".to_owned(), AdminCallBody::None)),
+        ("user" | "role", "remove") => seen(TextView::Removed, ask("DELETE", one, AdminCallBody::None)),
+        (_, "list") => ask("GET", format!("/v1/{plural}"), AdminCallBody::None),
+        (_, "remove") => ask("DELETE", one, AdminCallBody::None),
         ("key", "create") => {
             wish.insert("user".to_owned(), Value::String(name.clone()));
             ask("POST", "/v1/keys".to_owned(), with_file(wish, "policy"))
         }
         ("key", _) => ask("PUT", one, with_file(wish, "policy")),
         ("policy", "check") if set(matches, "accept") => {
-            seen(View::Findings, ask("POST", "/v1/policy-check/accept".to_owned(), Body::None))
+            seen(TextView::Findings, ask("POST", "/v1/policy-check/accept".to_owned(), AdminCallBody::None))
         }
-        ("policy", "check") => seen(View::Findings, ask("GET", "/v1/policy-check".to_owned(), Body::None)),
-        ("policy", "show") => seen(View::Document, ask("GET", one, Body::None)),
-        ("policy", _) => ask("PUT", one, Body::Document(file())),
-        ("bucket", "release") => ask("POST", one + "/release", Body::None),
-        ("remote", "check") => ask("POST", one + "/check", Body::None),
+        ("policy", "check") => seen(TextView::Findings, ask("GET", "/v1/policy-check".to_owned(), AdminCallBody::None)),
+        ("policy", "show") => seen(TextView::Document, ask("GET", one, AdminCallBody::None)),
+        ("policy", _) => ask("PUT", one, AdminCallBody::Document(file())),
+        ("bucket", "release") => ask("POST", one + "/release", AdminCallBody::None),
+        ("remote", "check") => ask("POST", one + "/check", AdminCallBody::None),
         ("remote", "add") => {
             let file = |name| text(matches, name).map(PathBuf::from);
             let secret = file("secret-key-file").unwrap_or_default();
-            ask("PUT", one, Body::Remote { wish: Value::Object(wish), secret, ca: file("endpoint-ca") })
+            ask("PUT", one, AdminCallBody::Remote { wish: Value::Object(wish), secret, ca: file("endpoint-ca") })
         }
-        ("bucket", "usage") if name.is_empty() => ask("GET", "/v1/usage".to_owned(), Body::None),
-        ("bucket", "usage") => ask("GET", one + "/usage", Body::None),
-        ("bucket", "quota") => ask("PUT", one + "/quota", Body::Json(Value::Object(wish))),
+        ("bucket", "usage") if name.is_empty() => ask("GET", "/v1/usage".to_owned(), AdminCallBody::None),
+        ("bucket", "usage") => ask("GET", one + "/usage", AdminCallBody::None),
+        ("bucket", "quota") => ask("PUT", one + "/quota", AdminCallBody::Json(Value::Object(wish))),
         ("bucket", "allow") => {
             let [read, write, undo] = ["read", "write", "undo"].map(|name| set(matches, name));
-            let wish = GrantWish { key: text(matches, "key").unwrap_or_default(), read, write, undo };
-            ask("POST", one + "/allow", Body::Json(json!(wish)))
+            let wish = GrantRequest { key: text(matches, "key").unwrap_or_default(), read, write, undo };
+            ask("POST", one + "/allow", AdminCallBody::Json(json!(wish)))
         }
         ("bucket", "publish") => {
             let prefix = text(matches, "prefix").unwrap_or_default();
-            let wish = PublishWish { prefix, undo: set(matches, "undo") };
-            ask("POST", one + "/publish", Body::Json(json!(wish)))
+            let wish = PublishRequest { prefix, undo: set(matches, "undo") };
+            ask("POST", one + "/publish", AdminCallBody::Json(json!(wish)))
         }
-        ("lifecycle", "show") => seen(View::Lifecycle, ask("GET", one + "/lifecycle", Body::None)),
+        ("lifecycle", "show") => seen(TextView::Lifecycle, ask("GET", one + "/lifecycle", AdminCallBody::None)),
         ("lifecycle", _) => {
             let limit = matches.try_get_one::<u32>("limit").ok().flatten();
             let query = limit.map(|limit| format!("?limit={limit}")).unwrap_or_default();
-            ask("GET", one + "/lifecycle/due" + &query, Body::None)
+            ask("GET", one + "/lifecycle/due" + &query, AdminCallBody::None)
         }
-        ("bucket", "policy") if set(matches, "remove") => ask("DELETE", one + "/policy", Body::None),
+        ("bucket", "policy") if set(matches, "remove") => ask("DELETE", one + "/policy", AdminCallBody::None),
         ("bucket", "policy") if text(matches, "FILE").is_none() => {
-            seen(View::Document, ask("GET", one + "/policy", Body::None))
+            seen(TextView::Document, ask("GET", one + "/policy", AdminCallBody::None))
         }
-        ("bucket", "policy") => ask("PUT", one + "/policy", Body::Document(file())),
+        ("bucket", "policy") => ask("PUT", one + "/policy", AdminCallBody::Document(file())),
         ("role", _) => ask("PUT", one, with_file(wish, "trust")),
-        _ => ask("PUT", one, Body::Json(Value::Object(wish))),
+        _ => ask("PUT", one, AdminCallBody::Json(Value::Object(wish))),
     }
 }

@@ -3,22 +3,22 @@
 use clap::{Arg, ArgMatches, Command};
 
 use super::{Cli, given, json, output, with_flags};
-use crate::backup::Choose;
-use crate::config::key::Role;
+use crate::backup::BackupSelection;
+use crate::config::key::CommandRole;
 
 /// What to do with backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupAction {
     /// Make one.
-    Create(Place),
+    Create(BackupLocation),
     /// Show those that are there.
-    List(Place),
+    List(BackupLocation),
     /// Remove some.
-    Remove(Place, Choose),
+    Remove(BackupLocation, BackupSelection),
     /// Make a data directory of one.
     Restore {
         /// Where it is kept.
-        from: Place,
+        from: BackupLocation,
         /// Which; the newest if none is named.
         name: Option<String>,
     },
@@ -26,7 +26,7 @@ pub enum BackupAction {
 
 /// Where backups are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct BackupLocation {
     /// A directory or `s3://BUCKET/PREFIX`.
     pub url: String,
     /// The S3 endpoint, elsewhere than at AWS.
@@ -54,13 +54,13 @@ pub fn command() -> Command {
         .arg_required_else_help(true)
         .subcommand(place(with_flags(
             Command::new("create").about("Copy metadata, and what of the objects is not there yet"),
-            Role::Client,
+            CommandRole::Client,
         )))
         .subcommand(place(Command::new("list").about("Show the backups that are there")))
         .subcommand(
             place(with_flags(
                 Command::new("restore").about("Make an empty data directory the first node of a new cluster"),
-                Role::Replica,
+                CommandRole::Replica,
             ))
             .arg(Arg::new("backup").long("backup").value_name("NAME").help("Which [default: the newest]")),
         )
@@ -84,7 +84,7 @@ pub fn command() -> Command {
 /// What `holdfast backup …` says.
 pub fn parse(matches: &ArgMatches) -> Cli {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a subcommand") };
-    let place = Place {
+    let place = BackupLocation {
         url: matches.get_one::<String>("PLACE").cloned().unwrap_or_default(),
         endpoint: matches.get_one::<String>("endpoint").cloned(),
     };
@@ -93,11 +93,11 @@ pub fn parse(matches: &ArgMatches) -> Cli {
         "restore" => BackupAction::Restore { from: place, name: matches.get_one::<String>("backup").cloned() },
         "remove" => {
             let names = matches.get_many::<String>("NAME").into_iter().flatten().cloned().collect();
-            BackupAction::Remove(place, Choose::Named(names))
+            BackupAction::Remove(place, BackupSelection::Named(names))
         }
         "prune" => {
             let keep = matches.get_one::<u64>("keep").copied().unwrap_or(1) as usize;
-            BackupAction::Remove(place, Choose::AllBut(keep))
+            BackupAction::Remove(place, BackupSelection::AllBut(keep))
         }
         _ => BackupAction::List(place),
     };

@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use crate::command::certs::Action;
+use crate::command::certs::CertsAction;
 
 /// The command.
 pub fn command() -> Command {
@@ -40,14 +40,14 @@ pub fn command() -> Command {
 }
 
 /// What is to be done.
-pub fn action(matches: &ArgMatches) -> Action {
+pub fn action(matches: &ArgMatches) -> CertsAction {
     let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a subcommand") };
     let text = |name: &str| matches.get_one::<String>(name).cloned().unwrap_or_default();
     let all = |name: &str| matches.get_many::<String>(name).into_iter().flatten().cloned();
     let days = || matches.get_one::<i64>("days").copied().unwrap_or(365);
     match name {
-        "init" => Action::Init { dir: text("DIR").into(), subjects: all("name").collect(), days: days() },
-        "issue" => Action::Issue { dir: text("DIR").into(), subject: text("NAME"), days: days() },
-        _ => Action::Show { paths: all("FILE").map(Into::into).collect() },
+        "init" => CertsAction::Init { dir: text("DIR").into(), subjects: all("name").collect(), days: days() },
+        "issue" => CertsAction::Issue { dir: text("DIR").into(), subject: text("NAME"), days: days() },
+        _ => CertsAction::Show { paths: all("FILE").map(Into::into).collect() },
     }
 }

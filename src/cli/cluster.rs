@@ -4,7 +4,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use super::{Cli, given, json, output, switch, with_flags};
 use crate::admin::fault::{FaultKind, FaultRequest};
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 
 /// What to do with a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ pub enum ClusterAction {
 
 /// A subcommand that asks the admin API.
 pub fn asking(name: &'static str, about: &'static str) -> Command {
-    with_flags(Command::new(name).about(about), Role::Client).arg(output())
+    with_flags(Command::new(name).about(about), CommandRole::Client).arg(output())
 }
 
 fn node() -> Arg {

@@ -6,7 +6,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use super::cluster::asking;
 use super::{Cli, Flags, given, json, switch};
-use crate::access::moving::MoveWish;
+use crate::access::moving::StartMigrationRequest;
 
 /// What is to be done with the move of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Migrate {
     /// The bucket.
     pub bucket: String,
     /// What.
-    pub action: Action,
+    pub action: MigrateAction,
     /// Whether to wait until it is done.
     pub wait: bool,
     /// Whether to print JSON.
@@ -25,9 +25,9 @@ pub struct Migrate {
 
 /// What can be done with a move.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum MigrateAction {
     /// Begin it.
-    Begin(MoveWish),
+    Begin(StartMigrationRequest),
     /// Show it.
     Status,
     /// Finish it; the file lists exceptions.
@@ -73,12 +73,16 @@ pub fn parse(matches: &ArgMatches) -> Cli {
     let (verb, matches) = matches.subcommand().unwrap_or(("", matches));
     let text = |name: &str| matches.get_one::<String>(name).cloned();
     let action = match verb {
-        "status" => Action::Status,
-        "finish" => Action::Finish(text("accept").map(PathBuf::from)),
-        "abort" => Action::Abort(matches.get_flag("accept")),
-        _ => Action::Begin(MoveWish { from: text("from"), existing: text("existing"), owner: text("owner") }),
+        "status" => MigrateAction::Status,
+        "finish" => MigrateAction::Finish(text("accept").map(PathBuf::from)),
+        "abort" => MigrateAction::Abort(matches.get_flag("accept")),
+        _ => MigrateAction::Begin(StartMigrationRequest {
+            from: text("from"),
+            existing: text("existing"),
+            owner: text("owner"),
+        }),
     };
-    let wait = action != Action::Status && !matches.get_flag("no-wait");
+    let wait = action != MigrateAction::Status && !matches.get_flag("no-wait");
     Cli::Migrate(Migrate {
         bucket: text("BUCKET").unwrap_or_default(),
         action,

@@ -15,12 +15,12 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use clap_complete::Shell;
 
-use crate::access::question::Question;
-use crate::command::certs::Action;
+use crate::access::question::AdminCall;
+use crate::command::certs::CertsAction;
 use crate::command::health;
-use crate::config::key::{KEYS, Role};
+use crate::config::key::{CommandRole, KEYS};
 
-pub use backup::{BackupAction, Place};
+pub use backup::{BackupAction, BackupLocation};
 pub use cluster::ClusterAction;
 pub use import::ImportArguments;
 
@@ -30,7 +30,7 @@ pub enum Cli {
     /// Run a process of this role; for `dev` with this many nodes.
     Run {
         /// Its role.
-        role: Role,
+        role: CommandRole,
         /// Nodes of `dev`.
         nodes: u64,
         /// The flags given, by name.
@@ -48,7 +48,7 @@ pub enum Cli {
     /// Look at or change who may do what.
     Access {
         /// What to ask the admin API.
-        question: Question,
+        question: AdminCall,
         /// Whether to print JSON.
         json: bool,
         /// The flags given, by name.
@@ -100,14 +100,14 @@ pub enum Cli {
     /// Check the configuration of a role.
     CheckConfig {
         /// The role.
-        role: Role,
+        role: CommandRole,
         /// The flags given, by name.
         flags: Flags,
     },
     /// Print the settings of a role, and where each was made.
     ShowConfig {
         /// The role.
-        role: Role,
+        role: CommandRole,
         /// Whether to print JSON.
         json: bool,
         /// The flags given, by name.
@@ -116,7 +116,7 @@ pub enum Cli {
     /// Look at what a process of this role needs from its machine.
     Doctor {
         /// The role.
-        role: Role,
+        role: CommandRole,
         /// Whether to print JSON.
         json: bool,
         /// The flags given, by name.
@@ -144,12 +144,12 @@ pub enum Cli {
     /// Ask the process on this machine how it is.
     Health {
         /// What.
-        question: health::Question,
+        question: health::HealthProbe,
         /// The flags given, by name.
         flags: Flags,
     },
     /// Make or look at certificates.
-    Certs(Action),
+    Certs(CertsAction),
 }
 
 /// Flags by name.
@@ -157,7 +157,7 @@ pub type Flags = BTreeMap<String, String>;
 
 /// The command, for help and parsing.
 pub fn command() -> Command {
-    let check_roles = Role::ALL.into_iter().filter(|role| *role != Role::Client).map(Role::as_str);
+    let check_roles = CommandRole::ALL.into_iter().filter(|role| *role != CommandRole::Client).map(CommandRole::as_str);
     let command = Command::new("holdfast")
         .about("S3 for Kubernetes and OpenShift that never acknowledges what it could lose")
         .version(env!("CARGO_PKG_VERSION"))
@@ -168,7 +168,7 @@ pub fn command() -> Command {
         .subcommand(
             with_flags(
                 Command::new("dev").about("Run a whole cluster and a gateway in this process, for development"),
-                Role::Dev,
+                CommandRole::Dev,
             )
             .arg(
                 Arg::new("listen").long("listen").value_name("ADDR").conflicts_with("s3-listen").help(
@@ -184,12 +184,18 @@ pub fn command() -> Command {
                     .help("How many nodes"),
             ),
         )
-        .subcommand(with_flags(Command::new("server").about("Run a replica and a gateway"), Role::Server))
-        .subcommand(with_flags(Command::new("replica").about("Run a replica: keeps data, speaks no S3"), Role::Replica))
-        .subcommand(with_flags(Command::new("gateway").about("Run a gateway: speaks S3, keeps no data"), Role::Gateway))
+        .subcommand(with_flags(Command::new("server").about("Run a replica and a gateway"), CommandRole::Server))
+        .subcommand(with_flags(
+            Command::new("replica").about("Run a replica: keeps data, speaks no S3"),
+            CommandRole::Replica,
+        ))
+        .subcommand(with_flags(
+            Command::new("gateway").about("Run a gateway: speaks S3, keeps no data"),
+            CommandRole::Gateway,
+        ))
         .subcommand(cluster::command())
         .subcommand(cluster::fault())
-        .subcommands(access::commands(&|command| with_flags(command, Role::Client).arg(output())))
+        .subcommands(access::commands(&|command| with_flags(command, CommandRole::Client).arg(output())))
         .subcommand(
             Command::new("health")
                 .about("Ask the process on this machine whether it is ready: for container health checks")
@@ -228,7 +234,7 @@ pub fn command() -> Command {
                 Command::new("verify").about(
                     "Check the data directory of a node that does not run: 0 if it is sound, 1 if not; repairs nothing",
                 ),
-                Role::Replica,
+                CommandRole::Replica,
             )
             .arg(output()),
         )
@@ -237,7 +243,7 @@ pub fn command() -> Command {
                 Command::new("salvage").about(
                     "The last resort where a majority is lost for good: found the cluster anew from one data directory",
                 ),
-                Role::Replica,
+                CommandRole::Replica,
             )
             .arg(switch("yes", "Do not ask"))
             .arg(output()),
@@ -288,7 +294,7 @@ pub fn command() -> Command {
         .subcommand(
             with_flags(
                 Command::new("trace").about("Show requests as they end, of the gateway whose admin API is asked"),
-                Role::Client,
+                CommandRole::Client,
             )
             .arg(Arg::new("operation").long("operation").value_name("NAME").help("Only this one, such as GetObject"))
             .arg(Arg::new("failed").long("failed").action(ArgAction::SetTrue).help("Only answers of 400 and above"))
@@ -316,7 +322,7 @@ fn switch(name: &'static str, about: &'static str) -> Arg {
 }
 
 fn role_arg() -> Arg {
-    let roles = Role::ALL.into_iter().filter(|role| *role != Role::Client).map(Role::as_str);
+    let roles = CommandRole::ALL.into_iter().filter(|role| *role != CommandRole::Client).map(CommandRole::as_str);
     Arg::new("role")
         .long("role")
         .default_value("server")
@@ -334,7 +340,7 @@ fn output() -> Arg {
         .help("How to print")
 }
 
-fn flag(key: &'static crate::config::key::Key) -> Arg {
+fn flag(key: &'static crate::config::key::ConfigKey) -> Arg {
     let default = if key.default.is_empty() { String::new() } else { format!(" [default: {}]", key.default) };
     let about = format!("{}{default} [env: {}]", key.about.trim_end_matches('.').replace('`', ""), key.variable());
     if key.secret {
@@ -349,11 +355,11 @@ fn flag(key: &'static crate::config::key::Key) -> Arg {
     }
 }
 
-fn with_flags(command: Command, role: Role) -> Command {
+fn with_flags(command: Command, role: CommandRole) -> Command {
     let flags = KEYS.iter().filter(|key| key.roles.contains(&role)).map(flag);
     match role {
         // What a command does comes first.
-        Role::Client => command.args(flags.map(|flag| flag.help_heading("Connection"))),
+        CommandRole::Client => command.args(flags.map(|flag| flag.help_heading("Connection"))),
         _ => command.args(flags),
     }
 }
@@ -393,9 +399,9 @@ impl Cli {
             }
             "health" => {
                 let question = match (matches.get_flag("live"), matches.get_flag("cluster")) {
-                    (true, _) => health::Question::Live,
-                    (_, true) => health::Question::Cluster,
-                    _ => health::Question::Ready,
+                    (true, _) => health::HealthProbe::Live,
+                    (_, true) => health::HealthProbe::Cluster,
+                    _ => health::HealthProbe::Ready,
                 };
                 Cli::Health { question, flags: given(matches) }
             }
@@ -409,7 +415,8 @@ impl Cli {
             "salvage" => Cli::Salvage { yes: matches.get_flag("yes"), json: json(matches), flags: given(matches) },
             "config" => match matches.subcommand() {
                 Some(("check", matches)) => {
-                    let role = matches.get_one::<String>("role").and_then(|role| role_of(role)).unwrap_or(Role::Server);
+                    let role =
+                        matches.get_one::<String>("role").and_then(|role| role_of(role)).unwrap_or(CommandRole::Server);
                     Cli::CheckConfig { role, flags: given(matches) }
                 }
                 Some(("show", matches)) => {
@@ -437,7 +444,7 @@ impl Cli {
                 let role = role_of(name).expect("every other subcommand is a role");
                 let mut flags = given(matches);
                 let mut nodes = 0;
-                if role == Role::Dev {
+                if role == CommandRole::Dev {
                     nodes = matches.get_one::<u64>("nodes").copied().unwrap_or(3);
                     let listen = matches.get_one::<String>("listen").cloned();
                     flags.extend(listen.map(|listen| ("s3-listen".to_owned(), listen)));
@@ -466,16 +473,16 @@ pub fn in_one_line(error: &clap::Error) -> String {
     }
 }
 
-fn role(matches: &ArgMatches) -> Role {
-    matches.get_one::<String>("role").and_then(|role| role_of(role)).unwrap_or(Role::Server)
+fn role(matches: &ArgMatches) -> CommandRole {
+    matches.get_one::<String>("role").and_then(|role| role_of(role)).unwrap_or(CommandRole::Server)
 }
 
 fn json(matches: &ArgMatches) -> bool {
     matches.get_one::<String>("output").is_some_and(|format| format == "json")
 }
 
-fn role_of(command: &str) -> Option<Role> {
-    Role::ALL.into_iter().find(|role| role.as_str() == command)
+fn role_of(command: &str) -> Option<CommandRole> {
+    CommandRole::ALL.into_iter().find(|role| role.as_str() == command)
 }
 
 #[cfg(test)]

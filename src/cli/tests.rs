@@ -1,6 +1,6 @@
 use super::*;
 use crate::admin::fault::{FaultKind, FaultRequest};
-use crate::backup::Choose;
+use crate::backup::BackupSelection;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::parse(line.split(' ').map(OsString::from))
@@ -17,9 +17,10 @@ fn the_command_is_well_formed() {
 
 #[test]
 fn every_command_is_parsed() {
-    let dev = Cli::Run { role: Role::Dev, nodes: 1, flags: flags(&[("data", "/d"), ("s3-listen", "127.0.0.1:1")]) };
+    let dev =
+        Cli::Run { role: CommandRole::Dev, nodes: 1, flags: flags(&[("data", "/d"), ("s3-listen", "127.0.0.1:1")]) };
     assert_eq!(parse("holdfast dev --data /d --listen 127.0.0.1:1 --nodes 1").unwrap(), dev);
-    let server = Cli::Run { role: Role::Server, nodes: 0, flags: flags(&[("name", "n1"), ("shards", "2")]) };
+    let server = Cli::Run { role: CommandRole::Server, nodes: 0, flags: flags(&[("name", "n1"), ("shards", "2")]) };
     assert_eq!(parse("holdfast server --name n1 --shards 2").unwrap(), server);
     let status = Cli::Cluster { action: ClusterAction::Status, json: true, flags: flags(&[("admin", "http://h:1")]) };
     assert_eq!(parse("holdfast cluster status -o json --admin http://h:1").unwrap(), status);
@@ -76,23 +77,23 @@ fn every_command_is_parsed() {
     );
     let check = Cli::Verify { json: true, flags: flags(&[("data", "/d")]) };
     assert_eq!(parse("holdfast verify --data /d -o json").unwrap(), check);
-    let enabled = Cli::Run { role: Role::Server, nodes: 0, flags: flags(&[("enable-faults", "true")]) };
+    let enabled = Cli::Run { role: CommandRole::Server, nodes: 0, flags: flags(&[("enable-faults", "true")]) };
     assert_eq!(parse("holdfast server --enable-faults").unwrap(), enabled);
-    let check = Cli::CheckConfig { role: Role::Gateway, flags: flags(&[("cluster-secret-file", "/s")]) };
+    let check = Cli::CheckConfig { role: CommandRole::Gateway, flags: flags(&[("cluster-secret-file", "/s")]) };
     assert_eq!(parse("holdfast config check --role gateway --cluster-secret-file /s").unwrap(), check);
     assert_eq!(parse("holdfast config keys").unwrap(), Cli::ConfigKeys);
-    let from = Place { url: "s3://b/p".to_owned(), endpoint: Some("http://s3:1".to_owned()) };
+    let from = BackupLocation { url: "s3://b/p".to_owned(), endpoint: Some("http://s3:1".to_owned()) };
     let action = BackupAction::Restore { from, name: None };
     assert_eq!(
         parse("holdfast backup restore s3://b/p --endpoint http://s3:1 --data /d").unwrap(),
         Cli::Backup { action, json: false, flags: flags(&[("data", "/d")]) }
     );
-    let place = Place { url: "/b".to_owned(), endpoint: None };
-    let action = BackupAction::Remove(place.clone(), Choose::AllBut(3));
+    let place = BackupLocation { url: "/b".to_owned(), endpoint: None };
+    let action = BackupAction::Remove(place.clone(), BackupSelection::AllBut(3));
     let prune = Cli::Backup { action, json: false, flags: flags(&[]) };
     assert_eq!(parse("holdfast backup prune /b --keep 3").unwrap(), prune);
     assert!(parse("holdfast backup prune /b").is_err() && parse("holdfast backup prune /b --keep 0").is_err());
-    let action = BackupAction::Remove(place, Choose::Named(vec!["x".to_owned(), "y".to_owned()]));
+    let action = BackupAction::Remove(place, BackupSelection::Named(vec!["x".to_owned(), "y".to_owned()]));
     let remove = Cli::Backup { action, json: true, flags: flags(&[]) };
     assert_eq!(parse("holdfast backup remove /b x y -o json").unwrap(), remove);
     let asked = ImportArguments {
@@ -111,17 +112,17 @@ fn every_command_is_parsed() {
     assert!(parse("holdfast import a").is_err());
     let trace = Cli::Trace { query: "operation=GetObject&failed=true".to_owned(), json: true, flags: flags(&[]) };
     assert_eq!(parse("holdfast trace --operation GetObject --failed -o json").unwrap(), trace);
-    let show = Cli::ShowConfig { role: Role::Server, json: false, flags: flags(&[("shards", "2")]) };
+    let show = Cli::ShowConfig { role: CommandRole::Server, json: false, flags: flags(&[("shards", "2")]) };
     assert_eq!(parse("holdfast config show --redact --shards 2").unwrap(), show);
-    let doctor = Cli::Doctor { role: Role::Gateway, json: false, flags: flags(&[]) };
+    let doctor = Cli::Doctor { role: CommandRole::Gateway, json: false, flags: flags(&[]) };
     assert_eq!(parse("holdfast doctor --role gateway").unwrap(), doctor);
     assert_eq!(parse("holdfast completions fish").unwrap(), Cli::Completions(Shell::Fish));
     assert_eq!(parse("holdfast man /m").unwrap(), Cli::Man("/m".into()));
     let flags = flags(&[("ops-listen", "127.0.0.1:1")]);
-    let live = Cli::Health { question: health::Question::Live, flags };
+    let live = Cli::Health { question: health::HealthProbe::Live, flags };
     assert_eq!(parse("holdfast health --live --ops-listen 127.0.0.1:1").unwrap(), live);
     let subjects = vec!["n1".to_owned(), "n2=a,b".to_owned()];
-    let init = Action::Init { dir: "d".into(), subjects, days: 7 };
+    let init = CertsAction::Init { dir: "d".into(), subjects, days: 7 };
     assert_eq!(parse("holdfast certs init d --name n1 --name n2=a,b --days 7").unwrap(), Cli::Certs(init));
 }
 

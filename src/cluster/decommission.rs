@@ -1,13 +1,13 @@
 //! Drains and removes nodes. A node is reported as empty or removed only after every group has passed the handover test.
 
 use holdfast_wire::id::{NodeId, RequestId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 
 use super::{Cluster, OperationError};
-use crate::status::drain::{self, Progress};
-use crate::status::removal::{self, Costs};
-use crate::status::{Node, Status};
+use crate::status::drain::{self, DrainProgress};
+use crate::status::removal::{self, RemovalRisk};
+use crate::status::{ClusterStatus, NodeView};
 
 /// What an operator accepts when removing a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,31 +29,31 @@ impl Cluster {
     }
 
     /// How far the drain of a node, named by id or name, has come.
-    pub async fn drained(&self, node: &str) -> Result<Progress, OperationError> {
+    pub async fn drained(&self, node: &str) -> Result<DrainProgress, OperationError> {
         let (status, node) = self.find(node)?;
         if !node.draining {
-            return Ok(Progress::Stays { name: node.name });
+            return Ok(DrainProgress::Stays { name: node.name });
         }
         Ok(drain::of_draining(&status, &node, Some(self.handover(&status, node.id, false).await)))
     }
 
-    /// Takes the next step in removing a node, named by id or name. Call it again until it returns [`Progress::Removed`];
-    /// after [`Progress::Leaving`], call [`removed`](Self::removed) instead.
+    /// Takes the next step in removing a node, named by id or name. Call it again until it returns [`DrainProgress::Removed`];
+    /// after [`DrainProgress::Leaving`], call [`removed`](Self::removed) instead.
     ///
     /// The node is drained first. If too few nodes would be left for that, the remaining voters must have everything first.
-    pub async fn remove_node(&self, node: &str, accepted: Removal) -> Result<Progress, OperationError> {
+    pub async fn remove_node(&self, node: &str, accepted: Removal) -> Result<DrainProgress, OperationError> {
         let (status, node) = self.find(node)?;
         removal::upgraded(&status, &node)?;
         if accepted.lose_data || !(node.draining || removal::has_successors(&status, &node)) {
             match removal::judge(&status, &node) {
-                Err(Costs::LastSpare { .. }) if accepted.last_spare => {}
+                Err(RemovalRisk::LastSpare { .. }) if accepted.last_spare => {}
                 judged => judged?,
             }
         }
         let (id, request) = (node.id, RequestId(self.random.next_u128()));
         let remove = || self.order_root(RootRequest::RemoveNode { request, node: NodeId(id) });
         if accepted.lose_data {
-            return remove().await.map(|()| Progress::Removed { id });
+            return remove().await.map(|()| DrainProgress::Removed { id });
         }
         let draining = node.draining
             || match self.order_drain(&node, true).await {
@@ -63,39 +63,43 @@ impl Cluster {
         let waits = self.handover(&status, id, !draining).await;
         if draining {
             return match drain::of_draining(&status, &node, Some(waits)) {
-                Progress::Empty { .. } => remove().await.map(|()| Progress::Removed { id }),
+                DrainProgress::Empty { .. } => remove().await.map(|()| DrainProgress::Removed { id }),
                 progress => Ok(progress),
             };
         }
         if !waits.is_empty() {
-            return Ok(Progress::Unconfirmed { name: node.name, waits });
+            return Ok(DrainProgress::Unconfirmed { name: node.name, waits });
         }
-        remove().await.map(|()| Progress::Leaving { id, waits })
+        remove().await.map(|()| DrainProgress::Leaving { id, waits })
     }
 
-    /// Whether all groups can do without a node that is [`Progress::Leaving`].
-    pub async fn removed(&self, id: u64) -> Result<Progress, OperationError> {
-        let status = Status::of(&*self.view().ok_or(OperationError::NoView)?);
+    /// Whether all groups can do without a node that is [`DrainProgress::Leaving`].
+    pub async fn removed(&self, id: u64) -> Result<DrainProgress, OperationError> {
+        let status = ClusterStatus::of(&*self.view().ok_or(OperationError::NoView)?);
         let waits = self.handover(&status, id, false).await;
         let listed = status.nodes.iter().any(|node| node.id == id);
-        Ok(if listed || !waits.is_empty() { Progress::Leaving { id, waits } } else { Progress::Removed { id } })
+        Ok(if listed || !waits.is_empty() {
+            DrainProgress::Leaving { id, waits }
+        } else {
+            DrainProgress::Removed { id }
+        })
     }
 
     /// What the handover test of all groups is waiting for; nothing if all have passed.
-    async fn handover(&self, status: &Status, node: u64, while_member: bool) -> Vec<String> {
-        if Fault::VotesOnly.is_planted() {
+    async fn handover(&self, status: &ClusterStatus, node: u64, while_member: bool) -> Vec<String> {
+        if PlantedBug::VotesOnly.is_planted() {
             return Vec::new();
         }
         drain::describe(status, self.router.pending_handovers(NodeId(node), while_member).await)
     }
 
-    fn find(&self, node: &str) -> Result<(Status, Node), OperationError> {
-        let status = Status::of(&*self.view().ok_or(OperationError::NoView)?);
+    fn find(&self, node: &str) -> Result<(ClusterStatus, NodeView), OperationError> {
+        let status = ClusterStatus::of(&*self.view().ok_or(OperationError::NoView)?);
         let node = status.node(node).ok_or_else(|| OperationError::NoSuchNode(node.to_owned()))?.clone();
         Ok((status, node))
     }
 
-    async fn order_drain(&self, node: &Node, drain: bool) -> Result<(), OperationError> {
+    async fn order_drain(&self, node: &NodeView, drain: bool) -> Result<(), OperationError> {
         let request = RequestId(self.random.next_u128());
         self.order_root(RootRequest::DrainNode { request, node: NodeId(node.id), drain }).await
     }
@@ -126,7 +130,7 @@ mod tests {
         }
         let cluster = cluster(Some(view));
         for progress in [cluster.drained("n3").await, cluster.remove_node("n3", Removal::default()).await] {
-            let Ok(Progress::Unconfirmed { waits, .. }) = &progress else { panic!("{progress:?}") };
+            let Ok(DrainProgress::Unconfirmed { waits, .. }) = &progress else { panic!("{progress:?}") };
             assert!(waits[0].contains("cannot confirm its copies"), "{waits:?}");
         }
     }

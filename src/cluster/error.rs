@@ -5,7 +5,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Refusal, RootRefusal};
 
-use crate::status::removal::Costs;
+use crate::status::removal::RemovalRisk;
 
 /// Why an operation on the cluster was not carried out.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ pub enum OperationError {
     Refused(RootRefusal),
     /// The node is needed.
     #[error(transparent)]
-    Costs(#[from] Costs),
+    Costs(#[from] RemovalRisk),
     /// A node runs a release with which the operation is not safe.
     #[error(transparent)]
     Upgrade(#[from] UpgradePending),

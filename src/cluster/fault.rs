@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::fault::{FAULT, FaultAnswer, FaultOrder, FaultState};
+use holdfast_wire::fault::{FAULT, FaultCommand, FaultResponse, FaultState};
 use holdfast_wire::heartbeat::{ClusterView, NodeInfo};
 use holdfast_wire::id::{NodeId, ObjectKey};
 use holdfast_wire::placement;
 
 use super::{Cluster, OperationError, node_of};
-use crate::admin::fault::{FaultKind, GroupReached, NodeFaults, NodeVersion};
+use crate::admin::fault::{FaultKind, GroupPosition, NodeFaults, NodeVersion};
 
 /// An order of the fault API may take so long: a node stops its groups, or opens its directory.
-const FAULT_WITHIN: Duration = Duration::from_secs(12);
+const FAULT_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl Cluster {
     /// Has a node suffer, or all of them say how it stands; the faults of every node that was asked.
@@ -21,12 +21,12 @@ impl Cluster {
         let view = self.view().ok_or(OperationError::NoView)?;
         let Some(node) = node else {
             let asks = view.layout.nodes.iter().map(|info| async {
-                let told = self.order(info, FaultOrder::Status).await;
+                let told = self.order(info, FaultCommand::Status).await;
                 let mut faults = faults_of(info, told.map_err(|error| matches!(error, OperationError::FaultsOff(_))));
                 if faults.crashed
-                    && let Ok(FaultAnswer::Reached(reached)) = self.ask_faults(info, FaultOrder::Reached).await
+                    && let Ok(FaultResponse::Reached(reached)) = self.ask_faults(info, FaultCommand::Reached).await
                 {
-                    faults.reached = reached.iter().map(GroupReached::from).collect();
+                    faults.reached = reached.iter().map(GroupPosition::from).collect();
                 }
                 faults
             });
@@ -39,14 +39,14 @@ impl Cluster {
         let address = address_of(&view, suffering);
         let others = || view.layout.nodes.iter().filter(|other| other.id != id);
         let order = match fault {
-            FaultKind::Status {} => FaultOrder::Status,
-            FaultKind::Crash {} => FaultOrder::Crash,
-            FaultKind::SlowDisk { ms } => FaultOrder::SlowDisk { ms },
+            FaultKind::Status {} => FaultCommand::Status,
+            FaultKind::Crash {} => FaultCommand::Crash,
+            FaultKind::SlowDisk { ms } => FaultCommand::SlowDisk { ms },
             FaultKind::Restore {} => {
-                let heal = || FaultOrder::Heal { addresses: vec![address.clone()] };
+                let heal = || FaultCommand::Heal { addresses: vec![address.clone()] };
                 // Those that are not there have nothing to undo.
                 join_all(others().map(|other| self.order(other, heal()))).await;
-                FaultOrder::Restore
+                FaultCommand::Restore
             }
             FaultKind::Partition { from } => {
                 let from: Vec<NodeId> = match from.is_empty() {
@@ -54,9 +54,9 @@ impl Cluster {
                     false => from.iter().map(|name| node_of(&view, name)).collect::<Result<_, _>>()?,
                 };
                 for other in from.iter().filter(|other| **other != id) {
-                    self.order(info(*other), FaultOrder::Cut { addresses: vec![address.clone()] }).await?;
+                    self.order(info(*other), FaultCommand::Cut { addresses: vec![address.clone()] }).await?;
                 }
-                FaultOrder::Cut { addresses: from.iter().map(|other| address_of(&view, info(*other))).collect() }
+                FaultCommand::Cut { addresses: from.iter().map(|other| address_of(&view, info(*other))).collect() }
             }
         };
         let state = self.order(suffering, order).await?;
@@ -70,26 +70,26 @@ impl Cluster {
         let info = view.layout.nodes.iter().find(|info| info.id == id).expect("looked up in this view");
         let point = placement::hash(bucket.id, bucket.placement, &key);
         let group = view.layout.map.shard_of(point).ok_or(OperationError::NoView)?.group;
-        let order = FaultOrder::Object { group, bucket: bucket.id, key: key.clone() };
+        let order = FaultCommand::Object { group, bucket: bucket.id, key: key.clone() };
         match self.ask_faults(info, order).await? {
-            FaultAnswer::Object(Some(remembered)) => {
+            FaultResponse::Object(Some(remembered)) => {
                 Ok(NodeVersion::new(&info.name, format!("s3://{}/{key}", bucket.name), remembered))
             }
-            FaultAnswer::Object(None) => Err(OperationError::NoCopy { node: info.name.clone(), group }),
+            FaultResponse::Object(None) => Err(OperationError::NoCopy { node: info.name.clone(), group }),
             _ => Err(OperationError::OtherAnswer),
         }
     }
 
-    async fn order(&self, node: &NodeInfo, order: FaultOrder) -> Result<FaultState, OperationError> {
+    async fn order(&self, node: &NodeInfo, order: FaultCommand) -> Result<FaultState, OperationError> {
         match self.ask_faults(node, order).await? {
-            FaultAnswer::State(state) => Ok(state),
+            FaultResponse::State(state) => Ok(state),
             _ => Err(OperationError::OtherAnswer),
         }
     }
 
-    async fn ask_faults(&self, node: &NodeInfo, order: FaultOrder) -> Result<FaultAnswer, OperationError> {
-        match self.ask_node(node.id, FAULT, &order, FAULT_WITHIN).await {
-            Ok(FaultAnswer::Refused) => Err(OperationError::FaultsOff(node.name.clone())),
+    async fn ask_faults(&self, node: &NodeInfo, order: FaultCommand) -> Result<FaultResponse, OperationError> {
+        match self.ask_node(node.id, FAULT, &order, FAULT_TIMEOUT).await {
+            Ok(FaultResponse::Refused) => Err(OperationError::FaultsOff(node.name.clone())),
             Ok(answer) => Ok(answer),
             Err(error) => Err(OperationError::NodeCall { node: node.name.clone(), error }),
         }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_cluster::membership::{Membership, View};
-use holdfast_cluster::router::{Modes, RouteError, Router, RouterOptions};
-use holdfast_gateway::remote::Remotes;
+use holdfast_cluster::membership::{Membership, MembershipView};
+use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
+use holdfast_gateway::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
@@ -27,19 +27,19 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::status::clusters::Used;
-use crate::status::since::Since;
-use crate::status::{Health, Status};
+use crate::status::clusters::Utilization;
+use crate::status::since::ConditionTimes;
+use crate::status::{ClusterStatus, Health};
 
 pub use decommission::Removal;
 pub use error::OperationError;
 
 /// Between looks at the cluster as a whole.
-const WATCH_EVERY: Duration = Duration::from_secs(1);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// A change, which may go through every shard and meet an election.
-const ROOT_WITHIN: Duration = Duration::from_secs(9);
+const ROOT_TIMEOUT: Duration = Duration::from_secs(9);
 /// A question.
-const ASK_WITHIN: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A handle on the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -48,9 +48,9 @@ pub struct Cluster {
     client: Client,
     random: Arc<dyn Random>,
     clock: Arc<dyn Clock>,
-    since: Arc<Mutex<Since>>,
+    since: Arc<Mutex<ConditionTimes>>,
     /// Other stores that this process's gateway asks.
-    remotes: Option<Arc<Remotes>>,
+    remotes: Option<Arc<RemoteRegistry>>,
 }
 
 impl Cluster {
@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// That tells what is wrong with other stores, too.
-    pub fn with_remotes(self, remotes: Option<Arc<Remotes>>) -> Self {
+    pub fn with_remotes(self, remotes: Option<Arc<RemoteRegistry>>) -> Self {
         Self { remotes, ..self }
     }
 
@@ -77,9 +77,9 @@ impl Cluster {
     }
 
     /// How it stands, and since when as far as this process has looked.
-    pub fn status(&self) -> Option<Status> {
+    pub fn status(&self) -> Option<ClusterStatus> {
         let view = self.view()?;
-        let mut status = Status::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
+        let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.troubles()) {
             status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
         }
@@ -95,7 +95,7 @@ impl Cluster {
                 let unreachable = join_all(calls).await.into_iter().flatten().collect();
                 self.since.lock().silent(unreachable);
             }
-            tokio::time::sleep(WATCH_EVERY).await;
+            tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
 
@@ -114,30 +114,30 @@ impl Cluster {
     }
 
     /// How much of what it has this cluster uses; `None`: this process has not heard of it.
-    pub async fn used(&self) -> Option<Used> {
+    pub async fn used(&self) -> Option<Utilization> {
         let status = self.status()?;
-        Some(Used::of(&status, self.balance(None).await.ok().as_ref()))
+        Some(Utilization::of(&status, self.balance(None).await.ok().as_ref()))
     }
 
     /// Asks root's leader something and gives its answer, refusals included.
     pub async fn root(&self, request: RootRequest) -> Result<Response, OperationError> {
         let group = GroupId::ROOT;
         self.led(group)?;
-        let asked = self.router.ask_leader(group, &Request::Root(request), Instant::now() + ROOT_WITHIN).await;
+        let asked = self.router.ask_leader(group, &Request::Root(request), Instant::now() + ROOT_TIMEOUT).await;
         asked.map_err(|error| OperationError::of(group, error))
     }
 
     /// Asks the leader of every shard the same; their answers, as of now.
     pub async fn every_shard(&self, read: &Read) -> Result<Vec<Response>, OperationError> {
         self.heard()?;
-        self.router.every_shard(read, ASK_WITHIN).await.map_err(|(group, error)| OperationError::of(group, error))
+        self.router.every_shard(read, REQUEST_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
     }
 
     /// Writes a key as a gateway does.
     pub async fn write(&self, bucket: &Bucket, key: &ObjectKey, write: &Write) -> Result<WriteOutcome, OperationError> {
-        let deadline = Instant::now() + ROOT_WITHIN;
+        let deadline = Instant::now() + ROOT_TIMEOUT;
         loop {
-            return match self.router.write_by(deadline, bucket, key, Modes::default(), write.clone()).await {
+            return match self.router.write_by(deadline, bucket, key, RequestModes::default(), write.clone()).await {
                 Ok(written) => Ok(written.outcome),
                 // The shard has got more of the quota meanwhile.
                 Err(RouteError::Refused(Refusal::ShareUsedUp { .. })) => continue,
@@ -156,7 +156,7 @@ impl Cluster {
     }
 
     /// The view, once it has a map.
-    fn heard(&self) -> Result<Arc<View>, OperationError> {
+    fn heard(&self) -> Result<Arc<MembershipView>, OperationError> {
         Some(self.router.membership().view()).filter(|view| !view.map().groups.is_empty()).ok_or(OperationError::NoView)
     }
 
@@ -189,14 +189,14 @@ fn node_of(view: &ClusterView, text: &str) -> Result<NodeId, OperationError> {
 
 #[cfg(test)]
 pub mod tests {
-    use holdfast_cluster::membership::Source;
+    use holdfast_cluster::membership::HeartbeatSource;
     use holdfast_wire::handshake::ClusterSecret;
     use holdfast_wire::heartbeat::Heartbeat;
     use holdfast_wire::seam::MemoryNet;
 
     use super::*;
     use crate::status::is_alive;
-    use crate::status::removal::Costs;
+    use crate::status::removal::RemovalRisk;
     use crate::status::tests::healthy;
 
     /// A handle on a cluster of which only the view exists. Who is alive there stays so for an hour.
@@ -208,7 +208,7 @@ pub mod tests {
             for (heartbeat, _) in heartbeats.into_iter().filter(|(_, age_ms)| is_alive(*age_ms)) {
                 let heartbeat = Heartbeat { layout: layout.clone().into(), ..heartbeat };
                 let at = Instant::now() + Duration::from_secs(3600);
-                membership.hear(heartbeat, Source::Address("nowhere".into()), at).unwrap();
+                membership.hear(heartbeat, HeartbeatSource::Address("nowhere".into()), at).unwrap();
             }
         }
         Cluster::new(membership, client, &seams)
@@ -236,6 +236,6 @@ pub mod tests {
         view.heartbeats.drain(..2);
         assert_eq!(cluster(Some(view)).drain_node("n3", true).await, Err(OperationError::NoLeader(GroupId::ROOT)));
         let asked = well.remove_node("n3", Removal::default()).await;
-        assert!(matches!(asked, Err(OperationError::Costs(Costs::LastSpare { .. }))), "{asked:?}");
+        assert!(matches!(asked, Err(OperationError::Costs(RemovalRisk::LastSpare { .. }))), "{asked:?}");
     }
 }

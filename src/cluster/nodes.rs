@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use holdfast_cluster::membership::Link;
+use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::Request;
-use holdfast_wire::scrub::{SCRUB, ScrubOrder, ScrubState};
+use holdfast_wire::scrub::{SCRUB, ScrubCommand, ScrubState};
 use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
-use super::{ASK_WITHIN, Cluster, OperationError, ROOT_WITHIN, node_of};
+use super::{Cluster, OperationError, REQUEST_TIMEOUT, ROOT_TIMEOUT, node_of};
 use crate::admin::scrub::NodeScrub;
 use crate::status;
 
@@ -26,7 +26,7 @@ impl Cluster {
             return Err(OperationError::NotAVoter { node: to, group });
         }
         self.led(group)?;
-        let hand_over = |leader: Arc<Link>, _| async move {
+        let hand_over = |leader: Arc<NodeLink>, _| async move {
             if self.view().is_some_and(|view| status::leader(&view, group) == Some(to)) {
                 return Ok(Ok(()));
             }
@@ -37,15 +37,15 @@ impl Cluster {
                 answer => Ok(answer.map(drop)),
             }
         };
-        let done = self.router.at_leader(group, ROOT_WITHIN, Instant::now() + ROOT_WITHIN, hand_over).await;
+        let done = self.router.at_leader(group, ROOT_TIMEOUT, Instant::now() + ROOT_TIMEOUT, hand_over).await;
         done.flatten().map_err(|error| OperationError::of(group, error))
     }
 
     /// Asks every node for its scrub, or has them begin.
-    pub async fn scrub(&self, order: ScrubOrder) -> Result<Vec<NodeScrub>, OperationError> {
+    pub async fn scrub(&self, order: ScrubCommand) -> Result<Vec<NodeScrub>, OperationError> {
         let view = self.heard()?;
         let asks = view.layout().nodes.iter().map(|info| async {
-            let state: Result<ScrubState, CallError> = self.ask_node(info.id, SCRUB, &order, ASK_WITHIN).await;
+            let state: Result<ScrubState, CallError> = self.ask_node(info.id, SCRUB, &order, REQUEST_TIMEOUT).await;
             let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
             NodeScrub { node: info.name.clone(), reached, running: running.map(Into::into), last: last.map(Into::into) }
         });

@@ -8,25 +8,25 @@ use http::Method;
 use serde_json::Value;
 
 use super::client::ClientError;
-use super::{Done, admin, failed, misused, on_one_thread, print};
+use super::{CommandResult, admin, failed, misused, on_one_thread, print};
 use crate::access;
-use crate::access::question::{Question, parts};
+use crate::access::question::{AdminCall, parts};
 use crate::cli::Flags;
 
 /// What may be too long for one request.
 const PROVISION: &str = "/v1/provision";
 /// The longest body that is sent at once; the API takes 64 KiB.
-const BODY_MOST: usize = 60 << 10;
+const BODY_MAX: usize = 60 << 10;
 
 /// Asks, and prints the answer.
-pub fn run(question: Question, json: bool, flags: Flags) -> Done {
+pub fn run(question: AdminCall, json: bool, flags: Flags) -> CommandResult {
     let client = admin(flags)?;
-    let Question { method, path, body, view } = question;
+    let AdminCall { method, path, body, view } = question;
     let document = body.document().map(Path::to_owned);
     let body = body.bytes(&read_or_stdin).map_err(misused)?;
     let method = Method::from_bytes(method.as_bytes()).expect("commands name methods of HTTP");
     on_one_thread(async {
-        let bodies = if path == PROVISION { parts(body, BODY_MOST) } else { vec![body] };
+        let bodies = if path == PROVISION { parts(body, BODY_MAX) } else { vec![body] };
         let mut answer = Value::Null;
         for body in bodies {
             let mut next = client.raw(method.clone(), &path, body).await.map_err(|error| match (error, &document) {

@@ -10,16 +10,16 @@ use holdfast_wire::seam::Seams;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-use super::{Done, Stop, admin, failed, misused, on_two_threads, print};
-use crate::backup::{self, Manifest, Restored, Store};
-use crate::cli::{BackupAction, Flags, Place};
+use super::{CommandError, CommandResult, admin, failed, misused, on_two_threads, print};
+use crate::backup::{self, BackupStore, Manifest, Restored};
+use crate::cli::{BackupAction, BackupLocation, Flags};
 use crate::config::Config;
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 use crate::process::compose;
 use crate::settings;
 
 /// Makes, lists, removes or restores backups.
-pub fn run(action: BackupAction, json: bool, flags: Flags) -> Done {
+pub fn run(action: BackupAction, json: bool, flags: Flags) -> CommandResult {
     on_two_threads(async {
         match action {
             BackupAction::Create(place) => {
@@ -60,15 +60,15 @@ pub fn run(action: BackupAction, json: bool, flags: Flags) -> Done {
     })
 }
 
-fn open(place: &Place) -> Result<Arc<dyn Store>, Stop> {
+fn open(place: &BackupLocation) -> Result<Arc<dyn BackupStore>, CommandError> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     backup::open(&place.url, place.endpoint.clone(), Arc::new(RealFiles), &variable).map_err(misused)
 }
 
 /// The node that a backup becomes, as `holdfast replica` would be configured.
-fn node(flags: Flags) -> Result<NodeConfig, Stop> {
+fn node(flags: Flags) -> Result<NodeConfig, CommandError> {
     let settings = settings(flags).map_err(misused)?;
-    Ok(compose::node_config(&Config::new(Role::Replica, &settings, &crate::read).map_err(misused)?))
+    Ok(compose::node_config(&Config::new(CommandRole::Replica, &settings, &crate::read).map_err(misused)?))
 }
 
 fn line(manifest: &Manifest) -> String {

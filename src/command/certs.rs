@@ -27,7 +27,7 @@ const CA_NAME: &str = "Holdfast cluster CA";
 
 /// What to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum CertsAction {
     /// Make an authority, and a pair for each subject.
     Init {
         /// Where.
@@ -82,11 +82,11 @@ pub enum CertsError {
 }
 
 /// Does it; the lines to print.
-pub fn run(action: &Action, sources: &Sources) -> Result<Vec<String>, CertsError> {
+pub fn run(action: &CertsAction, sources: &Sources) -> Result<Vec<String>, CertsError> {
     match action {
-        Action::Init { dir, subjects, days } => init(sources, dir, subjects, *days),
-        Action::Issue { dir, subject, days } => issue(sources, dir, &authority(sources, dir)?, subject, *days),
-        Action::Show { paths } => paths.iter().map(|path| show(sources, path)).collect(),
+        CertsAction::Init { dir, subjects, days } => init(sources, dir, subjects, *days),
+        CertsAction::Issue { dir, subject, days } => issue(sources, dir, &authority(sources, dir)?, subject, *days),
+        CertsAction::Show { paths } => paths.iter().map(|path| show(sources, path)).collect(),
     }
 }
 
@@ -230,7 +230,7 @@ mod tests {
     use holdfast_wire::seam::Clock;
 
     use super::*;
-    use crate::tls::{Pair, PeerTls, Tls, TlsConfig};
+    use crate::tls::{CertKeyPair, PeerTls, Tls, TlsConfig};
 
     /// It stands still: days that are left do not shrink while a test runs.
     struct Stopped;
@@ -250,20 +250,20 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         let subjects = vec!["n1".to_owned(), "n2=n2.hf.svc,*.hf.svc,10.0.0.2,::1".to_owned()];
-        let init = Action::Init { dir: dir.path().to_owned(), subjects, days: 30 };
+        let init = CertsAction::Init { dir: dir.path().to_owned(), subjects, days: 30 };
         assert_eq!(run(&init, &sources()).unwrap().len(), 3);
         assert!(run(&init, &sources()).unwrap_err().to_string().contains("never overwritten"));
-        let issue = Action::Issue { dir: dir.path().to_owned(), subject: "n3".to_owned(), days: 30 };
+        let issue = CertsAction::Issue { dir: dir.path().to_owned(), subject: "n3".to_owned(), days: 30 };
         assert!(run(&issue, &sources()).unwrap()[0].contains("for n3, localhost"));
         for name in ["n1", "n2", "n3"] {
-            let pair = Pair { cert: at(&format!("{name}.crt")), key: at(&format!("{name}.key")) };
+            let pair = CertKeyPair { cert: at(&format!("{name}.crt")), key: at(&format!("{name}.key")) };
             let peers = Some(PeerTls { pair: pair.clone(), ca: at("ca.crt") });
             Tls::load(&TlsConfig { server: Some(pair), peers, plain: Vec::new() }, sources()).unwrap();
         }
         for key in ["ca.key", "n1.key"] {
             assert_eq!(std::fs::metadata(at(key)).unwrap().permissions().mode() & 0o777, 0o600);
         }
-        let shown = run(&Action::Show { paths: vec![at("ca.crt"), at("n1.crt")] }, &sources()).unwrap();
+        let shown = run(&CertsAction::Show { paths: vec![at("ca.crt"), at("n1.crt")] }, &sources()).unwrap();
         assert!(shown[0].contains("(3650 days)") && shown[1].contains("(30 days)"), "{shown:?}");
     }
 
@@ -271,10 +271,10 @@ mod tests {
     fn what_is_no_name_or_authority_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         for subject in ["", "ca", "a/b", "../x", "n1=", "n1=a b", "n1=*x"] {
-            let init = Action::Init { dir: dir.path().to_owned(), subjects: vec![subject.to_owned()], days: 1 };
+            let init = CertsAction::Init { dir: dir.path().to_owned(), subjects: vec![subject.to_owned()], days: 1 };
             assert!(matches!(run(&init, &sources()), Err(CertsError::Subject(_))), "{subject}");
         }
-        let issue = Action::Issue { dir: dir.path().to_owned(), subject: "n1".to_owned(), days: 1 };
+        let issue = CertsAction::Issue { dir: dir.path().to_owned(), subject: "n1".to_owned(), days: 1 };
         assert!(run(&issue, &sources()).unwrap_err().to_string().contains("ca.key: no such file"));
         let other = KeyPair::generate().unwrap();
         let foreign = CertificateParams::new(vec!["x".to_owned()]).unwrap().self_signed(&other).unwrap();

@@ -18,13 +18,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::config::ClientConfig;
-use crate::status::Status;
+use crate::status::ClusterStatus;
 use crate::tls::{self, Dialer, Sources, TlsError, TlsNet};
 
 /// A call may take this long.
-const WITHIN: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest answer.
-const ANSWER_MAX: usize = 64 << 20;
+const RESPONSE_MAX: usize = 64 << 20;
 
 /// Why a call failed; one line each.
 #[derive(Debug, thiserror::Error)]
@@ -102,7 +102,7 @@ impl AdminClient {
     }
 
     /// The cluster's status.
-    pub async fn status(&self) -> Result<Status, ClientError> {
+    pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
         let answer = self.call(Method::GET, "/v1/cluster", Bytes::new()).await?;
         serde_json::from_slice(&answer).map_err(|_| self.not_ours())
     }
@@ -142,7 +142,7 @@ impl AdminClient {
     }
 
     async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, ClientError> {
-        let (status, answer) = timeout(WITHIN, self.exchange(method, path, body))
+        let (status, answer) = timeout(TIMEOUT, self.exchange(method, path, body))
             .await
             .map_err(|_| self.unreachable("no answer in time"))??;
         if status == StatusCode::OK {
@@ -159,10 +159,10 @@ impl AdminClient {
         &self,
         path: &str,
     ) -> Result<(HeaderMap, BoxStream<'static, Result<Bytes, ClientError>>), ClientError> {
-        let sent = timeout(WITHIN, self.send(Method::GET, path, Bytes::new()));
+        let sent = timeout(TIMEOUT, self.send(Method::GET, path, Bytes::new()));
         let (response, driver) = sent.await.map_err(|_| self.unreachable("no answer in time"))??;
         if response.status() != StatusCode::OK {
-            return Err(self.refused(Limited::new(response.into_body(), ANSWER_MAX)).await);
+            return Err(self.refused(Limited::new(response.into_body(), RESPONSE_MAX)).await);
         }
         let (parts, body) = response.into_parts();
         let url = self.config.admin.clone();
@@ -186,8 +186,10 @@ impl AdminClient {
     async fn exchange(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), ClientError> {
         let (response, _driver) = self.send(method, path, body).await?;
         let status = response.status();
-        let body =
-            Limited::new(response.into_body(), ANSWER_MAX).collect().await.map_err(|error| self.unreachable(error))?;
+        let body = Limited::new(response.into_body(), RESPONSE_MAX)
+            .collect()
+            .await
+            .map_err(|error| self.unreachable(error))?;
         Ok((status, body.to_bytes()))
     }
 
@@ -245,7 +247,7 @@ mod tests {
         let server = HttpServer::start(listener, Arc::new(api));
 
         let right = client(&url, Some("sixteen-letters!")).unwrap();
-        assert_eq!(right.status().await.unwrap(), Status::of(&cluster(Some(healthy())).view().unwrap()));
+        assert_eq!(right.status().await.unwrap(), ClusterStatus::of(&cluster(Some(healthy())).view().unwrap()));
         let refused =
             right.post("/v1/cluster/remove-node", &RemoveNode { node: "n9".to_owned(), ..RemoveNode::default() }).await;
         assert_eq!(refused.unwrap_err().to_string(), "there is no node n9");

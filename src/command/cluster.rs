@@ -6,20 +6,20 @@ use std::time::Duration;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::client::{AdminClient, ClientError};
-use super::{Done, admin, drain, failed, fit, on_one_thread, print, remove, scrub, split};
+use super::{CommandResult, admin, drain, failed, fit, on_one_thread, print, remove, scrub, split};
 use crate::admin::cluster::{Rebalance, SplitShard, TransferLeader};
 use crate::admin::fault::{NodeFaults, NodeVersion};
 use crate::admin::scrub::ClusterScrub;
 use crate::cli::{ClusterAction, Flags};
 use crate::status::balance::{ClusterPlan, ShardSplit};
-use crate::status::{self, Health, Status};
+use crate::status::{self, ClusterStatus, Health};
 
 /// What a script is told of a cluster that needs care, and of one that takes no writes.
 const DEGRADED: u8 = 3;
 const UNAVAILABLE: u8 = 4;
 
 /// Asks, and prints the answer.
-pub fn run(action: &ClusterAction, json: bool, flags: Flags) -> Done {
+pub fn run(action: &ClusterAction, json: bool, flags: Flags) -> CommandResult {
     let client = admin(flags)?;
     on_one_thread(async { ask(&client, action, json).await.map_err(failed) })
 }
@@ -36,7 +36,7 @@ pub fn exit_code(health: Health) -> ExitCode {
 async fn ask(client: &AdminClient, action: &ClusterAction, json: bool) -> Result<ExitCode, ClientError> {
     match action {
         ClusterAction::Status => {
-            let status: Status = client.get("/v1/cluster?clusters=true").await?;
+            let status: ClusterStatus = client.get("/v1/cluster?clusters=true").await?;
             print(json, &status, status::table);
             return Ok(exit_code(status.health));
         }
@@ -71,12 +71,12 @@ async fn ask(client: &AdminClient, action: &ClusterAction, json: bool) -> Result
         ClusterAction::Drain { node, cancel, wait } => {
             drain::order(client, node, !cancel).await?;
             if *wait {
-                drain::watch(client, node, drain::Look::Ordered).await?;
+                drain::watch(client, node, drain::DrainMode::Ordered).await?;
             }
         }
         ClusterAction::Drained { node, wait, linger } => {
             let node = node.clone().or_else(|| client.name().map(str::to_owned));
-            let look = if *wait { drain::Look::Wait } else { drain::Look::Once };
+            let look = if *wait { drain::DrainMode::Wait } else { drain::DrainMode::Once };
             drain::watch(client, &node.ok_or(ClientError::NoNode)?, look).await?;
             tokio::time::sleep(Duration::from_secs(*linger)).await;
         }

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use super::{Done, misused, print};
+use super::{CommandResult, misused, print};
 use crate::cli::Flags;
-use crate::config::key::{KEYS, Role};
+use crate::config::key::{CommandRole, KEYS};
 use crate::config::layer::Value;
 use crate::config::{Config, LogConfig};
 use crate::process::logging;
@@ -12,7 +12,7 @@ use crate::tls::Tls;
 use crate::{AnyError, settings, sources};
 
 /// Checks all that `holdfast ROLE` would read before it starts.
-pub fn check(role: Role, flags: Flags) -> Done {
+pub fn check(role: CommandRole, flags: Flags) -> CommandResult {
     let check = || -> Result<(), AnyError> {
         let settings = settings(flags)?;
         logging::check(&LogConfig::new(&settings)?)?;
@@ -25,9 +25,9 @@ pub fn check(role: Role, flags: Flags) -> Done {
 }
 
 /// Prints the settings of a role, and where each was made.
-pub fn show(role: Role, json: bool, flags: Flags) -> Done {
+pub fn show(role: CommandRole, json: bool, flags: Flags) -> CommandResult {
     let settings = settings(flags).map_err(misused)?;
-    let shown: Vec<Shown> = KEYS
+    let shown: Vec<SettingView> = KEYS
         .iter()
         .filter(|key| key.roles.contains(&role))
         .map(|key| {
@@ -37,11 +37,11 @@ pub fn show(role: Role, json: bool, flags: Flags) -> Done {
                 (Value::Text(_), true) => "(secret)".to_owned(),
                 (Value::Text(text), false) => text.clone(),
             });
-            Shown { key: key.field(), value, source: setting.map(|setting| setting.name(key)) }
+            SettingView { key: key.field(), value, source: setting.map(|setting| setting.name(key)) }
         })
         .collect();
     print(json, &shown, |shown| {
-        let lines = shown.iter().filter_map(|Shown { key, value, source }| {
+        let lines = shown.iter().filter_map(|SettingView { key, value, source }| {
             let source = source.as_deref().filter(|source| source.replace('-', "_") != *key).unwrap_or("");
             Some(format!("{key} = {:?}  {source}", value.as_ref()?).trim_end().to_owned() + "\n")
         });
@@ -52,7 +52,7 @@ pub fn show(role: Role, json: bool, flags: Flags) -> Done {
 
 /// A setting as it is shown.
 #[derive(serde::Serialize)]
-struct Shown {
+struct SettingView {
     key: String,
     value: Option<String>,
     /// The name under which it was set: of a flag, a variable or a field; the key's own for a default.

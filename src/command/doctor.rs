@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_replica::file::{Files, OpenMode, RealFiles};
-use holdfast_replica::index::engine::{RedisInfo, probe};
+use holdfast_replica::index::engine::{RedisInfo, look};
 use holdfast_wire::seam::{Clock, Net, Seams};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
@@ -130,9 +130,11 @@ fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
         Ok((median, worst)) => {
             let text = format!("{SYNCS} syncs of 4 KiB: median {median:?}, slowest {worst:?}");
             match median > SYNC_SLOW {
-                true => {
-                    check("fsync", CheckStatus::Warn, format!("{text}; every write waits for one on a majority of nodes"))
-                }
+                true => check(
+                    "fsync",
+                    CheckStatus::Warn,
+                    format!("{text}; every write waits for one on a majority of nodes"),
+                ),
                 false => check("fsync", CheckStatus::Ok, text),
             }
         }
@@ -210,7 +212,9 @@ async fn name(address: &str) -> Check {
             None => check("name", CheckStatus::Warn, format!("{address} has no address yet")),
         },
         Ok(Err(error)) => check("name", CheckStatus::Warn, format!("{address} does not resolve yet: {error}")),
-        Err(_) => check("name", CheckStatus::Warn, format!("{address}: no answer of the name service in {REACH_TIMEOUT:?}")),
+        Err(_) => {
+            check("name", CheckStatus::Warn, format!("{address}: no answer of the name service in {REACH_TIMEOUT:?}"))
+        }
     }
 }
 
@@ -218,9 +222,11 @@ async fn reach(net: &dyn Net, address: &str) -> Check {
     match timeout(REACH_TIMEOUT, net.connect(address)).await {
         Ok(Ok(_)) => check("peer", CheckStatus::Ok, format!("{address} accepts connections")),
         Ok(Err(error)) => check("peer", CheckStatus::Warn, format!("{address}: {error}; fine if it does not run yet")),
-        Err(_) => {
-            check("peer", CheckStatus::Warn, format!("{address}: no answer in {REACH_TIMEOUT:?}; is a firewall between?"))
-        }
+        Err(_) => check(
+            "peer",
+            CheckStatus::Warn,
+            format!("{address}: no answer in {REACH_TIMEOUT:?}; is a firewall between?"),
+        ),
     }
 }
 

@@ -8,12 +8,12 @@ use tokio::time::{Instant, sleep};
 use crate::admin::cluster::DrainNode;
 use crate::backup::progress;
 use crate::command::client::{AdminClient, ClientError};
-use crate::status::{Node, Status, drain, removal};
+use crate::status::{ClusterStatus, NodeView, drain, removal};
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// After a drain was ordered, the process asked may take this long to hear of it.
-const HEARD_WITHIN: Duration = Duration::from_secs(10);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ASKED_NODE_IS_OLDER: &str = "the node that was asked runs an older release that can lose objects during drains, removals \
     and splits: upgrade all nodes first";
@@ -38,7 +38,7 @@ impl Reporter {
 
 /// What a look is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum DrainMode {
     /// A drain was ordered just now: until the node holds nothing.
     Ordered,
     /// Until the node holds nothing, if it is being drained at all.
@@ -49,7 +49,7 @@ pub enum Look {
 
 /// Finds a node that is to be drained or removed. Nodes of an older release would go ahead although that is not safe, so
 /// the client refuses too.
-pub fn leaving<'a>(status: &'a Status, node: &str) -> Result<&'a Node, ClientError> {
+pub fn leaving<'a>(status: &'a ClusterStatus, node: &str) -> Result<&'a NodeView, ClientError> {
     let found = status.node(node).ok_or_else(|| ClientError::Refused(format!("there is no node {node}")))?;
     // An older node does not say which of the others are upgraded.
     if status.nodes.iter().all(|node| !node.custody) {
@@ -68,31 +68,33 @@ pub async fn order(client: &AdminClient, node: &str, drain: bool) -> Result<(), 
 }
 
 /// Says how far `node` is.
-pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), ClientError> {
+pub async fn watch(client: &AdminClient, node: &str, look: DrainMode) -> Result<(), ClientError> {
     let (mut reporter, since) = (Reporter::default(), Instant::now());
     let bar = progress::steps("drain", 0);
     loop {
-        let status: Status = client.status().await?;
+        let status: ClusterStatus = client.status().await?;
         let missing = || ClientError::Refused(format!("there is no node {node}"));
         let mut progress = drain::progress(&status, node).ok_or_else(missing)?;
-        let is_draining = |progress: &drain::Progress| !matches!(progress, drain::Progress::Stays { .. });
+        let is_draining = |progress: &drain::DrainProgress| !matches!(progress, drain::DrainProgress::Stays { .. });
         // Only then, so that the preStop hook of a pod that is merely restarted works against every release.
         if is_draining(&progress) {
             let node = utf8_percent_encode(node, NON_ALPHANUMERIC);
             progress = client.get(&format!("/v1/cluster/drained?node={node}")).await?;
         }
         let heard = is_draining(&progress);
-        if look == Look::Ordered && !heard && since.elapsed() < HEARD_WITHIN {
-            sleep(LOOK_EVERY).await;
+        if look == DrainMode::Ordered && !heard && since.elapsed() < PROPAGATION_TIMEOUT {
+            sleep(POLL_INTERVAL).await;
             continue;
         }
         let text = progress.to_string();
         let left = match progress {
-            drain::Progress::Holds { leads, votes, hosts, .. } => (leads + votes + hosts) as u64,
-            drain::Progress::Unconfirmed { .. } | drain::Progress::Leaving { .. } => 1,
-            drain::Progress::Stays { .. } | drain::Progress::Empty { .. } | drain::Progress::Removed { .. } => 0,
+            drain::DrainProgress::Holds { leads, votes, hosts, .. } => (leads + votes + hosts) as u64,
+            drain::DrainProgress::Unconfirmed { .. } | drain::DrainProgress::Leaving { .. } => 1,
+            drain::DrainProgress::Stays { .. }
+            | drain::DrainProgress::Empty { .. }
+            | drain::DrainProgress::Removed { .. } => 0,
         };
-        if look == Look::Once && left > 0 {
+        if look == DrainMode::Once && left > 0 {
             return Err(ClientError::NotDrained(text));
         }
         bar.set_length(bar.length().unwrap_or(0).max(left));
@@ -105,6 +107,6 @@ pub async fn watch(client: &AdminClient, node: &str, look: Look) -> Result<(), C
             bar.finish_and_clear();
             return Ok(());
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

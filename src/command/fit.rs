@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::command::client::{AdminClient, ClientError};
-use crate::command::drain::{self, Look};
+use crate::command::drain::{self, DrainMode};
 use crate::command::remove::remove;
 use crate::status::fit;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Drains all nodes from the number `count` on, and waits until they hold nothing.
 pub async fn shrink(client: &AdminClient, count: u64) -> Result<(), ClientError> {
@@ -21,7 +21,7 @@ pub async fn shrink(client: &AdminClient, count: u64) -> Result<(), ClientError>
         drain::order(client, &node.name, true).await?;
     }
     for node in &beyond {
-        drain::watch(client, &node.name, Look::Ordered).await?;
+        drain::watch(client, &node.name, DrainMode::Ordered).await?;
     }
     if beyond.is_empty() {
         println!("no node has the number {count} or a higher one");
@@ -50,6 +50,6 @@ pub async fn forget(client: &AdminClient, count: u64) -> Result<(), ClientError>
                 removed.push(node.id);
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -17,18 +17,18 @@ use serde::Deserialize;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{Done, cluster, failed, misused, on_one_thread};
+use super::{CommandResult, cluster, failed, misused, on_one_thread};
 use crate::cli::Flags;
 use crate::status::Health;
 use crate::tls::{Sources, TlsNet, unverified};
 use crate::{config, settings, sources};
 
-const WITHIN: Duration = Duration::from_secs(3);
-const ANSWER_MAX: usize = 64 << 10;
+const TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_MAX: usize = 64 << 10;
 
 /// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum HealthProbe {
     /// Whether the process answers at all.
     Live,
     /// Whether it should get requests.
@@ -39,7 +39,7 @@ pub enum Question {
 
 /// What the process says of its cluster, if it says anything.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct Told {
+pub struct ReportedHealth {
     /// How it stands.
     #[serde(default = "well")]
     pub health: Health,
@@ -52,7 +52,7 @@ fn well() -> Health {
     Health::Ok
 }
 
-impl Told {
+impl ReportedHealth {
     /// For people, if something is wrong: the process may be ready all the same.
     pub fn text(&self) -> Option<String> {
         let health = match self.health {
@@ -66,34 +66,34 @@ impl Told {
 
 /// Where.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct ProbeAddress {
     /// `host:port`, never a wildcard.
     pub address: String,
     /// Whether it speaks TLS.
     pub secure: bool,
 }
 
-impl Place {
+impl ProbeAddress {
     /// The place of an ops listener that is configured as `listen`.
-    pub fn of(listen: &str, secure: bool) -> Place {
+    pub fn of(listen: &str, secure: bool) -> ProbeAddress {
         let address = match listen.rsplit_once(':') {
             Some(("0.0.0.0" | "[::]", port)) => format!("127.0.0.1:{port}"),
             _ => listen.to_owned(),
         };
-        Place { address, secure }
+        ProbeAddress { address, secure }
     }
 }
 
 /// Why the process is not well; one line.
 #[derive(Debug)]
-pub enum Unwell {
+pub enum HealthError {
     /// Nobody answers.
     Silent(String),
     /// It says so itself.
     Says(String),
 }
 
-impl fmt::Display for Unwell {
+impl fmt::Display for HealthError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Silent(why) => write!(f, "no answer: {why}"),
@@ -103,7 +103,7 @@ impl fmt::Display for Unwell {
 }
 
 /// Asks, and prints what is wrong.
-pub fn run(question: Question, flags: Flags) -> Done {
+pub fn run(question: HealthProbe, flags: Flags) -> CommandResult {
     let place = config::ops(&settings(flags).map_err(misused)?).map_err(misused)?;
     on_one_thread(async {
         let told = ask(Arc::new(TcpNet), &sources(), &place, question).await;
@@ -111,38 +111,43 @@ pub fn run(question: Question, flags: Flags) -> Done {
         if let Some(text) = told.text() {
             println!("{text}");
         }
-        Ok(if question == Question::Cluster { cluster::exit_code(told.health) } else { ExitCode::SUCCESS })
+        Ok(if question == HealthProbe::Cluster { cluster::exit_code(told.health) } else { ExitCode::SUCCESS })
     })
 }
 
 /// Asks.
-pub async fn ask(net: Arc<dyn Net>, sources: &Sources, place: &Place, question: Question) -> Result<Told, Unwell> {
+pub async fn ask(
+    net: Arc<dyn Net>,
+    sources: &Sources,
+    place: &ProbeAddress,
+    question: HealthProbe,
+) -> Result<ReportedHealth, HealthError> {
     let net: Arc<dyn Net> =
         if place.secure { Arc::new(TlsNet { inner: net, dialer: Arc::new(unverified(&sources.clock)) }) } else { net };
-    let silent = |why: String| Unwell::Silent(format!("{} ({why})", place.address));
-    match timeout(WITHIN, exchange(net, &place.address, question)).await {
-        Err(_) => Err(silent(format!("nothing within {WITHIN:?}"))),
+    let silent = |why: String| HealthError::Silent(format!("{} ({why})", place.address));
+    match timeout(TIMEOUT, exchange(net, &place.address, question)).await {
+        Err(_) => Err(silent(format!("nothing within {TIMEOUT:?}"))),
         Ok(Err(why)) => Err(silent(why)),
         Ok(Ok((true, body))) => told(&body).map_err(silent),
-        Ok(Ok((false, body))) if question == Question::Cluster => told(&body).map_err(silent),
+        Ok(Ok((false, body))) if question == HealthProbe::Cluster => told(&body).map_err(silent),
         Ok(Ok((false, body))) => {
             let answer: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
             let reasons = answer.as_ref().and_then(|answer| answer["reasons"].as_array());
             let reasons: Vec<_> = reasons.into_iter().flatten().filter_map(|reason| reason.as_str()).collect();
-            Err(Unwell::Says(if reasons.is_empty() { "no reason given".to_owned() } else { reasons.join("; ") }))
+            Err(HealthError::Says(if reasons.is_empty() { "no reason given".to_owned() } else { reasons.join("; ") }))
         }
     }
 }
 
-fn told(body: &[u8]) -> Result<Told, String> {
+fn told(body: &[u8]) -> Result<ReportedHealth, String> {
     serde_json::from_slice(body).map_err(|_| "no answer of this program".to_owned())
 }
 
-async fn exchange(net: Arc<dyn Net>, address: &str, question: Question) -> Result<(bool, Bytes), String> {
+async fn exchange(net: Arc<dyn Net>, address: &str, question: HealthProbe) -> Result<(bool, Bytes), String> {
     let path = match question {
-        Question::Live => "/health/live",
-        Question::Ready => "/health/ready",
-        Question::Cluster => "/health/cluster",
+        HealthProbe::Live => "/health/live",
+        HealthProbe::Ready => "/health/ready",
+        HealthProbe::Cluster => "/health/cluster",
     };
     let request = Request::get(path).header(header::HOST, address).body(Empty::<Bytes>::new());
     let request = request.map_err(|error| error.to_string())?;
@@ -152,7 +157,7 @@ async fn exchange(net: Arc<dyn Net>, address: &str, question: Question) -> Resul
     driver.spawn(connection);
     let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
     let well = response.status().is_success();
-    let body = Limited::new(response.into_body(), ANSWER_MAX).collect().await.map_err(|error| error.to_string())?;
+    let body = Limited::new(response.into_body(), RESPONSE_MAX).collect().await.map_err(|error| error.to_string())?;
     Ok((well, body.to_bytes()))
 }
 
@@ -162,8 +167,8 @@ mod tests {
 
     #[test]
     fn a_wildcard_is_asked_on_loopback() {
-        assert_eq!(Place::of("0.0.0.0:9002", false).address, "127.0.0.1:9002");
-        assert_eq!(Place::of("[::]:9002", true).address, "127.0.0.1:9002");
-        assert_eq!(Place::of("10.0.0.7:9002", true).address, "10.0.0.7:9002");
+        assert_eq!(ProbeAddress::of("0.0.0.0:9002", false).address, "127.0.0.1:9002");
+        assert_eq!(ProbeAddress::of("[::]:9002", true).address, "127.0.0.1:9002");
+        assert_eq!(ProbeAddress::of("10.0.0.7:9002", true).address, "10.0.0.7:9002");
     }
 }

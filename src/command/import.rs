@@ -6,14 +6,14 @@ use aws_sdk_s3::config::Credentials;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::{Done, failed, misused, on_two_threads, print};
+use super::{CommandResult, failed, misused, on_two_threads, print};
 use crate::cli::{Flags, ImportArguments};
 use crate::config::ImportConfig;
-use crate::import::{ANSWER_WITHIN, Import, Imported};
+use crate::import::{Import, Imported, RESPONSE_TIMEOUT};
 use crate::{AnyError, sdk, settings};
 
 /// Copies the objects of another S3 here.
-pub fn run(asked: ImportArguments, json: bool, flags: Flags) -> Done {
+pub fn run(asked: ImportArguments, json: bool, flags: Flags) -> CommandResult {
     let import = prepare(asked, flags).map_err(misused)?;
     on_two_threads(async {
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
@@ -49,10 +49,10 @@ pub fn run(asked: ImportArguments, json: bool, flags: Flags) -> Done {
 fn prepare(asked: ImportArguments, flags: Flags) -> Result<Import, AnyError> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let ImportConfig { key, region, ca } = ImportConfig::new(&settings(flags)?, &crate::read)?;
-    let attempt_within = Some(ANSWER_WITHIN);
-    let from = sdk::Place { ca: ca.clone(), attempt_within, ..sdk::Place::of(Some(asked.from), &variable)? };
+    let attempt_within = Some(RESPONSE_TIMEOUT);
+    let from = sdk::S3Endpoint { ca: ca.clone(), attempt_within, ..sdk::S3Endpoint::of(Some(asked.from), &variable)? };
     let keys = Credentials::new(key.access, key.secret.reveal(), None, None, "configuration");
-    let to = sdk::Place { endpoint: Some(asked.to), region: Some(region), keys, ca, attempt_within };
+    let to = sdk::S3Endpoint { endpoint: Some(asked.to), region: Some(region), keys, ca, attempt_within };
     let ImportArguments { buckets, prefix, jobs, overwrite, dry_run, .. } = asked;
     let stop = CancellationToken::new();
     Ok(Import { from: from.client(), to: to.client(), buckets, prefix, jobs, overwrite, dry_run, stop })

@@ -5,35 +5,37 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use holdfast_wire::id::BucketName;
-use holdfast_wire::moving::Stage;
+use holdfast_wire::moving::MigrationStage;
 use tokio::time::{Instant, sleep};
 
 use super::client::{AdminClient, ClientError};
-use super::{Done, Stop, admin, failed, misused, on_one_thread, print};
-use crate::access::moving::{AbortWish, FinishWish, MoveView};
-use crate::cli::migrate::{Action, Migrate};
+use super::{CommandError, CommandResult, admin, failed, misused, on_one_thread, print};
+use crate::access::moving::{AbortMigrationRequest, FinishMigrationRequest, MigrationView};
+use crate::cli::migrate::{Migrate, MigrateAction};
 
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Between lines of progress within one stage.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// A move takes hours: the watching outlasts an election, or a restart of the node that is asked.
-const SILENT_FOR: Duration = Duration::from_secs(30);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest file of exceptions; the admin API takes 64 KiB.
 const ACCEPT_MAX: usize = 32 << 10;
 
 /// Does what is asked.
-pub fn run(Migrate { bucket, action, wait, json, flags }: Migrate) -> Done {
+pub fn run(Migrate { bucket, action, wait, json, flags }: Migrate) -> CommandResult {
     let client = admin(flags)?;
     let path = format!("/v1/buckets/{}/move", bucket.parse::<BucketName>().map_err(misused)?);
     on_one_thread(async {
         let answer = match &action {
-            Action::Status => client.get(&path).await,
-            Action::Begin(wish) => client.ask(&path, wish).await,
-            Action::Finish(file) => {
+            MigrateAction::Status => client.get(&path).await,
+            MigrateAction::Begin(wish) => client.ask(&path, wish).await,
+            MigrateAction::Finish(file) => {
                 let accept = file.as_deref().map(exceptions).transpose()?.unwrap_or_default();
-                client.ask(&format!("{path}/finish"), &FinishWish { accept }).await
+                client.ask(&format!("{path}/finish"), &FinishMigrationRequest { accept }).await
             }
-            Action::Abort(accept) => client.ask(&format!("{path}/abort"), &AbortWish { accept: *accept }).await,
+            MigrateAction::Abort(accept) => {
+                client.ask(&format!("{path}/abort"), &AbortMigrationRequest { accept: *accept }).await
+            }
         };
         let mut view = answer.map_err(failed)?;
         if wait {
@@ -46,7 +48,7 @@ pub fn run(Migrate { bucket, action, wait, json, flags }: Migrate) -> Done {
     })
 }
 
-fn exceptions(path: &Path) -> Result<Vec<String>, Stop> {
+fn exceptions(path: &Path) -> Result<Vec<String>, CommandError> {
     let wrong = |why: &dyn std::fmt::Display| misused(format!("{}: {why}", path.display()));
     let bytes =
         crate::read(path).and_then(|bytes| bytes.ok_or_else(crate::no_such_file)).map_err(|error| wrong(&error))?;
@@ -57,25 +59,30 @@ fn exceptions(path: &Path) -> Result<Vec<String>, Stop> {
     Ok(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }
 
-async fn watch(client: &AdminClient, path: &str, action: &Action, mut view: MoveView) -> Result<MoveView, ClientError> {
+async fn watch(
+    client: &AdminClient,
+    path: &str,
+    action: &MigrateAction,
+    mut view: MigrationView,
+) -> Result<MigrationView, ClientError> {
     let (mut stage, mut told, mut heard) = (String::new(), Instant::now(), Instant::now());
     // After an abort that was refused the copy goes on.
-    while view.working && !(matches!(action, Action::Abort(_)) && view.refusal.is_some()) {
-        if view.stage != stage || told.elapsed() > TELL_EVERY {
+    while view.working && !(matches!(action, MigrateAction::Abort(_)) && view.refusal.is_some()) {
+        if view.stage != stage || told.elapsed() > REPORT_INTERVAL {
             eprintln!("{}", progress(&view));
             (stage, told) = (view.stage.clone(), Instant::now());
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
         match client.get(path).await {
             Ok(now) => (view, heard) = (now, Instant::now()),
-            Err(error) if heard.elapsed() > SILENT_FOR => return Err(error),
+            Err(error) if heard.elapsed() > SILENCE_TIMEOUT => return Err(error),
             Err(_) => {}
         }
     }
     Ok(view)
 }
 
-fn progress(view: &MoveView) -> String {
+fn progress(view: &MigrationView) -> String {
     let mut line = format!("{} from {}: {}", view.bucket, view.from, view.stage);
     if view.keys > 0 {
         line += &format!(
@@ -88,7 +95,7 @@ fn progress(view: &MoveView) -> String {
     line + &view.waiting.as_ref().map(|why| format!(" (waiting: {why})")).unwrap_or_default()
 }
 
-fn report(view: &MoveView) -> String {
+fn report(view: &MigrationView) -> String {
     let mut lines = vec![progress(view)];
     for (keys, title) in [(&view.differences, "missing or different"), (&view.changes, "changed here")] {
         lines.extend((keys.count > 0).then(|| format!("{title}: {}", keys.count)));
@@ -98,19 +105,19 @@ fn report(view: &MoveView) -> String {
     lines.extend((view.accepted > 0).then(|| format!("differences accepted: {}", view.accepted)));
     lines.extend(view.refusal.iter().map(|why| format!("refused: {why}")));
     lines.extend(view.notes.iter().map(|note| format!("note: {note}")));
-    if view.stage == Stage::Compared.as_str() && view.differences.count == 0 {
+    if view.stage == MigrationStage::Compared.as_str() && view.differences.count == 0 {
         lines.push(format!("Everything is here. `holdfast migrate finish {}` ends the move.", view.bucket));
     }
     lines.join("\n") + "\n"
 }
 
 /// Why the order has not come to what it was given for.
-fn shortfall(action: &Action, view: &MoveView) -> Option<String> {
-    let is = |stage: Stage| view.stage == stage.as_str();
+fn shortfall(action: &MigrateAction, view: &MigrationView) -> Option<String> {
+    let is = |stage: MigrationStage| view.stage == stage.as_str();
     let refusal = || view.refusal.clone().unwrap_or_else(|| format!("the move is {}", view.stage));
     match (action, view.differences.count) {
-        (Action::Abort(_), _) => (!is(Stage::Aborted)).then(refusal),
-        _ if is(Stage::Aborted) => Some(format!("the bucket stays elsewhere: {}", refusal())),
+        (MigrateAction::Abort(_), _) => (!is(MigrationStage::Aborted)).then(refusal),
+        _ if is(MigrationStage::Aborted) => Some(format!("the bucket stays elsewhere: {}", refusal())),
         (_, 0) => None,
         (_, count) => Some(format!(
             "{count} keys are missing or differ: see to them and repeat this, or name them in `finish --accept FILE`"

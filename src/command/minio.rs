@@ -4,15 +4,15 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use super::{Done, failed};
-use crate::access::minio::{Export, Moved};
+use super::{CommandResult, failed};
+use crate::access::minio::{ConvertedExport, Export};
 use crate::text::{self, Markup};
 
 /// The folder within the archive that MinIO writes.
 const ASSETS: &str = "iam-assets";
 
 /// Writes `file`, with secrets in a folder beside it, and fails if a user or key could not be translated. Nothing that is there is replaced.
-pub fn run(export: &Path, file: &Path) -> Done {
+pub fn run(export: &Path, file: &Path) -> CommandResult {
     let inner = export.join(ASSETS);
     let read = |name: &str| {
         let read = |dir: &Path| match text::markup(&dir.join(name), Markup::Json, &crate::read) {
@@ -27,7 +27,7 @@ pub fn run(export: &Path, file: &Path) -> Done {
     };
     let export = Export::read(read).map_err(failed)?;
     let secrets = format!("{}-secrets", file.file_stem().unwrap_or_default().to_string_lossy());
-    let Moved { provision, secrets, notes, problems } = export.moved(&secrets);
+    let ConvertedExport { provision, secrets, notes, problems } = export.moved(&secrets);
     let text = toml::to_string_pretty(&provision).map_err(failed)?;
     write(file, &text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
     for (name, secret) in &secrets {

@@ -30,15 +30,15 @@ use tokio::runtime::Builder;
 
 use crate::cli::Flags;
 use crate::config::ClientConfig;
-use crate::{AnyError, FAILED, MISUSED, settings, sources};
+use crate::{AnyError, FAILED, USAGE_ERROR, settings, sources};
 use client::AdminClient;
 
 /// What a command ends with.
-pub type Done = Result<ExitCode, Stop>;
+pub type CommandResult = Result<ExitCode, CommandError>;
 
 /// Why a command ends early.
 #[derive(Debug)]
-pub struct Stop {
+pub struct CommandError {
     /// The exit code that says so.
     pub code: u8,
     /// One line that says why.
@@ -46,27 +46,27 @@ pub struct Stop {
 }
 
 /// It was called wrongly, or its settings are wrong.
-pub fn misused(error: impl Into<AnyError>) -> Stop {
-    Stop { code: MISUSED, error: error.into() }
+pub fn misused(error: impl Into<AnyError>) -> CommandError {
+    CommandError { code: USAGE_ERROR, error: error.into() }
 }
 
 /// It was refused, or did not work.
-pub fn failed(error: impl Into<AnyError>) -> Stop {
-    Stop { code: FAILED, error: error.into() }
+pub fn failed(error: impl Into<AnyError>) -> CommandError {
+    CommandError { code: FAILED, error: error.into() }
 }
 
 /// Asks the admin API that the settings name.
-fn admin(flags: Flags) -> Result<AdminClient, Stop> {
+fn admin(flags: Flags) -> Result<AdminClient, CommandError> {
     let config = ClientConfig::new(&settings(flags).map_err(misused)?, &crate::read).map_err(misused)?;
     AdminClient::new(Arc::new(TcpNet), config, &sources()).map_err(misused)
 }
 
-fn on_one_thread(work: impl Future<Output = Done>) -> Done {
+fn on_one_thread(work: impl Future<Output = CommandResult>) -> CommandResult {
     Builder::new_current_thread().enable_all().build().map_err(failed)?.block_on(work)
 }
 
 /// For work that moves many bytes.
-fn on_two_threads(work: impl Future<Output = Done>) -> Done {
+fn on_two_threads(work: impl Future<Output = CommandResult>) -> CommandResult {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(failed)?.block_on(work)
 }
 

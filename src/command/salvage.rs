@@ -5,15 +5,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use holdfast_replica::file::{Files, RealFiles};
-use holdfast_replica::node::{Held, Lost, Remains, Salvage, format};
+use holdfast_replica::node::{LostObject, Salvage, SurvivingData, SurvivingGroup, format};
 use holdfast_wire::seam::{Net, Seams};
 use serde::Serialize;
 
 use super::confirm::confirm;
-use super::{Done, Stop, failed, misused};
+use super::{CommandError, CommandResult, failed, misused};
 use crate::cli::Flags;
 use crate::config::Config;
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 use crate::process::lock::DataLock;
 use crate::process::{compose, index};
 use crate::tls::{Tls, TlsNet, date};
@@ -21,22 +21,22 @@ use crate::{AnyError, settings};
 
 /// What there was, and what became of it.
 #[derive(Debug, Serialize)]
-struct Report {
+struct SalvageReport {
     /// The cluster that is lost.
     cluster: String,
     /// Its nodes.
     nodes: Vec<String>,
     /// Those that still run: nothing is founded while there are any.
     running: Vec<String>,
-    groups: Vec<Group>,
+    groups: Vec<SalvagedGroup>,
     /// Whether the new cluster is founded.
     founded: bool,
     /// What is gone although its group was here.
-    lost: Vec<Gone>,
+    lost: Vec<LostObjectView>,
 }
 
 #[derive(Debug, Serialize)]
-struct Group {
+struct SalvagedGroup {
     id: u32,
     /// First and last point of its hash range; none for root.
     range: Option<(String, String)>,
@@ -49,7 +49,7 @@ struct Group {
 }
 
 #[derive(Debug, Serialize)]
-struct Gone {
+struct LostObjectView {
     bucket: String,
     key: String,
     version: Option<String>,
@@ -57,10 +57,10 @@ struct Gone {
     deleted: bool,
 }
 
-impl From<Remains> for Report {
-    fn from(remains: Remains) -> Self {
-        let Remains { cluster, nodes, running, groups } = remains;
-        let group = |Held { group, range, copy, missing_blobs }: Held| Group {
+impl From<SurvivingData> for SalvageReport {
+    fn from(remains: SurvivingData) -> Self {
+        let SurvivingData { cluster, nodes, running, groups } = remains;
+        let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
             range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
             here: copy.is_some(),
@@ -72,13 +72,13 @@ impl From<Remains> for Report {
     }
 }
 
-impl From<Lost> for Gone {
-    fn from(Lost { bucket, key, version, upload, deleted }: Lost) -> Self {
+impl From<LostObject> for LostObjectView {
+    fn from(LostObject { bucket, key, version, upload, deleted }: LostObject) -> Self {
         Self { bucket, key: key.as_str().to_owned(), version, upload, deleted }
     }
 }
 
-impl Report {
+impl SalvageReport {
     /// What is here and what may be missing.
     fn remains(&self) -> String {
         let mut text = format!("cluster {} of {}\n", self.cluster, self.nodes.join(", "));
@@ -108,7 +108,7 @@ impl Report {
     /// What became of it.
     fn outcome(&self, config: &Config) -> String {
         let mut text = String::new();
-        for Gone { bucket, key, version, upload, deleted } in &self.lost {
+        for LostObjectView { bucket, key, version, upload, deleted } in &self.lost {
             let version = version.as_ref().map_or(String::new(), |version| format!(" version {version}"));
             let what = match (upload, deleted) {
                 (true, _) => "open upload",
@@ -131,7 +131,7 @@ impl Report {
 }
 
 /// Looks, asks and founds. 0: founded; 1: not; 2: the directory cannot be looked at.
-pub fn run(flags: Flags, yes: bool, json: bool) -> Done {
+pub fn run(flags: Flags, yes: bool, json: bool) -> CommandResult {
     match salvage(flags, yes, json) {
         Ok(None) => Ok(ExitCode::SUCCESS),
         Ok(Some(refused)) => Err(refused),
@@ -140,8 +140,8 @@ pub fn run(flags: Flags, yes: bool, json: bool) -> Done {
 }
 
 /// Why nothing was founded, if the directory could be looked at.
-fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<Stop>, AnyError> {
-    let config = Config::new(Role::Replica, &settings(flags)?, &crate::read)?;
+fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, AnyError> {
+    let config = Config::new(CommandRole::Replica, &settings(flags)?, &crate::read)?;
     if !config.data.join("identity").exists() {
         return Err(format!("{}: no data directory of a node", config.data.display()).into());
     }
@@ -160,8 +160,8 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<Stop>, AnyError
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let salvage = Salvage::open(node, &seams, files, engine).await?;
-        let mut report = Report::from(salvage.look().await?);
-        let show = |report: &Report| {
+        let mut report = SalvageReport::from(salvage.look().await?);
+        let show = |report: &SalvageReport| {
             if json {
                 println!("{}", serde_json::to_string_pretty(report).expect("a report is always serializable"));
             }
@@ -182,7 +182,7 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<Stop>, AnyError
             show(&report);
             return Ok(Some(failed("nothing is changed; --yes founds the cluster without a question")));
         }
-        report.lost = salvage.found().await?.into_iter().map(Gone::from).collect();
+        report.lost = salvage.found().await?.into_iter().map(LostObjectView::from).collect();
         report.founded = true;
         show(&report);
         if !json {

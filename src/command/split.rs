@@ -5,13 +5,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::command::client::{AdminClient, ClientError};
-use crate::status::Status;
+use crate::status::ClusterStatus;
 use crate::status::balance::{ClusterPlan, ShardSplit};
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The process that is asked may hear of the new shard so much later than root's leader shows it.
-const HEARD_WITHIN: Duration = Duration::from_secs(10);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Until everybody is shown the new shard.
 pub async fn watch(client: &AdminClient, begun: &ShardSplit) -> Result<(), ClientError> {
@@ -25,15 +25,15 @@ pub async fn watch(client: &AdminClient, begun: &ShardSplit) -> Result<(), Clien
             }
             Some(_) => {}
             None => {
-                let status: Status = client.status().await?;
+                let status: ClusterStatus = client.status().await?;
                 if status.groups.iter().any(|group| group.id == begun.new) {
                     return Ok(());
                 }
-                if over.get_or_insert_with(Instant::now).elapsed() > HEARD_WITHIN {
+                if over.get_or_insert_with(Instant::now).elapsed() > PROPAGATION_TIMEOUT {
                     return Err(ClientError::Refused(format!("shard {} stays as it is", begun.shard)));
                 }
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

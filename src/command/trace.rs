@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use futures::StreamExt;
 
-use super::{Done, admin, failed, on_one_thread};
-use crate::admin::trace::Line;
+use super::{CommandResult, admin, failed, on_one_thread};
+use crate::admin::trace::TraceLine;
 use crate::cli::Flags;
 
 /// Prints them until the stream ends; `query` is that of `/v1/trace`.
-pub fn run(query: &str, json: bool, flags: Flags) -> Done {
+pub fn run(query: &str, json: bool, flags: Flags) -> CommandResult {
     let client = admin(flags)?;
     on_one_thread(async {
         let (_, mut stream) = client.stream(&format!("/v1/trace?{query}")).await.map_err(failed)?;
@@ -19,7 +19,7 @@ pub fn run(query: &str, json: bool, flags: Flags) -> Done {
             while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = rest.drain(..=end).collect();
                 let text = String::from_utf8_lossy(&line);
-                match serde_json::from_slice::<Line>(&line) {
+                match serde_json::from_slice::<TraceLine>(&line) {
                     Ok(line) if !json => println!("{}", line.text()),
                     Ok(_) => print!("{text}"),
                     Err(_) => return Err(failed(client.not_ours())),

@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::node::NodeConfig;
-use holdfast_replica::verify::{Report, verify};
+use holdfast_replica::verify::{VerifyReport, verify};
 use holdfast_wire::seam::Seams;
 
-use super::{Done, misused};
+use super::{CommandResult, misused};
 use crate::cli::Flags;
-use crate::config::key::Role;
+use crate::config::key::CommandRole;
 use crate::config::{self, Config};
 use crate::process::index;
 use crate::process::lock::DataLock;
 use crate::{AnyError, FAILED, settings};
 
 /// Checks and prints; 0 if the directory is sound, 1 if it is not, 2 if it cannot be looked at.
-pub fn run(flags: Flags, json: bool) -> Done {
+pub fn run(flags: Flags, json: bool) -> CommandResult {
     let report = check(flags).map_err(misused)?;
     print(&report, json);
     Ok(if report.problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 
-fn check(flags: Flags) -> Result<Report, AnyError> {
+fn check(flags: Flags) -> Result<VerifyReport, AnyError> {
     let settings = settings(flags)?;
     let data = settings.get("data").map(config::text).unwrap_or_default();
     let data = std::path::PathBuf::from(data);
@@ -31,7 +31,7 @@ fn check(flags: Flags) -> Result<Report, AnyError> {
         return Err(format!("{}: no data directory of a node", data.display()).into());
     }
     let _lock = DataLock::take(&RealFiles, &data)?;
-    let config = Config::new(Role::Replica, &settings, &crate::read)?;
+    let config = Config::new(CommandRole::Replica, &settings, &crate::read)?;
     let files: Arc<dyn Files> = Arc::new(RealFiles);
     let node = NodeConfig { name: config.name.clone(), data: data.clone(), ..NodeConfig::default() };
     let seams = Seams::real();
@@ -40,8 +40,8 @@ fn check(flags: Flags) -> Result<Report, AnyError> {
     Ok(runtime.block_on(verify(files, &data, engine, seams.clock)))
 }
 
-fn print(report: &Report, json: bool) {
-    let Report { problems, groups, entries, blobs, bytes, orphans, states } = report;
+fn print(report: &VerifyReport, json: bool) {
+    let VerifyReport { problems, groups, entries, blobs, bytes, orphans, states } = report;
     if json {
         let states = states.iter().map(|state| {
             serde_json::json!({

@@ -8,7 +8,7 @@ use super::ImportError;
 
 /// An object as listings tell it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ListedObject {
     pub key: String,
     /// Without quotes.
     pub etag: String,
@@ -17,15 +17,15 @@ pub struct Entry {
 }
 
 /// A place in a listing.
-pub struct Cursor<'a> {
+pub struct ListCursor<'a> {
     client: Option<&'a Client>,
     bucket: String,
     prefix: String,
     token: Option<String>,
-    read: VecDeque<Entry>,
+    read: VecDeque<ListedObject>,
 }
 
-impl<'a> Cursor<'a> {
+impl<'a> ListCursor<'a> {
     /// Before the first key.
     pub fn new(client: &'a Client, bucket: &str, prefix: &str) -> Self {
         let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
@@ -38,7 +38,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// What is next, up to a thousand objects; nothing at the end.
-    pub async fn page(&mut self) -> Result<VecDeque<Entry>, ImportError> {
+    pub async fn page(&mut self) -> Result<VecDeque<ListedObject>, ImportError> {
         // Pages may be empty although others follow.
         while let Some(client) = self.client {
             let asked = client.list_objects_v2().bucket(&self.bucket).prefix(&self.prefix);
@@ -58,7 +58,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The object with this key, which must be behind every key that was asked for before.
-    pub async fn at(&mut self, key: &str) -> Result<Option<Entry>, ImportError> {
+    pub async fn at(&mut self, key: &str) -> Result<Option<ListedObject>, ImportError> {
         loop {
             while self.read.front().is_some_and(|entry| entry.key.as_str() < key) {
                 self.read.pop_front();
@@ -75,8 +75,8 @@ impl<'a> Cursor<'a> {
     }
 }
 
-fn entry(object: aws_sdk_s3::types::Object) -> Option<Entry> {
-    Some(Entry {
+fn entry(object: aws_sdk_s3::types::Object) -> Option<ListedObject> {
+    Some(ListedObject {
         key: object.key?,
         etag: super::object::bare(&object.e_tag.unwrap_or_default()),
         size: object.size.unwrap_or_default().max(0) as u64,

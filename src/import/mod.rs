@@ -21,14 +21,14 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::sdk::told;
-use list::{Cursor, Entry};
-use object::{Condition, Outcome, Way};
-use progress::Progress;
+use list::{ListCursor, ListedObject};
+use object::{ImportOutcome, ObjectTransfer, PutCondition};
+use progress::ImportProgress;
 
 /// One attempt at a request without a body, from its first byte to the answer's head.
-pub const ANSWER_WITHIN: Duration = Duration::from_secs(120);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Failures that are told one by one.
-const TOLD: usize = 100;
+const REPORTED_MAX: usize = 100;
 
 /// What to bring, and from where.
 pub struct Import {
@@ -54,18 +54,18 @@ pub struct Import {
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Imported {
     /// Bucket by bucket.
-    pub buckets: BTreeMap<String, Counts>,
+    pub buckets: BTreeMap<String, ImportCounts>,
     /// Whether nothing was done about it.
     pub dry_run: bool,
     /// Whether it was ended before it had looked at everything.
     pub interrupted: bool,
     /// The first hundred objects that could not be copied.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<ImportFailure>,
 }
 
 /// Of one bucket.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Counts {
+pub struct ImportCounts {
     /// Whether the bucket was made for it.
     pub made: bool,
     /// Objects that were copied.
@@ -84,7 +84,7 @@ pub struct Counts {
 
 /// An object that could not be copied.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Failure {
+pub struct ImportFailure {
     /// Its bucket.
     pub bucket: String,
     /// Its key.
@@ -124,7 +124,7 @@ impl Import {
     /// Copies what is not here. An object that cannot be copied is counted and does not hold up the others.
     pub async fn run(&self) -> Result<Imported, ImportError> {
         let mut imported = Imported { dry_run: self.dry_run, ..Imported::default() };
-        let progress = Progress::new("asking which buckets there are");
+        let progress = ImportProgress::new("asking which buckets there are");
         let work = async {
             let Some(buckets) = self.unless_stopped(self.wanted()).await else { return Ok(()) };
             let buckets = buckets?;
@@ -133,7 +133,7 @@ impl Import {
                     break;
                 }
                 progress.turn_to(&format!("bucket {bucket} ({at} of {})", buckets.len()));
-                let mut counts = Counts::default();
+                let mut counts = ImportCounts::default();
                 let done = self.bucket(bucket, &progress, &mut counts, &mut imported.failures).await;
                 imported.buckets.insert(bucket.clone(), counts);
                 done?;
@@ -166,16 +166,16 @@ impl Import {
     async fn bucket(
         &self,
         bucket: &str,
-        progress: &Progress,
-        counts: &mut Counts,
-        failures: &mut Vec<Failure>,
+        progress: &ImportProgress,
+        counts: &mut ImportCounts,
+        failures: &mut Vec<ImportFailure>,
     ) -> Result<(), ImportError> {
         counts.made = self.prepare(bucket).await?;
         let mut here = match counts.made && self.dry_run {
-            true => Cursor::empty(),
-            false => Cursor::new(&self.to, bucket, &self.prefix),
+            true => ListCursor::empty(),
+            false => ListCursor::new(&self.to, bucket, &self.prefix),
         };
-        let mut there = Cursor::new(&self.from, bucket, &self.prefix);
+        let mut there = ListCursor::new(&self.from, bucket, &self.prefix);
         loop {
             let Some(page) = self.unless_stopped(there.page()).await.transpose()? else { return Ok(()) };
             if page.is_empty() {
@@ -197,19 +197,19 @@ impl Import {
             let mut tasks = tasks.buffer_unordered(self.jobs);
             while let Some((entry, done)) = tasks.next().await {
                 match done {
-                    Ok(Outcome::Copied(bytes)) => {
+                    Ok(ImportOutcome::Copied(bytes)) => {
                         progress.copied();
                         counts.copied += 1;
                         counts.bytes += bytes;
                     }
-                    Ok(Outcome::Same) => counts.same += 1,
-                    Ok(Outcome::Kept) => counts.kept += 1,
-                    Ok(Outcome::Gone) => counts.gone += 1,
-                    Ok(Outcome::Interrupted) => {}
+                    Ok(ImportOutcome::Same) => counts.same += 1,
+                    Ok(ImportOutcome::Kept) => counts.kept += 1,
+                    Ok(ImportOutcome::Gone) => counts.gone += 1,
+                    Ok(ImportOutcome::Interrupted) => {}
                     Err(reason) => {
                         counts.failed += 1;
-                        if failures.len() < TOLD {
-                            failures.push(Failure { bucket: bucket.to_owned(), key: entry.key, reason });
+                        if failures.len() < REPORTED_MAX {
+                            failures.push(ImportFailure { bucket: bucket.to_owned(), key: entry.key, reason });
                         }
                     }
                 }
@@ -221,22 +221,23 @@ impl Import {
     async fn object(
         &self,
         bucket: &str,
-        there: &Entry,
+        there: &ListedObject,
         here: Option<String>,
-        progress: &Progress,
-    ) -> Result<Outcome, String> {
-        let way = Way { from: &self.from, to: &self.to, bucket, key: &there.key, stop: &self.stop, progress };
+        progress: &ImportProgress,
+    ) -> Result<ImportOutcome, String> {
+        let way =
+            ObjectTransfer { from: &self.from, to: &self.to, bucket, key: &there.key, stop: &self.stop, progress };
         let condition = match here {
-            None => Condition::Absent,
+            None => PutCondition::Absent,
             Some(here) => match self.unless_stopped(way.here()).await.transpose()? {
-                None => return Ok(Outcome::Interrupted),
-                Some(Some(origin)) if origin == there.etag => return Ok(Outcome::Same),
-                Some(None) if !self.overwrite => return Ok(Outcome::Kept),
-                Some(_) => Condition::Still(here),
+                None => return Ok(ImportOutcome::Interrupted),
+                Some(Some(origin)) if origin == there.etag => return Ok(ImportOutcome::Same),
+                Some(None) if !self.overwrite => return Ok(ImportOutcome::Kept),
+                Some(_) => PutCondition::Still(here),
             },
         };
         if self.dry_run {
-            return Ok(Outcome::Copied(there.size));
+            return Ok(ImportOutcome::Copied(there.size));
         }
         way.copy(&condition).await
     }
@@ -287,7 +288,7 @@ impl Imported {
     pub fn text(&self) -> String {
         let mut text = String::new();
         for (name, counts) in &self.buckets {
-            let Counts { made, copied, bytes, same, kept, gone, failed } = counts;
+            let ImportCounts { made, copied, bytes, same, kept, gone, failed } = counts;
             let (copy, new) = match self.dry_run {
                 true => ("to copy", " (to be made)"),
                 false => ("copied", " (made)"),
@@ -303,7 +304,7 @@ impl Imported {
             }
             text.push('\n');
         }
-        for Failure { bucket, key, reason } in &self.failures {
+        for ImportFailure { bucket, key, reason } in &self.failures {
             text += &format!("{bucket}/{key}: {reason}\n");
         }
         text
@@ -317,9 +318,9 @@ mod tests {
     #[test]
     fn the_report_names_what_went_wrong() {
         let mut imported = Imported::default();
-        let counts = Counts { made: true, copied: 2, bytes: 7, same: 1, failed: 1, ..Counts::default() };
+        let counts = ImportCounts { made: true, copied: 2, bytes: 7, same: 1, failed: 1, ..ImportCounts::default() };
         imported.buckets.insert("b".to_owned(), counts);
-        imported.failures.push(Failure { bucket: "b".to_owned(), key: "k".to_owned(), reason: "no".to_owned() });
+        imported.failures.push(ImportFailure { bucket: "b".to_owned(), key: "k".to_owned(), reason: "no".to_owned() });
         let expected = "b (made): 2 objects of 7 bytes copied, 1 were here already, 1 FAILED\nb/k: no\n";
         assert_eq!((imported.text().as_str(), imported.whole()), (expected, false));
     }

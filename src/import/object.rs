@@ -17,8 +17,8 @@ use md5::{Digest, Md5};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio_util::sync::CancellationToken;
 
-use super::progress::Progress;
-use super::{ANSWER_WITHIN, status};
+use super::progress::ImportProgress;
+use super::{RESPONSE_TIMEOUT, status};
 use crate::sdk::{told, within};
 
 /// The user metadata that every object gets which is brought here: the entity tag that it had there. By it an object that
@@ -40,19 +40,19 @@ const SLOWEST: u64 = 64 << 10;
 
 /// How long one request with so many bytes may take.
 fn upload_limit(bytes: u64) -> Duration {
-    ANSWER_WITHIN + Duration::from_secs(bytes / SLOWEST)
+    RESPONSE_TIMEOUT + Duration::from_secs(bytes / SLOWEST)
 }
 
 /// What must hold here when the object is put.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Condition {
+pub enum PutCondition {
     /// There is none.
     Absent,
     /// It is still the one with this entity tag.
     Still(String),
 }
 
-impl Condition {
+impl PutCondition {
     /// `If-None-Match` and `If-Match`.
     fn headers(&self) -> (Option<String>, Option<String>) {
         match self {
@@ -64,7 +64,7 @@ impl Condition {
 
 /// How it ended.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum ImportOutcome {
     /// It is here; so many bytes.
     Copied(u64),
     /// It was here.
@@ -78,7 +78,7 @@ pub enum Outcome {
 }
 
 /// Why an attempt failed.
-enum Stopped {
+enum AttemptError {
     /// Another one would, too.
     ForGood(String),
     /// Another one may not.
@@ -97,7 +97,7 @@ pub fn bare(etag: &str) -> String {
 }
 
 /// An object's two ends.
-pub struct Way<'a> {
+pub struct ObjectTransfer<'a> {
     /// Where it is.
     pub from: &'a Client,
     /// Where it goes.
@@ -109,7 +109,7 @@ pub struct Way<'a> {
     /// Ends the import.
     pub stop: &'a CancellationToken,
     /// Told of every part that is here.
-    pub progress: &'a Progress,
+    pub progress: &'a ImportProgress,
 }
 
 /// What a head says beside the length; the same fields of two kinds of requests.
@@ -135,52 +135,52 @@ fn expires(head: &HeadObjectOutput) -> Option<DateTime> {
 }
 
 /// Failed requests there: what is not there any more, or not the same, is no failure of the way.
-fn read<E>(error: SdkError<E>) -> Stopped
+fn read<E>(error: SdkError<E>) -> AttemptError
 where
     SdkError<E>: std::error::Error + ProvideErrorMetadata,
 {
     match status(&error) {
-        Some(404) => Stopped::Gone,
-        Some(403 | 400 | 501) => Stopped::ForGood(format!("reading it: {}", told(&error))),
+        Some(404) => AttemptError::Gone,
+        Some(403 | 400 | 501) => AttemptError::ForGood(format!("reading it: {}", told(&error))),
         // 412: it was overwritten between its head and its bytes.
-        _ => Stopped::ForNow(format!("reading it: {}", told(&error))),
+        _ => AttemptError::ForNow(format!("reading it: {}", told(&error))),
     }
 }
 
 /// Failed requests here.
-fn write<E>(error: SdkError<E>) -> Stopped
+fn write<E>(error: SdkError<E>) -> AttemptError
 where
     SdkError<E>: std::error::Error + ProvideErrorMetadata,
 {
     match status(&error) {
-        Some(412 | 409) => Stopped::Changed,
-        Some(404) if error.code() == Some("NoSuchKey") => Stopped::Changed,
+        Some(412 | 409) => AttemptError::Changed,
+        Some(404) if error.code() == Some("NoSuchKey") => AttemptError::Changed,
         // 400 is also what a body gets that broke off or was garbled on its way.
-        Some(403 | 405 | 411 | 501) => Stopped::ForGood(format!("writing it: {}", told(&error))),
-        _ => Stopped::ForNow(format!("writing it: {}", told(&error))),
+        Some(403 | 405 | 411 | 501) => AttemptError::ForGood(format!("writing it: {}", told(&error))),
+        _ => AttemptError::ForNow(format!("writing it: {}", told(&error))),
     }
 }
 
-impl Way<'_> {
+impl ObjectTransfer<'_> {
     /// Copies the object, with everything that its head says of it.
     ///
     /// # Errors
     /// In one line, when it has been tried often enough or cannot be.
-    pub async fn copy(&self, condition: &Condition) -> Result<Outcome, String> {
+    pub async fn copy(&self, condition: &PutCondition) -> Result<ImportOutcome, String> {
         let mut pause = PAUSE;
         let mut attempt = 1;
         loop {
             match self.once(condition).await {
-                Ok(bytes) => return Ok(Outcome::Copied(bytes)),
-                Err(Stopped::Gone) => return Ok(Outcome::Gone),
-                Err(Stopped::Changed) => return self.changed().await,
-                Err(Stopped::Interrupted) => return Ok(Outcome::Interrupted),
-                Err(Stopped::ForNow(_)) if attempt < ATTEMPTS => {
+                Ok(bytes) => return Ok(ImportOutcome::Copied(bytes)),
+                Err(AttemptError::Gone) => return Ok(ImportOutcome::Gone),
+                Err(AttemptError::Changed) => return self.changed().await,
+                Err(AttemptError::Interrupted) => return Ok(ImportOutcome::Interrupted),
+                Err(AttemptError::ForNow(_)) if attempt < ATTEMPTS => {
                     tokio::time::sleep(pause).await;
                     pause *= 2;
                     attempt += 1;
                 }
-                Err(Stopped::ForNow(reason) | Stopped::ForGood(reason)) => return Err(reason),
+                Err(AttemptError::ForNow(reason) | AttemptError::ForGood(reason)) => return Err(reason),
             }
         }
     }
@@ -198,26 +198,26 @@ impl Way<'_> {
     }
 
     /// A condition did not hold: somebody else wrote, or an earlier attempt did whose answer was lost.
-    async fn changed(&self) -> Result<Outcome, String> {
+    async fn changed(&self) -> Result<ImportOutcome, String> {
         let there = match self.from.head_object().bucket(self.bucket).key(self.key).send().await {
             Ok(there) => there,
-            Err(error) if status(&error) == Some(404) => return Ok(Outcome::Gone),
+            Err(error) if status(&error) == Some(404) => return Ok(ImportOutcome::Gone),
             Err(error) => return Err(format!("looking what is there: {}", told(&error))),
         };
         match self.here().await? {
             Some(origin) if there.e_tag.as_deref().map(bare).as_ref() == Some(&origin) => {
-                Ok(Outcome::Copied(there.content_length.unwrap_or_default().max(0) as u64))
+                Ok(ImportOutcome::Copied(there.content_length.unwrap_or_default().max(0) as u64))
             }
-            _ => Ok(Outcome::Kept),
+            _ => Ok(ImportOutcome::Kept),
         }
     }
 
     /// What comes of `work`, unless the import ends before.
-    async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, Stopped>>) -> Result<T, Stopped> {
-        self.stop.run_until_cancelled(work).await.unwrap_or(Err(Stopped::Interrupted))
+    async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, AttemptError>>) -> Result<T, AttemptError> {
+        self.stop.run_until_cancelled(work).await.unwrap_or(Err(AttemptError::Interrupted))
     }
 
-    async fn once(&self, condition: &Condition) -> Result<u64, Stopped> {
+    async fn once(&self, condition: &PutCondition) -> Result<u64, AttemptError> {
         let object = self.unless_stopped(self.look()).await?;
         match !object.in_parts && object.size <= SINGLE_MAX {
             true => self.unless_stopped(self.single(&object, condition)).await,
@@ -226,7 +226,7 @@ impl Way<'_> {
         }
     }
 
-    async fn look(&self) -> Result<Object, Stopped> {
+    async fn look(&self) -> Result<ImportedHead, AttemptError> {
         let head = self.from.head_object().bucket(self.bucket).key(self.key).send().await.map_err(read)?;
         let etag = bare(head.e_tag().unwrap_or_default());
         let size = head.content_length.unwrap_or_default().max(0) as u64;
@@ -238,18 +238,18 @@ impl Way<'_> {
         let plain = matches!(&head.server_side_encryption, None | Some(ServerSideEncryption::Aes256))
             && head.sse_customer_algorithm.is_none();
         let md5s = Md5s::of(&etag).filter(|_| plain);
-        Ok(Object { in_parts: etag.contains('-'), head, tags, etag, size, md5s })
+        Ok(ImportedHead { in_parts: etag.contains('-'), head, tags, etag, size, md5s })
     }
 
-    async fn tags(&self) -> Result<String, Stopped> {
+    async fn tags(&self) -> Result<String, AttemptError> {
         let tags = self.from.get_object_tagging().bucket(self.bucket).key(self.key).send().await.map_err(read)?;
         let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
         let pairs = tags.tag_set.iter().map(|tag| format!("{}={}", encoded(&tag.key), encoded(&tag.value)));
         Ok(pairs.collect::<Vec<_>>().join("&"))
     }
 
-    async fn single(&self, object: &Object, condition: &Condition) -> Result<u64, Stopped> {
-        let Object { head, tags, size, .. } = object;
+    async fn single(&self, object: &ImportedHead, condition: &PutCondition) -> Result<u64, AttemptError> {
+        let ImportedHead { head, tags, size, .. } = object;
         let got = self.asked(object).send().await.map_err(read)?;
         let (absent, still) = condition.headers();
         let put = self.to.put_object().bucket(self.bucket).key(self.key);
@@ -265,12 +265,12 @@ impl Way<'_> {
     }
 
     /// A request for its bytes as they were when its head was read.
-    fn asked(&self, object: &Object) -> GetObjectFluentBuilder {
+    fn asked(&self, object: &ImportedHead) -> GetObjectFluentBuilder {
         self.from.get_object().bucket(self.bucket).key(self.key).if_match(format!("\"{}\"", object.etag))
     }
 
-    async fn parts(&self, object: &Object, condition: &Condition) -> Result<u64, Stopped> {
-        let Object { head, tags, .. } = object;
+    async fn parts(&self, object: &ImportedHead, condition: &PutCondition) -> Result<u64, AttemptError> {
+        let ImportedHead { head, tags, .. } = object;
         let begun = self.to.create_multipart_upload().bucket(self.bucket).key(self.key);
         let begun = described!(begun, head, tags.clone()).send().await.map_err(write)?;
         let upload = begun.upload_id.unwrap_or_default();
@@ -283,7 +283,7 @@ impl Way<'_> {
         done
     }
 
-    async fn fill(&self, upload: &str, object: &Object, condition: &Condition) -> Result<u64, Stopped> {
+    async fn fill(&self, upload: &str, object: &ImportedHead, condition: &PutCondition) -> Result<u64, AttemptError> {
         let size = object.size;
         let first = self.asked(object).part_number(1).send().await.map_err(read)?;
         let numbered = first.parts_count.filter(|count| *count > 0);
@@ -306,7 +306,7 @@ impl Way<'_> {
         let etag = &object.etag;
         let comparable = object.md5s == Some(Md5s::Parts) && numbered.is_some();
         if comparable && composite(&sent).as_ref() != Some(etag) {
-            return Err(Stopped::ForNow(format!("its parts are not those of {etag}: they changed on their way")));
+            return Err(AttemptError::ForNow(format!("its parts are not those of {etag}: they changed on their way")));
         }
         let (absent, still) = condition.headers();
         let parts = CompletedMultipartUpload::builder().set_parts(Some(sent)).build();
@@ -316,7 +316,7 @@ impl Way<'_> {
         Ok(size)
     }
 
-    async fn part(&self, upload: &str, number: i32, got: GetObjectOutput) -> Result<CompletedPart, Stopped> {
+    async fn part(&self, upload: &str, number: i32, got: GetObjectOutput) -> Result<CompletedPart, AttemptError> {
         let length = got.content_length.unwrap_or_default();
         let part = self.to.upload_part().bucket(self.bucket).key(self.key).upload_id(upload).part_number(number);
         let limit = within(upload_limit(length.max(0) as u64));
@@ -332,7 +332,7 @@ impl Way<'_> {
 }
 
 /// An object as its head tells it.
-struct Object {
+struct ImportedHead {
     head: HeadObjectOutput,
     tags: Option<String>,
     etag: String,
@@ -342,7 +342,7 @@ struct Object {
     md5s: Option<Md5s>,
 }
 
-impl Object {
+impl ImportedHead {
     fn digest(&self) -> Option<[u8; 16]> {
         match self.md5s {
             Some(Md5s::Whole(digest)) => Some(digest),

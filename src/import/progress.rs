@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 /// Between lines where there is no terminal.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Counts what was done, and tells it.
-pub struct Progress {
+pub struct ImportProgress {
     bar: ProgressBar,
     /// What it is at.
     at: Mutex<String>,
@@ -20,7 +20,7 @@ pub struct Progress {
     bytes: AtomicU64,
 }
 
-impl Progress {
+impl ImportProgress {
     /// Tells at once that it begins.
     pub fn new(first: &str) -> Self {
         let bar = ProgressBar::no_length();
@@ -82,7 +82,7 @@ impl Progress {
     pub async fn during<T>(&self, work: impl Future<Output = T>) -> T {
         let telling = async {
             loop {
-                sleep(TELL_EVERY).await;
+                sleep(REPORT_INTERVAL).await;
                 self.tell();
             }
         };

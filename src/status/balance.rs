@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_wire::balance::{Balance, Busy, Move, Resource, What, Why};
+use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, MoveReason, NodeUtilization, Resource};
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::split::{SplitProgress, SplitReason};
@@ -133,16 +133,16 @@ impl ClusterPlan {
     /// With names instead of ids.
     pub fn of(balance: &Balance, view: &ClusterView) -> Self {
         let name = |id: NodeId| name(view, id);
-        let used = |busy: &Busy| {
+        let used = |busy: &NodeUtilization| {
             let [cpu, memory, disk, replicas, leaders] = busy.used;
             let (node, zone, weight) = (name(busy.node), busy.zone.clone(), busy.weight);
             NodeUse { node, zone, weight, cpu, memory, disk, replicas, leaders }
         };
-        let planned = |step: &Move| {
+        let planned = |step: &BalanceMove| {
             let (from, to) = (name(step.from), name(step.to));
             let what = match step.what {
-                What::Replica => "replica",
-                What::Leader => "leader",
+                MoveKind::Replica => "replica",
+                MoveKind::Leader => "leader",
             };
             PlannedMove { group: step.group.0, what: what.to_owned(), why: why(step.why, &from, &to), from, to }
         };
@@ -157,11 +157,11 @@ impl ClusterPlan {
     }
 }
 
-fn why(why: Why, from: &str, to: &str) -> String {
+fn why(why: MoveReason, from: &str, to: &str) -> String {
     match why {
-        Why::Draining => format!("{from} is being drained"),
-        Why::Zones => format!("{from} shares its zone with another copy"),
-        Why::Busier { with, from: much, to: less } => {
+        MoveReason::Draining => format!("{from} is being drained"),
+        MoveReason::Zones => format!("{from} shares its zone with another copy"),
+        MoveReason::Busier { with, from: much, to: less } => {
             let with = match with {
                 Resource::Cpu => "CPU",
                 Resource::Memory => "memory",
@@ -217,14 +217,14 @@ mod tests {
 
     #[test]
     fn a_plan_says_what_moves_and_why() {
-        let busier = Why::Busier { with: Resource::Disk, from: 71, to: 3 };
-        let step = |what, why| Move { group: GroupId(1), what, from: NodeId(1), to: NodeId(3), why };
+        let busier = MoveReason::Busier { with: Resource::Disk, from: 71, to: 3 };
+        let step = |what, why| BalanceMove { group: GroupId(1), what, from: NodeId(1), to: NodeId(3), why };
         let balance = Balance {
             paused: true,
             waits: None,
             next_split: Some((GroupId(1), SplitReason::Bytes(12 << 30))),
-            nodes: vec![Busy { node: NodeId(3), zone: "b".to_owned(), weight: 100, used: [1, 2, 3, 0, 40] }],
-            moves: vec![step(What::Replica, busier), step(What::Leader, Why::Draining)],
+            nodes: vec![NodeUtilization { node: NodeId(3), zone: "b".to_owned(), weight: 100, used: [1, 2, 3, 0, 40] }],
+            moves: vec![step(MoveKind::Replica, busier), step(MoveKind::Leader, MoveReason::Draining)],
             split: Some(SplitProgress {
                 split: Split { parent: GroupId(2), child: GroupId(5), at: 9 },
                 rows: 70,

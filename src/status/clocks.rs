@@ -1,6 +1,6 @@
 //! How far each node's clock is from the others'.
 
-use holdfast_wire::heartbeat::{ClusterView, UNSAID};
+use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, ClusterView};
 
 use super::is_alive;
 
@@ -10,7 +10,7 @@ pub const OFF_MS: u64 = 5_000;
 
 /// How many milliseconds the clock of each live node, by id, is ahead of the middle one.
 pub fn offsets(view: &ClusterView) -> Vec<(u64, i64)> {
-    let alive = view.heartbeats.iter().filter(|(said, age)| is_alive(*age) && said.clock_ms != UNSAID);
+    let alive = view.heartbeats.iter().filter(|(said, age)| is_alive(*age) && said.clock_ms != CLOCK_UNKNOWN);
     // What each clock says at the moment of the view.
     let clocks: Vec<(u64, u64)> =
         alive.map(|(said, age)| (said.node.id.0, said.clock_ms.saturating_add(*age))).collect();

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Status;
+use super::ClusterStatus;
 use super::balance::ClusterPlan;
 use super::text::{columns, row};
 
@@ -14,11 +14,12 @@ const EXPECTED: u32 = 5;
 /// A cluster whose disks are so full gets nothing more.
 const FULL: u32 = 80;
 /// Clusters that differ by less are alike: the one that answers faster is taken.
-const ALIKE: u32 = 10;
+const TIE_MARGIN: u32 = 10;
 
 /// How much of what it has a cluster uses, percent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Used {
+#[schemars(rename = "Used")]
+pub struct Utilization {
     /// Processor time; `None`: not known.
     pub cpu: Option<u32>,
     /// Memory.
@@ -33,16 +34,16 @@ pub struct ClusterUse {
     /// The remote's name; `None`: the cluster that tells this.
     pub remote: Option<String>,
     /// How much it uses.
-    pub used: Used,
+    pub used: Utilization,
     /// How soon it answers, milliseconds; `None`: not at all.
     pub answers_ms: Option<f64>,
     /// Buckets that it was given in the last ten minutes.
     pub new_buckets: u32,
 }
 
-impl Used {
+impl Utilization {
     /// Of the cluster with this status; what nodes use of their processors and memory, root's leader knows.
-    pub fn of(status: &Status, plan: Option<&ClusterPlan>) -> Self {
+    pub fn of(status: &ClusterStatus, plan: Option<&ClusterPlan>) -> Self {
         let nodes = plan.map_or(&[][..], |plan| &plan.nodes);
         let weights: u32 = nodes.iter().map(|node| node.weight).sum();
         let mean = |used: fn(&super::balance::NodeUse) -> u32| {
@@ -59,7 +60,7 @@ impl Used {
 
 impl ClusterUse {
     fn score(&self) -> u32 {
-        let Used { cpu, memory, disk } = self.used;
+        let Utilization { cpu, memory, disk } = self.used;
         let worst = [cpu, memory, disk].map(|used| used.unwrap_or(UNKNOWN)).into_iter().max();
         worst.unwrap_or(UNKNOWN) + EXPECTED * self.new_buckets
     }
@@ -70,7 +71,7 @@ pub fn least_busy(clusters: &[ClusterUse]) -> Option<&ClusterUse> {
     let able = |cluster: &&ClusterUse| cluster.used.disk.is_none_or(|used| used < FULL);
     let able: Vec<_> = clusters.iter().filter(able).filter_map(|one| Some((one, one.answers_ms?))).collect();
     let least = able.iter().map(|(cluster, _)| cluster.score()).min()?;
-    let alike = able.into_iter().filter(|(cluster, _)| cluster.score() < least + ALIKE);
+    let alike = able.into_iter().filter(|(cluster, _)| cluster.score() < least + TIE_MARGIN);
     alike.min_by(|(_, one), (_, other)| one.total_cmp(other)).map(|(cluster, _)| cluster)
 }
 
@@ -98,7 +99,7 @@ mod tests {
 
     fn one(remote: &str, used: [Option<u32>; 3], answers_ms: Option<f64>, new_buckets: u32) -> ClusterUse {
         let [cpu, memory, disk] = used;
-        ClusterUse { remote: Some(remote.to_owned()), used: Used { cpu, memory, disk }, answers_ms, new_buckets }
+        ClusterUse { remote: Some(remote.to_owned()), used: Utilization { cpu, memory, disk }, answers_ms, new_buckets }
     }
 
     fn chosen(clusters: &[ClusterUse]) -> Option<&str> {
@@ -120,7 +121,7 @@ mod tests {
 
     #[test]
     fn disks_are_told_by_their_nodes() {
-        let used = Used::of(&Status::of(&healthy()), None);
-        assert_eq!(used, Used { cpu: None, memory: None, disk: Some(10) });
+        let used = Utilization::of(&ClusterStatus::of(&healthy()), None);
+        assert_eq!(used, Utilization { cpu: None, memory: None, disk: Some(10) });
     }
 }

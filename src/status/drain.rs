@@ -8,7 +8,7 @@ use holdfast_wire::id::GroupId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Node, Status};
+use super::{ClusterStatus, NodeView};
 
 /// Groups whose pending handover is described.
 const DESCRIBED: usize = 5;
@@ -18,8 +18,7 @@ const UNCOPIED_ADVICE: &str = "check for full disks, and bring back nodes that m
 /// How far a drain or a removal has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
-#[schemars(rename = "DrainProgress")]
-pub enum Progress {
+pub enum DrainProgress {
     /// The node is not being drained.
     Stays {
         /// Its name.
@@ -65,35 +64,36 @@ pub enum Progress {
 }
 
 /// How far `node` (name or id) is according to heartbeats alone; `None`: no such node.
-pub fn progress(status: &Status, node: &str) -> Option<Progress> {
+pub fn progress(status: &ClusterStatus, node: &str) -> Option<DrainProgress> {
     let found = status.node(node)?;
     Some(match found.draining {
         true => of_draining(status, found, None),
-        false => Progress::Stays { name: found.name.clone() },
+        false => DrainProgress::Stays { name: found.name.clone() },
     })
 }
 
 /// How far a draining node is. `waits` is what the handover test has found, or `None` if it was not run.
-pub fn of_draining(status: &Status, node: &Node, waits: Option<Vec<String>>) -> Progress {
+pub fn of_draining(status: &ClusterStatus, node: &NodeView, waits: Option<Vec<String>>) -> DrainProgress {
     let name = node.name.clone();
-    let count = |holds: &dyn Fn(&super::Group) -> bool| status.groups.iter().filter(|group| holds(group)).count();
+    let count =
+        |holds: &dyn Fn(&super::RaftGroupView) -> bool| status.groups.iter().filter(|group| holds(group)).count();
     let leads = count(&|group| group.leader == Some(node.id));
     let votes = count(&|group| group.voters.contains(&node.id));
     let hosts = count(&|group| node.alive && group.members.iter().any(|member| member.node == node.id));
     // A node that has just started lists no group yet, whatever its disk has.
     let starting = node.alive && node.not_ready.as_ref().is_some_and(|reason| reason.starts_with("starting"));
     match ((leads, votes, hosts), waits) {
-        ((0, 0, 0), _) if starting => Progress::Unconfirmed { waits: vec![format!("{name} is starting")], name },
-        ((0, 0, 0), Some(waits)) if waits.is_empty() => Progress::Empty { name },
+        ((0, 0, 0), _) if starting => DrainProgress::Unconfirmed { waits: vec![format!("{name} is starting")], name },
+        ((0, 0, 0), Some(waits)) if waits.is_empty() => DrainProgress::Empty { name },
         // A running node deletes a group's data only after the handover test, so its own word is enough.
-        ((0, 0, 0), None) if node.alive && node.not_ready.is_none() && node.custody => Progress::Empty { name },
-        ((0, 0, 0), waits) => Progress::Unconfirmed { name, waits: waits.unwrap_or_default() },
-        (_, waits) => Progress::Holds { name, leads, votes, hosts, waits: waits.unwrap_or_default() },
+        ((0, 0, 0), None) if node.alive && node.not_ready.is_none() && node.custody => DrainProgress::Empty { name },
+        ((0, 0, 0), waits) => DrainProgress::Unconfirmed { name, waits: waits.unwrap_or_default() },
+        (_, waits) => DrainProgress::Holds { name, leads, votes, hosts, waits: waits.unwrap_or_default() },
     }
 }
 
 /// Describes the groups that have not passed the handover test: at least one sentence if there are any.
-pub fn describe(status: &Status, pending: Vec<(GroupId, Result<Handover, CallError>)>) -> Vec<String> {
+pub fn describe(status: &ClusterStatus, pending: Vec<(GroupId, Result<Handover, CallError>)>) -> Vec<String> {
     let mut waits = Vec::new();
     for (group, result) in pending {
         let title = if group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {group}") };
@@ -130,7 +130,7 @@ pub fn describe(status: &Status, pending: Vec<(GroupId, Result<Handover, CallErr
     waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).chain(advice).collect()
 }
 
-impl fmt::Display for Progress {
+impl fmt::Display for DrainProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let waits = match self {
             Self::Stays { name } => return write!(f, "{name} is not being drained"),

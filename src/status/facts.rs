@@ -1,10 +1,10 @@
 //! Nodes and groups as their heartbeats have them.
 
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, Role};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, RaftRole};
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
-use holdfast_wire::placement::GroupPlace;
+use holdfast_wire::placement::GroupPlacement;
 
-use super::{Group, Member, Node, NodeLoad, clocks, is_alive};
+use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive};
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
@@ -15,16 +15,16 @@ impl From<Load> for NodeLoad {
 }
 
 /// All nodes, by id.
-pub(super) fn nodes(view: &ClusterView) -> Vec<Node> {
+pub(super) fn nodes(view: &ClusterView) -> Vec<NodeView> {
     let clocks = clocks::offsets(view);
-    let mut nodes: Vec<Node> = view
+    let mut nodes: Vec<NodeView> = view
         .layout
         .nodes
         .iter()
         .map(|info| {
             let heard = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == info.id);
             let said = heard.map(|(heartbeat, _)| heartbeat);
-            Node {
+            NodeView {
                 id: info.id.0,
                 name: info.name.clone(),
                 address: said.map_or(&info.address, |said| &said.node.address).clone(),
@@ -60,19 +60,19 @@ fn reports(view: &ClusterView, group: GroupId) -> impl Iterator<Item = (&Heartbe
 pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
     let alive = reports(view, group).filter(|(_, _, age)| is_alive(*age));
     alive
-        .filter(|(_, status, _)| status.role == Role::Leader)
+        .filter(|(_, status, _)| status.role == RaftRole::Leader)
         .max_by_key(|(_, status, _)| status.term)
         .map(|(heartbeat, _, _)| heartbeat.node.id)
 }
 
 /// The group at a place of the map.
-pub(super) fn group(view: &ClusterView, place: &GroupPlace) -> Group {
+pub(super) fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
     let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
-    let newest = live().max_by_key(|(_, status, _)| (status.role == Role::Leader, status.term, status.last_log));
+    let newest = live().max_by_key(|(_, status, _)| (status.role == RaftRole::Leader, status.term, status.last_log));
     let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by.node.id, status)).collect();
     members.sort_by_key(|member| member.node);
     let voters = newest.map_or(&place.voters, |(_, status, _)| &status.voters);
-    Group {
+    RaftGroupView {
         id: place.group.0,
         kind: if place.group == GroupId::ROOT { "root" } else { "shard" }.to_owned(),
         range: place.range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
@@ -92,14 +92,14 @@ pub(super) fn group(view: &ClusterView, place: &GroupPlace) -> Group {
     }
 }
 
-fn member(node: NodeId, status: &GroupStatus) -> Member {
+fn member(node: NodeId, status: &GroupStatus) -> MemberView {
     let role = match status.role {
-        Role::Leader => "leader",
-        Role::Follower => "follower",
-        Role::Candidate => "candidate",
-        Role::Learner => "learner",
+        RaftRole::Leader => "leader",
+        RaftRole::Follower => "follower",
+        RaftRole::Candidate => "candidate",
+        RaftRole::Learner => "learner",
     };
-    Member {
+    MemberView {
         node: node.0,
         role: role.to_owned(),
         term: status.term,

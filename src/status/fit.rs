@@ -1,11 +1,11 @@
 //! Which nodes are beyond the number that a cluster is to have, where names are numbered as a StatefulSet numbers its pods
 //! (`holdfast-0`, `holdfast-1`, …). Pure.
 
-use super::{Node, Status};
+use super::{ClusterStatus, NodeView};
 
 /// Why nobody can say.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotNumbered {
+pub enum NodeNumberingError {
     /// A name without a number.
     #[error("node {0} has no number: drain nodes by name (`holdfast cluster drain`)")]
     Name(String),
@@ -23,20 +23,20 @@ pub enum NotNumbered {
 }
 
 /// The nodes with the number `count` or a higher one, the highest first.
-pub fn beyond(status: &Status, count: u64) -> Result<Vec<&Node>, NotNumbered> {
+pub fn beyond(status: &ClusterStatus, count: u64) -> Result<Vec<&NodeView>, NodeNumberingError> {
     if count < u64::from(status.copies) {
-        return Err(NotNumbered::TooFew { wanted: count, copies: status.copies });
+        return Err(NodeNumberingError::TooFew { wanted: count, copies: status.copies });
     }
     let mut numbered = Vec::new();
     for node in &status.nodes {
         let split = node.name.rsplit_once('-').and_then(|(series, number)| Some((series, number.parse().ok()?)));
-        let (series, number): (&str, u64) = split.ok_or_else(|| NotNumbered::Name(node.name.clone()))?;
+        let (series, number): (&str, u64) = split.ok_or_else(|| NodeNumberingError::Name(node.name.clone()))?;
         numbered.push((series, number, node));
     }
     if let Some((first, _, one)) = numbered.first()
         && let Some((.., other)) = numbered.iter().find(|(series, ..)| series != first)
     {
-        return Err(NotNumbered::Series(one.name.clone(), other.name.clone()));
+        return Err(NodeNumberingError::Series(one.name.clone(), other.name.clone()));
     }
     numbered.retain(|(_, number, _)| *number >= count);
     numbered.sort_by_key(|(_, number, _)| std::cmp::Reverse(*number));
@@ -48,10 +48,10 @@ mod tests {
     use super::*;
     use crate::status::tests::healthy;
 
-    fn status(names: &[&str]) -> Status {
-        let mut status = Status::of(&healthy());
+    fn status(names: &[&str]) -> ClusterStatus {
+        let mut status = ClusterStatus::of(&healthy());
         let model = status.nodes[0].clone();
-        let named = |(at, name): (usize, &&str)| Node { id: at as u64, name: (*name).to_owned(), ..model.clone() };
+        let named = |(at, name): (usize, &&str)| NodeView { id: at as u64, name: (*name).to_owned(), ..model.clone() };
         status.nodes = names.iter().enumerate().map(named).collect();
         status.copies = 3;
         status
@@ -64,9 +64,9 @@ mod tests {
             |count| beyond(&grown, count).map(|nodes| nodes.iter().map(|node| &node.name[..]).collect::<Vec<_>>());
         assert_eq!(names(3), Ok(vec!["my-db-10", "my-db-3"]));
         assert_eq!(names(11), Ok(vec![]));
-        assert_eq!(names(2), Err(NotNumbered::TooFew { wanted: 2, copies: 3 }));
-        assert_eq!(beyond(&status(&["a-0", "n1"]), 3), Err(NotNumbered::Name("n1".to_owned())));
+        assert_eq!(names(2), Err(NodeNumberingError::TooFew { wanted: 2, copies: 3 }));
+        assert_eq!(beyond(&status(&["a-0", "n1"]), 3), Err(NodeNumberingError::Name("n1".to_owned())));
         let (one, other) = ("a-0".to_owned(), "b-1".to_owned());
-        assert_eq!(beyond(&status(&["a-0", "b-1"]), 3), Err(NotNumbered::Series(one, other)));
+        assert_eq!(beyond(&status(&["a-0", "b-1"]), 3), Err(NodeNumberingError::Series(one, other)));
     }
 }

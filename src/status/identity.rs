@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_wire::heartbeat::{ClusterView, DIVERGED, Heartbeat};
 use holdfast_wire::id::GroupId;
 
-use super::{Group, Health, Status};
+use super::{ClusterStatus, Health, RaftGroupView};
 
-impl Status {
+impl ClusterStatus {
     pub(super) fn judge_identities(&mut self, view: &ClusterView) {
         let is_member = |heartbeat: &&Heartbeat| view.layout.nodes.iter().any(|node| node.id == heartbeat.node.id);
         let heartbeats: Vec<&Heartbeat> = view.heartbeats.iter().map(|(it, _)| it).filter(is_member).collect();
@@ -37,8 +37,11 @@ impl Status {
         let mut diverged = BTreeSet::new();
         for ((group, index), sides) in reported {
             if sides.len() > 1 && diverged.insert(group) {
-                let title =
-                    self.groups.iter().find(|it| it.id == group.0).map_or(format!("shard {group}"), Group::title);
+                let title = self
+                    .groups
+                    .iter()
+                    .find(|it| it.id == group.0)
+                    .map_or(format!("shard {group}"), RaftGroupView::title);
                 let mut sides: Vec<String> =
                     sides.into_values().map(|names| Vec::from_iter(names).join(", ")).collect();
                 sides.sort();
@@ -67,13 +70,13 @@ mod tests {
     use super::*;
     use crate::status::tests::healthy;
 
-    fn with_hashes(of_nodes: [&[(u64, u64)]; 3]) -> Status {
+    fn with_hashes(of_nodes: [&[(u64, u64)]; 3]) -> ClusterStatus {
         let mut view = healthy();
         for ((heartbeat, _), hashes) in view.heartbeats.iter_mut().zip(of_nodes) {
             heartbeat.hashes =
                 hashes.iter().map(|&(index, hash)| AppliedHash { group: GroupId(1), index, hash }).collect();
         }
-        Status::of(&view)
+        ClusterStatus::of(&view)
     }
 
     #[test]
@@ -89,7 +92,7 @@ mod tests {
     fn a_node_that_reports_divergence_is_not_described_as_starting() {
         let mut view = healthy();
         view.heartbeats[0].0.not_ready = Some(format!("{DIVERGED} of group 1"));
-        let status = Status::of(&view);
+        let status = ClusterStatus::of(&view);
         assert_eq!((status.health, status.doing.len()), (Health::Degraded, 0));
         assert!(status.todo[0].contains("keep every data directory"), "{:?}", status.todo);
     }
@@ -98,7 +101,7 @@ mod tests {
     fn a_founder_of_a_grown_cluster_is_asked_to_disable_bootstrap() {
         let mut view = healthy();
         view.heartbeats[0].0.may_bootstrap = true;
-        let status = Status::of(&view);
+        let status = ClusterStatus::of(&view);
         assert_eq!(status.health, Health::Ok);
         assert!(status.todo[0].starts_with("set `bootstrap = never` on n1:"), "{:?}", status.todo);
     }

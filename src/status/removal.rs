@@ -2,11 +2,11 @@
 
 use holdfast_replica::custody::UpgradePending;
 
-use super::{Node, Status};
+use super::{ClusterStatus, NodeView};
 
 /// Why a node must not go, or not unasked. Each text says what to do instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Costs {
+pub enum RemovalRisk {
     /// A group would have no majority of living voters any more: it would take no writes, and nothing could change that.
     #[error(
         "{node} stays: without it only {living} of {staying} voters of {group} would live, and it would take no writes any \
@@ -39,20 +39,20 @@ pub enum Costs {
 
 /// Checks that no node is known to run a release that is unsafe while `leaving` is drained or removed. Dead nodes cannot be
 /// upgraded, so they do not stand in the way of removing a dead one.
-pub fn upgraded(status: &Status, leaving: &Node) -> Result<(), UpgradePending> {
-    let older = |node: &&Node| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || leaving.alive);
+pub fn upgraded(status: &ClusterStatus, leaving: &NodeView) -> Result<(), UpgradePending> {
+    let older = |node: &&NodeView| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || leaving.alive);
     status.nodes.iter().find(older).map_or(Ok(()), |node| Err(UpgradePending::Older(node.name.clone())))
 }
 
 /// Whether a drain of `node` can finish without costing any group a copy.
-pub fn has_successors(status: &Status, node: &Node) -> bool {
+pub fn has_successors(status: &ClusterStatus, node: &NodeView) -> bool {
     let others = status.nodes.iter().filter(|other| other.id != node.id && other.alive && !other.draining);
     let mut groups = status.groups.iter().filter(|group| group.voters.contains(&node.id));
     others.count() >= usize::from(status.copies) && groups.all(|group| status.has_majority(group))
 }
 
 /// Whether `node` may go. A node that is drained, or dead while the others have a majority, costs nothing.
-pub fn judge(status: &Status, node: &Node) -> Result<(), Costs> {
+pub fn judge(status: &ClusterStatus, node: &NodeView) -> Result<(), RemovalRisk> {
     let mut last_spare = Ok(());
     for group in status.groups.iter().filter(|group| group.voters.contains(&node.id)) {
         let staying = group.voters.iter().filter(|voter| **voter != node.id).count();
@@ -80,7 +80,7 @@ pub fn judge(status: &Status, node: &Node) -> Result<(), Costs> {
                 dead => format!("Bring {} back, or remove the dead first", dead.join(", ")),
             };
             let (node, group) = (node.name.clone(), group.title());
-            return Err(Costs::Majority { node, group, living, staying, instead });
+            return Err(RemovalRisk::Majority { node, group, living, staying, instead });
         }
         // Its place is taken by a node that has none here, if there is one.
         let successor = status
@@ -88,7 +88,7 @@ pub fn judge(status: &Status, node: &Node) -> Result<(), Costs> {
             .iter()
             .any(|other| other.id != node.id && other.alive && !other.draining && !group.voters.contains(&other.id));
         if serves && !successor && living == needed && last_spare.is_ok() {
-            last_spare = Err(Costs::LastSpare { node: node.name.clone(), group: group.title() });
+            last_spare = Err(RemovalRisk::LastSpare { node: node.name.clone(), group: group.title() });
         }
     }
     last_spare
@@ -102,8 +102,8 @@ mod tests {
     use super::*;
     use crate::status::tests::healthy;
 
-    fn may_go(view: &ClusterView, node: usize) -> Result<(), Costs> {
-        let status = Status::of(view);
+    fn may_go(view: &ClusterView, node: usize) -> Result<(), RemovalRisk> {
+        let status = ClusterStatus::of(view);
         judge(&status, &status.nodes[node])
     }
 
@@ -121,7 +121,7 @@ mod tests {
         let mut view = healthy();
         view.heartbeats[2].1 = 9000;
         let refused = may_go(&view, 1).unwrap_err();
-        assert!(matches!(refused, Costs::Majority { living: 1, staying: 2, .. }), "{refused}");
+        assert!(matches!(refused, RemovalRisk::Majority { living: 1, staying: 2, .. }), "{refused}");
         assert!(refused.to_string().contains("Bring n3 back"), "{refused}");
         assert_eq!(may_go(&view, 2), Ok(()), "the dead one may go");
         fourth(&mut view);
@@ -133,7 +133,7 @@ mod tests {
     fn an_older_release_holds_up_drains_and_removals() {
         let mut view = healthy();
         let check = |view: &ClusterView, node: usize| {
-            let status = Status::of(view);
+            let status = ClusterStatus::of(view);
             upgraded(&status, &status.nodes[node])
         };
         assert_eq!(check(&view, 0), Ok(()));
@@ -148,7 +148,7 @@ mod tests {
     fn a_node_that_says_that_it_serves_no_group_counts_as_dead() {
         let mut view = healthy();
         view.heartbeats[2].0.groups.clear();
-        assert!(matches!(may_go(&view, 1), Err(Costs::Majority { .. })));
+        assert!(matches!(may_go(&view, 1), Err(RemovalRisk::Majority { .. })));
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
         let mut view = healthy();
         (view.heartbeats[1].1, view.heartbeats[2].1) = (9000, 9000);
         for node in [0, 1, 2] {
-            assert!(matches!(may_go(&view, node), Err(Costs::Majority { .. })), "{node}");
+            assert!(matches!(may_go(&view, node), Err(RemovalRisk::Majority { .. })), "{node}");
         }
         assert!(may_go(&view, 2).unwrap_err().to_string().contains("holdfast salvage"));
     }
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn the_last_copy_to_spare_goes_only_when_it_is_said_or_replaced() {
         let mut view = healthy();
-        assert!(matches!(may_go(&view, 2), Err(Costs::LastSpare { .. })));
+        assert!(matches!(may_go(&view, 2), Err(RemovalRisk::LastSpare { .. })));
         fourth(&mut view);
         assert_eq!(may_go(&view, 2), Ok(()), "the fourth takes its place");
         assert_eq!(may_go(&view, 3), Ok(()), "it holds nothing");
@@ -175,6 +175,6 @@ mod tests {
         view.heartbeats.iter_mut().for_each(|(heartbeat, _)| {
             heartbeat.groups.iter_mut().for_each(|group| group.voters.truncate(2));
         });
-        assert!(matches!(may_go(&view, 1), Err(Costs::LastSpare { .. })));
+        assert!(matches!(may_go(&view, 1), Err(RemovalRisk::LastSpare { .. })));
     }
 }

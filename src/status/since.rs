@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::Status;
+use super::ClusterStatus;
 
 /// A blob that a member has lacked for so long is not just on its way there.
 const OLD_BLOB_MS: u64 = 2000;
 
 /// What does not last for ever and has begun, with its beginning in Unix milliseconds.
 #[derive(Clone, Debug, Default)]
-pub struct Since {
+pub struct ConditionTimes {
     /// Groups that have fewer copies than they should.
     short: BTreeMap<u32, u64>,
     /// Members that lack blobs, by group and node: a log index up to which they did, and when.
@@ -20,14 +20,14 @@ pub struct Since {
     unreachable: BTreeMap<u64, String>,
 }
 
-impl Since {
+impl ConditionTimes {
     /// Takes in why nodes are silent, as far as that is known.
     pub fn silent(&mut self, unreachable: BTreeMap<u64, String>) {
         self.unreachable = unreachable;
     }
 
     /// Counts each group's copies: the voters that take part and lack no old blob.
-    fn count_copies(&mut self, status: &mut Status, now_ms: u64) {
+    fn count_copies(&mut self, status: &mut ClusterStatus, now_ms: u64) {
         let (mut lacking, mut counts) = (BTreeMap::new(), Vec::new());
         for group in &status.groups {
             let mut copies = status.living(group);
@@ -46,9 +46,9 @@ impl Since {
     }
 
     /// Takes in what is so at `now_ms`, and says in `status` since when.
-    pub fn update(&mut self, status: &mut Status, now_ms: u64) {
+    pub fn update(&mut self, status: &mut ClusterStatus, now_ms: u64) {
         self.count_copies(status, now_ms);
-        let silent = |status: &Status, id: u64| {
+        let silent = |status: &ClusterStatus, id: u64| {
             let node = status.nodes.iter().find(|node| node.id == id && !node.alive);
             node.and_then(|node| node.heartbeat_age_ms)
         };

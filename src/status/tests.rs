@@ -1,8 +1,8 @@
 //! Views of clusters in several states, and what is said of them.
 
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, NodeInfo, Role};
+use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId};
-use holdfast_wire::placement::{GroupPlace, HashRange, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
 use super::*;
 
@@ -18,7 +18,7 @@ pub fn healthy() -> ClusterView {
             version: "0.1.0".into(),
         })
         .collect();
-    let groups = [(0, None), (1, Some(HashRange { first: 0, last: u64::MAX }))].map(|(group, range)| GroupPlace {
+    let groups = [(0, None), (1, Some(HashRange { first: 0, last: u64::MAX }))].map(|(group, range)| GroupPlacement {
         group: GroupId(group),
         range,
         epoch: Epoch(1),
@@ -40,7 +40,7 @@ pub fn healthy() -> ClusterView {
         groups: [0, 1]
             .map(|group| GroupStatus {
                 group: GroupId(group),
-                role: if node.id.0 == u64::from(group) + 1 { Role::Leader } else { Role::Follower },
+                role: if node.id.0 == u64::from(group) + 1 { RaftRole::Leader } else { RaftRole::Follower },
                 leader: Some(NodeId(u64::from(group) + 1)),
                 term: 2,
                 voters: ids.to_vec(),
@@ -64,7 +64,7 @@ pub fn healthy() -> ClusterView {
 
 #[test]
 fn a_healthy_cluster_has_no_problems() {
-    let status = Status::of(&healthy());
+    let status = ClusterStatus::of(&healthy());
     assert_eq!((status.health, status.problems.len()), (Health::Ok, 0), "{:?}", status.problems);
     assert_eq!(status.groups.iter().map(|group| group.leader).collect::<Vec<_>>(), [Some(1), Some(2)]);
     assert_eq!(status.groups[1].range, Some(("0000000000000000".into(), "ffffffffffffffff".into())));
@@ -75,9 +75,9 @@ fn a_healthy_cluster_has_no_problems() {
 fn a_silent_node_is_told_with_the_reason() {
     let mut view = healthy();
     view.heartbeats[2].1 = 9000;
-    let mut since = Since::default();
+    let mut since = ConditionTimes::default();
     since.silent([(2, "not asked".to_owned()), (3, "the cluster secrets differ".to_owned())].into());
-    let status = Status::seen(&view, &mut since, 1_800_000_000_000);
+    let status = ClusterStatus::seen(&view, &mut since, 1_800_000_000_000);
     let told = "node n3 (id 3) at 127.0.0.1:7003 has been silent for 9.0 s: the cluster secrets differ";
     assert!(status.problems.iter().any(|problem| problem == told), "{:?}", status.problems);
     assert_eq!(status.nodes[1].unreachable, None);
@@ -87,11 +87,11 @@ fn a_silent_node_is_told_with_the_reason() {
 fn too_few_copies_are_not_well_and_it_is_told_since_when() {
     let mut view = healthy();
     view.heartbeats.iter_mut().for_each(|(heartbeat, _)| heartbeat.groups[1].voters.truncate(2));
-    view.heartbeats[2].0.groups[1].role = Role::Learner;
-    let mut since = Since::default();
+    view.heartbeats[2].0.groups[1].role = RaftRole::Learner;
+    let mut since = ConditionTimes::default();
     let (began, later) = (1_800_000_000_000, 1_800_000_060_000);
-    Status::seen(&view, &mut since, began);
-    let status = Status::seen(&view, &mut since, later);
+    ClusterStatus::seen(&view, &mut since, began);
+    let status = ClusterStatus::seen(&view, &mut since, later);
     assert_eq!(status.health, Health::Degraded);
     assert_eq!(status.problems, ["2 of 3 copies since 2027-01-15 08:00:00 UTC: shard 1"]);
     assert_eq!(status.doing, ["n3 (id 3) gets a copy of shard 1"]);
@@ -101,12 +101,12 @@ fn too_few_copies_are_not_well_and_it_is_told_since_when() {
 
     // One of three was removed, and there is nobody to take its place.
     view.layout.nodes.pop();
-    let status = Status::seen(&view, &mut since, later);
+    let status = ClusterStatus::seen(&view, &mut since, later);
     assert_eq!(status.health, Health::Degraded);
     assert!(status.todo.iter().any(|todo| todo.contains("start more nodes")), "{:?}", status.todo);
     // What has ended begins anew.
-    Status::seen(&healthy(), &mut since, later);
-    assert_eq!(Status::seen(&view, &mut since, later).groups[1].short_since_ms, Some(later));
+    ClusterStatus::seen(&healthy(), &mut since, later);
+    assert_eq!(ClusterStatus::seen(&view, &mut since, later).groups[1].short_since_ms, Some(later));
 }
 
 #[test]
@@ -116,11 +116,11 @@ fn a_cluster_is_well_with_as_many_copies_as_it_was_founded_with() {
     view.heartbeats.truncate(1);
     view.layout.map.groups.iter_mut().for_each(|place| place.voters.truncate(1));
     for group in &mut view.heartbeats[0].0.groups {
-        (group.voters, group.role) = (vec![NodeId(1)], Role::Leader);
+        (group.voters, group.role) = (vec![NodeId(1)], RaftRole::Leader);
     }
-    assert_eq!(Status::of(&view).health, Health::Ok, "{:?}", Status::of(&view).problems);
+    assert_eq!(ClusterStatus::of(&view).health, Health::Ok, "{:?}", ClusterStatus::of(&view).problems);
     view.layout.map.groups[1].epoch = Epoch(2);
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert!(status.health == Health::Degraded && status.problems[0].starts_with("1 of 3 copies"), "{status:?}");
 }
 
@@ -128,18 +128,18 @@ fn a_cluster_is_well_with_as_many_copies_as_it_was_founded_with() {
 fn a_store_that_takes_no_writes_is_unavailable_however_much_is_free() {
     let mut view = healthy();
     view.heartbeats[0].0.full = true;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Degraded);
     assert_eq!(status.problems, ["the disk of n1 is full since 2027-01-15 08:00:00 UTC: other nodes take its part"]);
     view.heartbeats[1].0.full = true;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert!(status.health == Health::Degraded && status.problems[0].starts_with("some writes may be refused"));
     view.heartbeats[2].0.full = true;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Unavailable);
     assert!(status.problems[0].starts_with("nearly full: small objects are refused"), "{:?}", status.problems);
     view.heartbeats.iter_mut().for_each(|(heartbeat, _)| heartbeat.load.disk_free = 0);
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     let full = "full: no writes since 2027-01-15 08:00:00 UTC (n1, n2, n3)";
     assert!(status.problems.iter().any(|problem| problem == full), "{:?}", status.problems);
     assert!(table(&status).contains("  unavailable\n"), "{}", table(&status));
@@ -153,7 +153,7 @@ fn a_majority_that_was_crashed_by_order_is_missed_though_it_is_heard() {
         heartbeat.groups.clear();
         heartbeat.not_ready = Some("crashed by order".to_owned());
     }
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Unavailable);
     assert!(status.problems.iter().any(|problem| problem.contains("shard 1 has lost its majority (1 of 3")));
 }
@@ -162,13 +162,13 @@ fn a_majority_that_was_crashed_by_order_is_missed_though_it_is_heard() {
 fn one_silent_node_degrades_and_its_leadership_is_not_believed() {
     let mut view = healthy();
     view.heartbeats[1].1 = 4000;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert!(!status.nodes[1].alive);
     assert_eq!(status.groups[1].leader, None);
     assert_eq!(status.health, Health::Unavailable, "until the others have elected");
-    view.heartbeats[2].0.groups[1].role = Role::Leader;
+    view.heartbeats[2].0.groups[1].role = RaftRole::Leader;
     view.heartbeats[2].0.groups[1].term = 3;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!((status.health, status.groups[1].leader, status.groups[1].term), (Health::Degraded, Some(3), 3));
     assert_eq!(
         status.problems,
@@ -183,7 +183,7 @@ fn one_silent_node_degrades_and_its_leadership_is_not_believed() {
 fn a_lost_majority_is_unavailable_and_says_what_stops() {
     let mut view = healthy();
     view.heartbeats.truncate(1);
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Unavailable);
     assert!(
         status.problems.iter().any(|p| p.contains("shard 1 has lost its majority (1 of 3 voters alive)")),
@@ -203,7 +203,7 @@ fn lagging_full_and_mixed_nodes_are_named() {
     view.heartbeats[2].0.load.disk_free = 1 << 30;
     view.heartbeats[2].0.node.version = "0.2.0".into();
     view.heartbeats[0].0.not_ready = Some("replaying the log".into());
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Degraded);
     let said = status.problems.join("\n");
     for told in [
@@ -224,17 +224,17 @@ fn a_cluster_that_is_not_formed_says_so() {
     let mut view = healthy();
     view.layout = Layout::default();
     view.heartbeats.clear();
-    assert_eq!(Status::of(&view).health, Health::Unavailable);
+    assert_eq!(ClusterStatus::of(&view).health, Health::Unavailable);
 }
 
 #[test]
 fn json_is_stable_and_text_has_every_node_and_group() {
-    let status = Status::of(&healthy());
+    let status = ClusterStatus::of(&healthy());
     let json = serde_json::to_value(&status).unwrap();
     assert_eq!(json["health"], "ok");
     assert_eq!(json["groups"][0]["kind"], "root");
     assert_eq!(json["groups"][1]["members"][2]["applied"], 10);
-    assert_eq!(serde_json::from_value::<Status>(json).unwrap(), status);
+    assert_eq!(serde_json::from_value::<ClusterStatus>(json).unwrap(), status);
     let text = table(&status);
     for told in ["00000000000000000000000000000007  ok", "n3", "127.0.0.1:7002", "0000…–ffff…", "n1:10/10/10"] {
         assert!(text.contains(told), "{told}:\n{text}");
@@ -243,14 +243,14 @@ fn json_is_stable_and_text_has_every_node_and_group() {
 
 #[test]
 fn what_is_wrong_comes_with_what_is_done_about_it_and_what_is_left_to_do() {
-    let well = Status::of(&healthy());
+    let well = ClusterStatus::of(&healthy());
     assert!(well.doing.is_empty() && well.todo.is_empty(), "{well:?}");
     let mut view = healthy();
     view.heartbeats[2].1 = 4000;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert!(status.todo.iter().any(|todo| todo.contains("look after n3")), "{:?}", status.todo);
     view.heartbeats[1].1 = 4000;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     let keep = "do not wipe or remove them";
     assert!(status.todo.iter().any(|todo| todo.contains(keep)), "a lost majority: {:?}", status.todo);
     assert!(table(&status).contains(keep));
@@ -259,31 +259,31 @@ fn what_is_wrong_comes_with_what_is_done_about_it_and_what_is_left_to_do() {
     assert_eq!(status.todo.iter().filter(|todo| todo.contains(keep)).count(), 1, "{:?}", status.todo);
     let mut view = healthy();
     view.heartbeats[0].0.groups[1].missing_blobs = 7;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert!(status.doing.iter().any(|doing| doing.contains("n1 (id 1) fetches")), "{:?}", status.doing);
     assert!(table(&status).contains("to do: nothing, for now"));
 }
 
 #[test]
 fn a_drain_is_told_until_nothing_is_left() {
-    use drain::{Progress, progress};
+    use drain::{DrainProgress, progress};
     let mut view = healthy();
-    assert_eq!(progress(&Status::of(&view), "n9"), None);
-    let told = |view: &ClusterView| progress(&Status::of(view), "n3");
-    assert_eq!(told(&view), Some(Progress::Stays { name: "n3".to_owned() }));
+    assert_eq!(progress(&ClusterStatus::of(&view), "n9"), None);
+    let told = |view: &ClusterView| progress(&ClusterStatus::of(view), "n3");
+    assert_eq!(told(&view), Some(DrainProgress::Stays { name: "n3".to_owned() }));
     view.layout.draining.push(NodeId(3));
     let holds =
-        |votes, hosts| Some(Progress::Holds { name: "n3".to_owned(), leads: 0, votes, hosts, waits: Vec::new() });
+        |votes, hosts| Some(DrainProgress::Holds { name: "n3".to_owned(), leads: 0, votes, hosts, waits: Vec::new() });
     assert_eq!(told(&view), holds(2, 2));
     for (heartbeat, _) in &mut view.heartbeats {
         heartbeat.groups.iter_mut().for_each(|group| group.voters.retain(|voter| voter.0 != 3));
     }
     assert_eq!(told(&view), holds(0, 2), "its data are still there");
     view.heartbeats[2].0.groups.clear();
-    assert_eq!(told(&view), Some(Progress::Empty { name: "n3".to_owned() }));
-    assert!(Status::of(&view).todo.iter().any(|todo| todo.contains("holdfast cluster remove n3")));
+    assert_eq!(told(&view), Some(DrainProgress::Empty { name: "n3".to_owned() }));
+    assert!(ClusterStatus::of(&view).todo.iter().any(|todo| todo.contains("holdfast cluster remove n3")));
 
-    let unconfirmed = |view: &ClusterView| matches!(told(view), Some(Progress::Unconfirmed { .. }));
+    let unconfirmed = |view: &ClusterView| matches!(told(view), Some(DrainProgress::Unconfirmed { .. }));
     view.heartbeats[2].0.not_ready = Some("starting: waiting out leases".to_owned());
     assert!(unconfirmed(&view), "it has not opened its groups yet");
     (view.heartbeats[2].0.not_ready, view.heartbeats[2].1) = (None, 9000);
@@ -292,8 +292,8 @@ fn a_drain_is_told_until_nothing_is_left() {
 
 #[test]
 fn a_voter_that_lacks_old_blobs_is_no_copy() {
-    let (mut view, mut since) = (healthy(), Since::default());
-    let mut copies = |view: &ClusterView, now_ms| Status::seen(view, &mut since, now_ms).groups[1].copies;
+    let (mut view, mut since) = (healthy(), ConditionTimes::default());
+    let mut copies = |view: &ClusterView, now_ms| ClusterStatus::seen(view, &mut since, now_ms).groups[1].copies;
     let set = |view: &mut ClusterView, (applied, whole_to)| {
         let member = &mut view.heartbeats[2].0.groups[1];
         (member.applied, member.whole_to, member.missing_blobs) = (applied, whole_to, 1);
@@ -313,7 +313,7 @@ fn a_voter_that_lacks_old_blobs_is_no_copy() {
 fn a_clock_that_is_off_is_told_of_the_node_whose_it_is() {
     let mut view = healthy();
     view.heartbeats[2].0.clock_ms += 86_400_000;
-    let status = Status::of(&view);
+    let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Degraded);
     assert_eq!(status.problems, ["the clock of node n3 (id 3) is 86400 s ahead of the others'"]);
     assert!(status.todo.iter().any(|todo| todo.starts_with("set the clock of n3")), "{:?}", status.todo);
@@ -322,7 +322,7 @@ fn a_clock_that_is_off_is_told_of_the_node_whose_it_is() {
     // An old heartbeat is no slow clock.
     let mut view = healthy();
     (view.heartbeats[1].0.clock_ms, view.heartbeats[1].1) = (1_800_000_000_000 - 1300, 1400);
-    assert!(Status::of(&view).problems.is_empty());
+    assert!(ClusterStatus::of(&view).problems.is_empty());
     view.heartbeats[0].0.clock_ms -= 6_000;
-    assert!(Status::of(&view).problems[0].ends_with("is 6 s behind the others'"));
+    assert!(ClusterStatus::of(&view).problems[0].ends_with("is 6 s behind the others'"));
 }

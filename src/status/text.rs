@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Health, Status, clusters};
+use super::{ClusterStatus, Health, clusters};
 
 /// Rows with columns padded to the widest cell.
 pub(super) fn columns(rows: &[Vec<String>]) -> String {
@@ -22,7 +22,7 @@ pub(super) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
 }
 
 /// The status as text: a summary, what is wrong, nodes, groups.
-pub fn table(status: &Status) -> String {
+pub fn table(status: &ClusterStatus) -> String {
     let health = match status.health {
         Health::Ok => "ok",
         Health::Degraded => "degraded",

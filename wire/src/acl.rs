@@ -1,69 +1,67 @@
-//! Access control lists, as they are kept with a bucket and with each version of an object. Whoever owns a thing controls
-//! it whatever its list says; what a list grants counts only where the bucket's object ownership lets lists count.
+//! Access control lists (ACLs), stored with a bucket and with each object version. The owner always has control,
+//! whatever the ACL says. Grants apply only if the bucket's Object Ownership setting enables ACLs.
 
 use serde::{Deserialize, Serialize};
 
-/// What may be granted.
+/// A permission that an ACL can grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Permission {
-    /// All of the others.
+    /// All other permissions.
     FullControl,
     /// Listing a bucket, reading an object.
     Read,
-    /// Writing into a bucket; of an object it says nothing.
+    /// Writing to a bucket. It has no effect on an object.
     Write,
-    /// Reading the list.
+    /// Reading the ACL.
     ReadAcp,
-    /// Writing the list.
+    /// Writing the ACL.
     WriteAcp,
 }
 
-/// To whom.
+/// The recipient of a grant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grantee {
-    /// Everybody, the anonymous included.
+    /// The `AllUsers` group, which includes anonymous callers.
     Everybody,
-    /// Everybody whose signature is good.
+    /// The `AuthenticatedUsers` group: every caller with a valid signature.
     Authenticated,
-    /// Who owns things under this name: a user, or `role/NAME`.
+    /// A canonical owner ID: a user, or `role/NAME`.
     Owner(String),
 }
 
-/// One line of a list.
+/// One entry of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Grant {
-    /// To whom.
     pub grantee: Grantee,
-    /// What.
     pub permission: Permission,
 }
 
-/// A list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acl(pub Vec<Grant>);
 
 impl Acl {
-    /// Lines of one list, as S3 limits them.
+    /// S3's limit on the number of grants in one ACL.
     pub const GRANTS_MAX: usize = 100;
 
-    /// The list of what nobody was granted anything on: its owner's full control.
+    /// The default ACL, which grants full control to the owner and nothing else.
     pub fn private(owner: &str) -> Self {
         Self::default().and(Grantee::Owner(owner.to_owned()), Permission::FullControl)
     }
 
-    /// The same list with one line more.
+    /// Adds a grant.
     #[must_use]
     pub fn and(mut self, grantee: Grantee, permission: Permission) -> Self {
         self.0.push(Grant { grantee, permission });
         self
     }
 
-    /// Whether it grants anything to people whom nobody named.
+    /// Whether it grants anything to `AllUsers` or `AuthenticatedUsers`.
     pub fn is_public(&self) -> bool {
         self.0.iter().any(|grant| !matches!(grant.grantee, Grantee::Owner(_)))
     }
 
-    /// Whether it grants `permission` to `caller` (`None`: the anonymous). Without `public`, only to those whom it names.
+    /// Whether it grants `permission` to `caller` (`None` is anonymous). Grants to groups count only if `public` is
+    /// set.
     pub fn grants(&self, caller: Option<&str>, permission: Permission, public: bool) -> bool {
         self.0.iter().any(|grant| {
             let meant = match &grant.grantee {

@@ -1,140 +1,127 @@
-//! How load lies on the nodes: what each reports of its part, and what root's leader does to even it out.
+//! Rebalancing: the load that each node reports, and the moves that the root leader plans to even it out.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
-use crate::request::AtEnd;
+use crate::request::TrailingField;
 use crate::split::{SplitProgress, SplitReason};
 
-/// The path of a [`Pause`], with which root's leader asks a node for its [`Figures`].
+/// The path on which the root leader sends a node the current [`Pause`] and receives its [`NodeFigures`].
 pub const FIGURES: &str = "/figures";
-/// The path of an `Option<bool>` for root's leader: whether to pause, if that is to change. Answered with a [`Balance`].
+/// The path for sending the root leader an `Option<bool>` that pauses or resumes rebalancing; `None` changes nothing.
+/// The response is a [`Balance`].
 pub const BALANCE: &str = "/balance";
 
-/// Whether nothing is to be moved. Nodes tell one another and keep it on disk; the newest word counts.
+/// Whether rebalancing is paused. Nodes exchange and persist this value; the most recent one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pause {
-    /// When it was ordered, Unix milliseconds.
+    /// When the command was given, in Unix milliseconds.
     pub at_ms: u64,
-    /// Whether it began then, or ended.
+    /// Whether the command paused or resumed rebalancing.
     pub paused: bool,
 }
 
-/// What a node has, and what its groups hold.
+/// A node's capacity and the sizes of its groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Figures {
-    /// The newest word that it knows.
+pub struct NodeFigures {
+    /// The most recent pause state that the node knows.
     pub pause: Pause,
-    /// What fails together with it; empty: nothing.
+    /// The node's failure domain; empty if it shares none with other nodes.
     pub zone: String,
-    /// Its share compared with the others'.
+    /// The node's share of the load relative to other nodes.
     pub weight: u32,
-    /// CPU that it may use, thousandths of a core; 0: not known.
+    /// The CPU limit in millicores; 0 if unknown.
     pub cpu_millis: u32,
-    /// Memory that it may use, bytes; 0: not known.
+    /// The memory limit in bytes; 0 if unknown.
     pub memory: u64,
-    /// Its groups.
     pub groups: Vec<GroupFigures>,
     /// Bytes of its index on disk, for all groups together. Earlier releases do not report them.
-    pub index_bytes: AtEnd<u64>,
+    pub index_bytes: TrailingField<u64>,
 }
 
-/// A group as one of its members has it.
+/// A group's size and load on one of its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupFigures {
-    /// The group.
     pub group: GroupId,
     /// Objects and versions.
     pub rows: u64,
-    /// Their bytes, those of open uploads, and what is kept of deleted ones.
+    /// Bytes of objects, open uploads and retained deleted objects.
     pub bytes: u64,
-    /// Reads that this member has answered since it started.
+    /// Reads that this member has served since it started.
     pub reads: u64,
 }
 
-/// What balance is about.
+/// A resource that rebalancing evens out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Resource {
-    /// Processor time.
     Cpu,
-    /// Memory.
     Memory,
-    /// What groups hold, by the size of the disk.
+    /// The data that groups hold, relative to the size of the disk.
     Disk,
-    /// Copies of groups, whatever they hold. Twice the mean is 100 %.
+    /// The number of group replicas, regardless of size. Twice the mean is 100 %.
     Replicas,
-    /// Groups that are led. Twice the mean is 100 %.
+    /// The number of groups led. Twice the mean is 100 %.
     Leaders,
 }
 
-/// Why something moves.
+/// The reason for a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Why {
-    /// The node gives everything away.
+pub enum MoveReason {
+    /// The node is being drained.
     Draining,
-    /// Copies share a zone although there is another one.
+    /// Replicas share a zone although another zone is available.
     Zones,
     /// One node is busier than the other.
     Busier {
-        /// With what.
         with: Resource,
-        /// The one that gives, percent of its share.
+        /// The source node's utilization, in percent of its share.
         from: u32,
-        /// The one that takes.
+        /// The target node's utilization, in percent of its share.
         to: u32,
     },
 }
 
-/// What of a group moves.
+/// Whether a move transfers a replica or leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum What {
-    /// A copy.
+pub enum MoveKind {
     Replica,
-    /// The leadership.
     Leader,
 }
 
-/// One step towards balance.
+/// One rebalancing step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Move {
-    /// The group.
+pub struct BalanceMove {
     pub group: GroupId,
-    /// What of it.
-    pub what: What,
-    /// Who gives.
+    pub what: MoveKind,
     pub from: NodeId,
-    /// Who takes.
     pub to: NodeId,
-    /// Why.
-    pub why: Why,
+    pub why: MoveReason,
 }
 
-/// How busy a node is, as balance counts: with what is under way counted as done.
+/// A node's utilization, with moves in progress counted as complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Busy {
-    /// The node.
+pub struct NodeUtilization {
     pub node: NodeId,
-    /// Its zone; empty: its own.
+    /// The node's zone; empty if the node is its own failure domain.
     pub zone: String,
-    /// Its weight.
     pub weight: u32,
     /// Percent of its share of CPU, memory, disk, replicas and leaders.
     pub used: [u32; 5],
 }
 
-/// What root's leader thinks of it.
+/// The root leader's view of rebalancing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
-    /// Whether nothing is moved for now.
+    /// Whether rebalancing is paused.
     pub paused: bool,
-    /// Why nothing is planned, if something is in the way.
+    /// The reason why no moves are planned, if something blocks them.
     pub waits: Option<String>,
     /// The nodes that were counted.
-    pub nodes: Vec<Busy>,
-    /// What the last look found worth moving.
-    pub moves: Vec<Move>,
+    pub nodes: Vec<NodeUtilization>,
+    /// The moves that the last planning pass proposed.
+    pub moves: Vec<BalanceMove>,
     /// The shard that is being split.
     pub split: Option<SplitProgress>,
-    /// The one that splits next by itself.
+    /// The next shard to be split automatically.
     pub next_split: Option<(GroupId, SplitReason)>,
 }

@@ -1,4 +1,4 @@
-//! Buckets as root keeps them and every shard copies them.
+//! Bucket records. The root group owns them, and every shard has a copy.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,13 +6,13 @@ use crate::configuration::{Configuration, Document, Versioning};
 use crate::id::{BucketId, BucketName};
 use crate::placement::Placement;
 
-/// When a write is answered.
+/// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AckMode {
     /// After commit and apply: fsynced on a majority (the default).
     #[default]
     Majority,
-    /// When the leader's own log has it on disk: what the leader had not replicated is lost with it.
+    /// Once it is on disk in the leader's log. Writes that were not yet replicated are lost if the leader is.
     Leader,
     /// When every voter has it.
     All,
@@ -31,7 +31,7 @@ pub enum ReadMode {
 }
 
 impl AckMode {
-    /// The bucket tag and, with an `x-` before it and `-` for `.`, the request header that set it.
+    /// The bucket tag that sets the mode. The request header has the same name with an `x-` prefix and `-` for `.`.
     pub const TAG: &str = "holdfast.ack";
 
     /// `majority`, `leader` or `all`.
@@ -78,37 +78,32 @@ impl ReadMode {
     }
 }
 
-/// Where a bucket stands in its life.
+/// A bucket's lifecycle state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BucketState {
-    /// Known to root, not yet to every shard; not visible.
+    /// Recorded in the root group but not yet in every shard, and invisible to clients.
     Creating,
-    /// In use.
     Active,
-    /// Frozen while its emptiness is checked, shard by shard: reads go on, writes are refused.
+    /// Frozen while each shard is checked for emptiness. Reads continue; writes are rejected.
     Deleting,
 }
 
-/// A bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bucket {
     /// Immutable identity; objects are stored under it.
     pub id: BucketId,
-    /// Its name.
     pub name: BucketName,
-    /// Access-key id of the owner.
+    /// The access key ID of the owner.
     pub owner: String,
-    /// Creation, Unix milliseconds.
+    /// The creation time, in Unix milliseconds.
     pub created_ms: u64,
-    /// Moves with every change of this record.
+    /// Incremented on every change to this record.
     pub revision: u64,
-    /// Where it stands in its life.
     pub state: BucketState,
-    /// What the placement hash sees of its keys; fixed at creation.
+    /// Which part of a key is hashed for placement. Fixed at creation.
     pub placement: Placement,
     /// Tags, in the order they were set.
     pub tags: Vec<(String, String)>,
-    /// What else is configured.
     pub configuration: Configuration,
 }
 
@@ -123,17 +118,17 @@ impl Bucket {
         self.configuration.versioning
     }
 
-    /// One of its documents.
+    /// Returns one of the bucket's configuration documents.
     pub fn document(&self, kind: Document) -> Option<&str> {
         self.configuration.documents.get(&kind).map(String::as_str)
     }
 
-    /// The ack mode that its tags ask for.
+    /// The acknowledgement mode that the bucket's tags select.
     pub fn ack(&self) -> AckMode {
         self.tag(AckMode::TAG).and_then(AckMode::parse).unwrap_or_default()
     }
 
-    /// The read mode that its tags ask for.
+    /// The read mode that the bucket's tags select.
     pub fn read(&self) -> ReadMode {
         self.tag(ReadMode::TAG).and_then(ReadMode::parse).unwrap_or_default()
     }

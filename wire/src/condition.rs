@@ -1,14 +1,14 @@
-//! Preconditions of reads and writes, judged against the record at the entry's place in the log (writes) or at the
-//! read index (reads). RFC 9110 §13 and the S3 API reference, "Conditional requests".
+//! Preconditions of reads and writes. A write is evaluated at its position in the log, and a read at the read index.
+//! See RFC 9110 §13 and "Conditional requests" in the S3 API reference.
 
 use serde::{Deserialize, Serialize};
 
 use crate::object::Summary;
 
-/// An entity-tag condition.
+/// The ETags in an `If-Match` or `If-None-Match` header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ETags {
-    /// `*`
+    /// `*`, which matches any existing object.
     Any,
     /// Any of these, without quotes.
     OneOf(Vec<String>),
@@ -23,12 +23,12 @@ impl ETags {
     }
 }
 
-/// What must hold of the current object for a write to happen. The default always holds.
+/// The conditions that the current object must meet for a write to be applied. The default is unconditional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteCondition {
-    /// `If-Match`: the object exists and has this entity tag.
+    /// `If-Match`: the object exists and has this ETag.
     pub if_match: Option<ETags>,
-    /// `If-None-Match`: there is no object with such an entity tag (`*`: no object at all).
+    /// `If-None-Match`: no object with this ETag exists (`*`: no object exists).
     pub if_none_match: Option<ETags>,
     /// `x-amz-if-match-last-modified-time` (delete only), Unix seconds.
     pub if_modified_at_s: Option<u64>,
@@ -38,39 +38,37 @@ pub struct WriteCondition {
 
 /// Why a conditional write is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Unmet {
-    /// It asks for an object that is not there (404 `NoSuchKey`).
+pub enum UnmetCondition {
+    /// The condition requires an object, and none exists (404 `NoSuchKey`).
     Missing,
-    /// It asks for another object than the one that is there, or for none (412 `PreconditionFailed`).
+    /// The existing object does not meet the condition (412 `PreconditionFailed`).
     Different,
 }
 
 impl WriteCondition {
-    /// Whether it asks for anything.
+    /// Whether the write is unconditional.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Judges it against the current object.
-    pub fn judge(&self, current: Option<&Summary>) -> Result<(), Unmet> {
+    /// Evaluates the conditions against the current object.
+    pub fn judge(&self, current: Option<&Summary>) -> Result<(), UnmetCondition> {
         let asks_for_one = self.if_match.is_some() || self.if_modified_at_s.is_some() || self.if_size.is_some();
         let Some(current) = current else {
-            return if asks_for_one { Err(Unmet::Missing) } else { Ok(()) };
+            return if asks_for_one { Err(UnmetCondition::Missing) } else { Ok(()) };
         };
         let met = self.if_match.as_ref().is_none_or(|tags| tags.matches(&current.etag))
             && self.if_none_match.as_ref().is_none_or(|tags| !tags.matches(&current.etag))
             && self.if_modified_at_s.is_none_or(|at| at == current.modified_ms / 1000)
             && self.if_size.is_none_or(|size| size == current.size);
-        if met { Ok(()) } else { Err(Unmet::Different) }
+        if met { Ok(()) } else { Err(UnmetCondition::Different) }
     }
 }
 
 /// Conditions of a read. The default always holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadCondition {
-    /// `If-Match`
     pub if_match: Option<ETags>,
-    /// `If-None-Match`
     pub if_none_match: Option<ETags>,
     /// `If-Modified-Since`, Unix seconds.
     pub if_modified_since_s: Option<u64>,
@@ -81,14 +79,14 @@ pub struct ReadCondition {
 /// How a conditional read ends when its conditions do not hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReadRefusal {
-    /// 304
+    /// 304 Not Modified.
     NotModified,
-    /// 412
+    /// 412 Precondition Failed.
     PreconditionFailed,
 }
 
 impl ReadCondition {
-    /// Judges it in the order of RFC 9110 §13.2.2.
+    /// Evaluates the conditions in the order of RFC 9110 §13.2.2.
     pub fn judge(&self, current: &Summary) -> Result<(), ReadRefusal> {
         let modified_s = current.modified_ms / 1000;
         match (&self.if_match, self.if_unmodified_since_s) {

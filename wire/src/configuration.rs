@@ -1,6 +1,7 @@
-//! What an owner sets on a bucket besides its tags, and the changes of it: kept by root, copied into every shard.
+//! A bucket's configuration apart from its tags, and changes to it. The root group owns it, and every shard has a copy.
 //!
-//! What `apply` must understand has a type of its own; what only gateways read is a [`Document`].
+//! Settings that the state machine must interpret have their own types. Those that only gateways read are
+//! [`Document`]s.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +11,20 @@ use crate::lifecycle::Lifecycle;
 use crate::lock::BucketLock;
 use crate::usage::Quota;
 
-/// Everything that is configured. The default is a bucket as it is made.
+/// A bucket's whole configuration. The default is that of a new bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     /// Whether objects have versions.
     pub versioning: Versioning,
-    /// Object Lock; once there it stays.
+    /// Object Lock, which cannot be disabled once it is enabled.
     pub lock: Option<BucketLock>,
-    /// What goes by itself, and when.
     pub lifecycle: Option<Lifecycle>,
-    /// What it may hold.
     pub quota: Option<Quota>,
     /// Documents that only gateways read, as their handlers wrote them.
     pub documents: BTreeMap<Document, String>,
 }
 
-/// Whether objects have versions. Once left, `Off` does not come back.
+/// The versioning state. A bucket never returns to `Off`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Versioning {
     /// Never enabled: a write replaces the object, a delete removes it.
@@ -39,7 +38,7 @@ pub enum Versioning {
 
 /// Kinds of documents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "named as the operations are")]
+#[expect(missing_docs, reason = "named after the S3 operations")]
 pub enum Document {
     Policy,
     Cors,
@@ -50,9 +49,9 @@ pub enum Document {
     Notification,
     Logging,
     Acl,
-    /// Where the objects are, if not here: [`Elsewhere`](crate::elsewhere::Elsewhere).
+    /// The location of a remote bucket: [`RemoteBucket`](crate::elsewhere::RemoteBucket).
     Elsewhere,
-    /// Where the objects come from, or came from: [`Origin`](crate::moving::Origin).
+    /// The source of a running or finished migration: [`MigrationOrigin`](crate::moving::MigrationOrigin).
     Origin,
 }
 
@@ -61,7 +60,7 @@ pub enum Document {
 pub enum BucketChange {
     /// Replaces the tags.
     Tags(Vec<(String, String)>),
-    /// Enables or suspends versioning. `Off`, and suspending where Object Lock is, are refused.
+    /// Enables or suspends versioning. Setting `Off`, or suspending on a bucket with Object Lock, is rejected.
     Versioning(Versioning),
     /// Sets Object Lock, which needs versioning enabled.
     Lock(BucketLock),

@@ -1,22 +1,21 @@
-//! Objects that are gone and can still be brought back.
+//! Deleted objects that are retained and can still be undeleted.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::{BucketId, ObjectKey, Seq};
 
-/// Why an object is gone.
+/// The reason why an object was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Why {
+pub enum DeletionCause {
     /// It was deleted.
     Deleted,
-    /// Another one was written in its place.
+    /// A newer write replaced it.
     Overwritten,
-    /// A lifecycle rule made it go.
+    /// A lifecycle rule expired it.
     Expired,
 }
 
-impl Why {
-    /// The word for it.
+impl DeletionCause {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Deleted => "deleted",
@@ -26,67 +25,58 @@ impl Why {
     }
 }
 
-/// An object that is gone, and kept.
+/// A removed object that is still retained.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletedObject {
-    /// Its key.
     pub key: String,
-    /// Its number.
+    /// The sequence number of the write that created it.
     pub seq: Seq,
-    /// Its bytes as the client sent them.
+    /// The size in bytes, before encryption.
     pub size: u64,
-    /// Its entity tag.
     pub etag: String,
     /// When it was written, Unix milliseconds.
     pub modified_ms: u64,
-    /// Since when it is gone, Unix milliseconds.
+    /// When it was removed, in Unix milliseconds.
     pub since_ms: u64,
-    /// Why it is gone.
-    pub why: Why,
-    /// Whether its key has an object now.
+    pub why: DeletionCause,
+    /// Whether another object now exists under its key.
     pub covered: bool,
 }
 
-/// Asks for objects that are gone and kept, ordered by key, of each key the newest first.
+/// Lists retained objects, ordered by key and then newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListDeleted {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys with this prefix.
     pub prefix: String,
-    /// Only behind this object.
+    /// Start after this object.
     pub after: Option<(String, Seq)>,
-    /// At most this many.
+    /// Maximum number of entries to return.
     pub limit: u32,
 }
 
-/// A page of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletedPage {
-    /// In order.
     pub deleted: Vec<DeletedObject>,
-    /// Whether there is more behind the last.
+    /// Whether more entries follow this page.
     pub more: bool,
 }
 
-/// Brings an object back.
+/// Restores a retained object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Undelete {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// The object of this number; `None`: the newest that is kept.
+    /// The sequence number of the object to restore; `None` selects the newest one.
     pub seq: Option<Seq>,
-    /// Even if the key has an object now, which then goes in its stead.
+    /// Whether to replace an object that now exists under the key. That object is then retained instead.
     pub replace: bool,
 }
 
-/// What a shard keeps of objects that are gone. Exact.
+/// Exact totals of the removed objects that a shard retains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
-    /// Objects.
+pub struct RetainedUsage {
     pub objects: u64,
-    /// Bytes of them, as they are stored.
+    /// Their stored size in bytes.
     pub bytes: u64,
 }

@@ -1,6 +1,6 @@
-//! Other S3 stores, and buckets whose objects are there, as root keeps them and gateways copy them.
+//! Remotes (other S3 stores) and remote buckets. The root group owns the records, and gateways cache them.
 //!
-//! [`Remotes`] is one record. A bucket names its place in its document [`Document::Elsewhere`].
+//! [`Remotes`] is a single record. A remote bucket's location is in its [`Document::Elsewhere`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,105 +9,103 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::configuration::Document;
-use crate::moving::Origin;
+use crate::moving::MigrationOrigin;
 
-/// The most stores that a cluster knows.
+/// Maximum number of remotes in a cluster.
 pub const REMOTES_MAX: usize = 64;
-/// What their secrets are [sealed](crate::seal) for.
+/// The key derivation purpose for [encrypting](crate::seal) the secret keys of remotes.
 pub const KEYS: &str = "keys of other stores";
 
-/// Every other store that the cluster knows.
+/// All configured remotes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remotes {
-    /// Root's log index of the newest change: the higher one is the newer one. 0: never changed.
+    /// The root log index of the latest change, so higher is newer; 0 if never changed.
     pub version: u64,
     /// Stores by name.
     pub stores: BTreeMap<String, Remote>,
 }
 
-/// Another S3 store.
+/// The connection settings of a remote S3 store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remote {
     /// `http://HOST:PORT` or `https://HOST:PORT`.
     pub endpoint: String,
-    /// The region that signatures name.
+    /// The region to sign requests for.
     pub region: String,
-    /// The public half of our key there.
+    /// The access key ID for the remote.
     pub access_key: String,
-    /// Its secret half, [sealed](crate::seal) for [`context`](Self::context). Empty after a restore: whoever restores says whether the
-    /// new cluster may write there.
+    /// The secret key, [encrypted](crate::seal) with [`context`](Self::context). It is empty after a restore, so that
+    /// the operator decides whether the new cluster may write to the remote.
     pub sealed: Vec<u8>,
-    /// What is set besides.
-    pub settings: BTreeMap<Setting, String>,
+    pub settings: BTreeMap<RemoteSetting, String>,
 }
 
-/// What can be set of a store besides.
+/// An optional setting of a remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Setting {
-    /// The authorities that have signed its certificate, PEM; without them those of the system count.
+pub enum RemoteSetting {
+    /// The CA bundle (PEM) for verifying the remote's certificate. The default is the system's trust store.
     Ca,
-    /// Where its ops port is, if it is a Holdfast: `http://HOST:PORT` or `https://HOST:PORT`.
+    /// The ops endpoint, if the remote is a Holdfast cluster: `http://HOST:PORT` or `https://HOST:PORT`.
     Ops,
 }
 
 impl Remote {
-    /// What its secret is sealed with: whoever changes the endpoint needs the secret again, and so cannot have it sent to a server of their
-    /// own.
+    /// The associated data for encrypting the secret key. It includes the endpoint, so that changing the endpoint
+    /// requires entering the secret again, and nobody can redirect it to their own server.
     pub fn context(name: &str, endpoint: &str) -> Vec<u8> {
         format!("{name}\n{endpoint}").into_bytes()
     }
 }
 
-/// Why root does not change the stores so.
+/// The reason why the root group rejects a change to the remotes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RemoteRefusal {
-    /// Somebody else was faster: look again, decide again.
-    #[error("the remotes have changed meanwhile")]
+    /// A concurrent change came first. Read the remotes again and retry.
+    #[error("the remotes were changed concurrently; try again")]
     Moved,
-    /// No such store.
     #[error("there is no remote {0:?}")]
     NoSuch(String),
-    /// A bucket is there.
-    #[error("bucket {bucket:?} is there: delete or release it first")]
+    /// A bucket still uses the remote.
+    #[error("bucket {bucket:?} still uses this remote; delete or release the bucket first")]
     InUse {
-        /// One of them.
+        /// One of the buckets that use it.
         bucket: String,
     },
-    /// Something that is still connected could not read it.
+    /// A connected process is too old to read the record.
     #[error("{0}")]
     TooEarly(String),
-    /// No more of them.
-    #[error("there can be no more than {REMOTES_MAX} remotes")]
+    #[error("a cluster can have at most {REMOTES_MAX} remotes")]
     TooMany,
 }
 
-/// Where a bucket's objects are.
+/// The location of a remote bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Elsewhere {
-    /// The store's name.
+pub struct RemoteBucket {
+    /// The name of the remote.
     pub remote: String,
-    /// What the bucket is called there.
+    /// The bucket's name on the remote.
     pub bucket: String,
 }
 
-impl Elsewhere {
-    /// Of a bucket; `None`: its objects are here.
+impl RemoteBucket {
+    /// Returns a bucket's remote location; `None` for a local bucket.
     pub fn of(bucket: &Bucket) -> Option<Self> {
         let text = bucket.document(Document::Elsewhere)?;
-        // Without a slash it names no store that there can be, so nothing is taken for being here.
+        // Text without a slash yields an invalid location, so the bucket is never mistaken for a local one.
         let (remote, bucket) = text.split_once('/').unwrap_or((text, ""));
         Some(Self { remote: remote.to_owned(), bucket: bucket.to_owned() })
     }
 
-    /// The place in another store that a bucket depends on: its objects are there, or still come from there.
+    /// Returns the remote location that a bucket depends on, as a remote bucket or as the source of a running
+    /// migration.
     pub fn needed_by(bucket: &Bucket) -> Option<Self> {
         Self::of(bucket)
-            .or_else(|| Origin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
+            .or_else(|| MigrationOrigin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
     }
 }
 
-/// As the document has it. Names of stores have no slash.
-impl fmt::Display for Elsewhere {
+/// The format of the stored document. Remote names contain no slash.
+impl fmt::Display for RemoteBucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.remote, self.bucket)
     }

@@ -1,68 +1,68 @@
-//! Why a replica could not answer, and what that says about the request.
+//! The errors of calls to a replica, and what each implies about the request.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
 use crate::split::Split;
 
-/// A call that got no answer of its kind. Every case says what to do next.
+/// A call that failed without a regular response. Each variant says what to do next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CallError {
-    /// Not applied. Ask `leader`, if one is known; otherwise wait for one.
+    /// Not applied. Retry at `leader` if it is known; otherwise wait for an election.
     #[error("not the leader of the group (leader: {leader:?})")]
     NotLeader {
-        /// Who leads, as far as this node knows.
+        /// The leader, as far as this node knows.
         leader: Option<NodeId>,
     },
-    /// Not applied. This node is no member of the group: the map has changed.
+    /// Not applied. This node is not a member of the group, because the shard map has changed.
     #[error("this node does not host the group")]
     NotHosted,
-    /// The record is here but not the bytes: ask another replica.
-    #[error("the bytes are not held here")]
+    /// The replica has the metadata but not the data. Try another replica.
+    #[error("this replica does not have the object's data")]
     NotHeld,
-    /// The node could not make sure in time that it is fresh enough: ask another replica, or later.
-    #[error("the replica could not confirm its freshness in time")]
+    /// The replica could not confirm in time that it is up to date. Try another replica, or retry later.
+    #[error("the replica could not confirm in time that it is up to date")]
     NotFresh,
     /// Not applied. The node is starting, draining, or has no quorum: try again.
     #[error("unavailable: {reason}")]
     Unavailable {
-        /// For the log.
+        /// A description for log messages.
         reason: String,
     },
     /// Not applied. The disk is full, or was at the start of an upload.
     #[error("no space left")]
     NoSpace,
-    /// Not applied. Too much at once: try again later.
+    /// Not applied. The node has too many requests in flight; retry later.
     #[error("overloaded")]
     Overloaded,
     /// Nothing was sent: the node cannot be reached.
     #[error("cannot reach the node: {reason}")]
     Unreachable {
-        /// For the log.
+        /// A description for log messages.
         reason: String,
     },
-    /// The connection broke, or time ran out, after the request was sent: a write may have been applied.
-    #[error("no answer: {reason}")]
+    /// The connection broke or timed out after the request was sent, so a write may have been applied.
+    #[error("no response: {reason}")]
     Unknown {
-        /// For the log.
+        /// A description for log messages.
         reason: String,
     },
-    /// The request makes no sense to the receiver (other version, broken framing): not applied, do not repeat.
+    /// Not applied. The receiver cannot parse the request (version mismatch or broken framing); do not retry.
     #[error("malformed request: {reason}")]
     Malformed {
-        /// For the log.
+        /// A description for log messages.
         reason: String,
     },
-    /// The body ended before its end frame (the client left): nothing was stored.
+    /// The body ended before its end frame because the client disconnected. Nothing was stored.
     #[error("the body was aborted")]
     Aborted,
     /// Not read. The shard was split, and the caller's map does not show it yet.
-    #[error("shard {} has given keys to shard {}", .0.parent, .0.child)]
+    #[error("shard {} was split; some of its keys are now in shard {}", .0.parent, .0.child)]
     Moved(Split),
 }
 
 impl CallError {
-    /// Whether a write that got this answer is certain not to have been applied.
+    /// Whether a write that failed with this error was definitely not applied.
     pub fn certainly_not_applied(&self) -> bool {
         !matches!(self, Self::Unknown { .. })
     }

@@ -1,4 +1,4 @@
-//! Orders of the fault API, for testers. A node takes them only when it was started for that.
+//! Commands of the fault injection API, for testing. A node accepts them only if it was started with `--enable-faults`.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,88 +6,80 @@ use crate::id::{BucketId, GroupId, ObjectKey};
 use crate::object::Summary;
 use crate::request::NotRead;
 
-/// The path of a [`FaultOrder`]; answered with a [`FaultAnswer`].
+/// The path for sending a [`FaultCommand`]. The response is a [`FaultResponse`].
 pub const FAULT: &str = "/fault";
 
-/// What a node is to suffer.
+/// A fault injection command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FaultOrder {
-    /// Nothing: only say how it stands.
+pub enum FaultCommand {
+    /// Reports the active faults and changes nothing.
     Status,
-    /// Stop as a killed process does, but go on saying so.
+    /// Stops the node as if it were killed, but keeps serving the fault API.
     Crash,
-    /// End every fault; a crashed node starts anew from its data directory.
+    /// Clears all faults. A crashed node restarts from its data directory.
     Restore,
-    /// Neither send to these peer addresses nor hear their answers.
+    /// Blocks traffic on connections to these peer addresses.
     Cut {
         /// `host:port` as the cluster dials them.
         addresses: Vec<String>,
     },
     /// Undo [`Cut`](Self::Cut) for these.
     Heal {
-        /// `host:port`
+        /// Peer addresses as `host:port`.
         addresses: Vec<String>,
     },
-    /// Let every sync of the disk take so much longer.
+    /// Adds latency to every disk sync.
     SlowDisk {
-        /// Milliseconds; 0 ends it.
+        /// The added latency in milliseconds; 0 clears the fault.
         ms: u32,
     },
-    /// Nothing: only say how far the groups of a crashed node are. Answered with [`FaultAnswer::Reached`].
+    /// Reports the log positions of a crashed node's groups in [`FaultResponse::Reached`].
     Reached,
-    /// Nothing: only say what a crashed node has of an object. Answered with [`FaultAnswer::Object`].
-    Object {
-        /// The shard.
-        group: GroupId,
-        /// The bucket.
-        bucket: BucketId,
-        /// The key.
-        key: ObjectKey,
-    },
+    /// Reports a crashed node's record of an object in [`FaultResponse::Object`].
+    Object { group: GroupId, bucket: BucketId, key: ObjectKey },
 }
 
-/// How far a group is on a crashed node: log indexes.
+/// The log indexes of a group on a crashed node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reached {
-    /// The group.
+pub struct LogProgress {
     pub group: GroupId,
-    /// The last entry of its log there.
+    /// The last entry in the node's log.
     pub last_log: u64,
     /// The last one that the node knew to be committed.
     pub committed: u64,
-    /// The last one that its state has.
+    /// The last entry that was applied to the state machine.
     pub applied: u64,
 }
 
-/// What a crashed node has of an object.
+/// A crashed node's record of an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remembered {
-    /// How far its shard is there.
-    pub reached: Reached,
+pub struct CrashedVersion {
+    /// The log indexes of the object's shard on that node.
+    pub reached: LogProgress,
     /// The current version.
     pub found: Result<Box<Summary>, NotRead>,
 }
 
-/// How it stands with a node's faults.
+/// The faults that are active on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultState {
     /// Whether it is crashed.
     pub crashed: bool,
     /// Peer addresses that it is cut off from.
     pub cut: Vec<String>,
-    /// What every sync takes longer, milliseconds.
+    /// The latency added to every sync, in milliseconds.
     pub slow_disk_ms: u32,
 }
 
-/// A node's answer to an order.
+/// A node's response to a fault injection command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FaultAnswer {
+pub enum FaultResponse {
     /// It was not started with `--enable-faults`.
     Refused,
-    /// Carried out; how it stands now.
+    /// The command was executed, and these faults are now active.
     State(FaultState),
-    /// How far its groups are; none if it is not crashed.
-    Reached(Vec<Reached>),
-    /// What it has of the object; `None`: it has no copy of the shard.
-    Object(Option<Remembered>),
+    /// The log indexes of the node's groups; empty unless it is crashed.
+    Reached(Vec<LogProgress>),
+    /// The node's record of the object; `None` if it has no replica of the shard.
+    Object(Option<CrashedVersion>),
 }

@@ -1,5 +1,5 @@
-//! How a blob or a snapshot is framed between processes: data frames, then one end frame. Without a sound end frame there is
-//! nothing.
+//! The framing of blobs and snapshots between processes: data frames, then one end frame. A body without a valid end
+//! frame is discarded.
 //!
 //! ```text
 //! data  0x01 | length u32 LE | bytes
@@ -14,7 +14,8 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-// Unlike `xxhash-rust`, which hashes what is short, it uses AVX2 wherever it runs: twice as fast on long bodies.
+// Unlike `xxhash-rust`, which we use for short inputs, this crate detects AVX2 at run time and is twice as fast on long
+// bodies.
 use twox_hash::XxHash3_64;
 
 use crate::error::CallError;
@@ -23,7 +24,7 @@ const DATA: u8 = 1;
 const END: u8 = 2;
 const DATA_HEAD: usize = 5;
 const END_FRAME: usize = 17;
-/// The largest data frame; longer chunks are cut.
+/// Maximum size of a data frame. Longer chunks are split.
 const FRAME_MAX: usize = 1 << 20;
 
 /// Frames a stream of chunks. An error in it ends the framed stream with that error and no end frame.
@@ -34,12 +35,12 @@ pub struct Framer<S> {
     done: bool,
 }
 
-/// Makes the frames of one body, for however many receive them.
+/// Builds the frames of one body once, for any number of receivers.
 #[derive(Default)]
 pub struct Frames(Sum);
 
 impl Frames {
-    /// What is sent for the next bytes.
+    /// Returns the data frames for the next chunk.
     pub fn data(&mut self, mut chunk: Bytes) -> Vec<Bytes> {
         self.0.update(&chunk);
         let mut frames = Vec::with_capacity(2);
@@ -53,7 +54,7 @@ impl Frames {
         frames
     }
 
-    /// What is sent behind the last ones.
+    /// Returns the end frame.
     pub fn end(&self) -> Bytes {
         let mut end = BytesMut::with_capacity(END_FRAME);
         end.put_u8(END);
@@ -62,8 +63,8 @@ impl Frames {
     }
 }
 
-/// What an end frame says of the bytes before it. Not generic, as [`Framer`] is, so that it is compiled here: a debug
-/// build optimizes this crate.
+/// The length and hash that an end frame carries. Unlike [`Framer`], it is not generic, so it is compiled in this
+/// crate, which is optimized even in debug builds.
 #[derive(Default)]
 struct Sum {
     hash: XxHash3_64,
@@ -83,7 +84,6 @@ impl Sum {
 }
 
 impl<S> Framer<S> {
-    /// Frames `chunks`.
     pub fn new(chunks: S) -> Self {
         Self { chunks, queue: VecDeque::new(), frames: Frames::default(), done: false }
     }
@@ -118,7 +118,7 @@ where
     }
 }
 
-/// Undoes [`Framer`]: yields the bytes, and an error unless a sound end frame closes them.
+/// The inverse of [`Framer`]. Yields the bytes, then an error unless a valid end frame follows them.
 pub struct Unframer {
     bytes: BoxStream<'static, Result<Bytes, CallError>>,
     /// Bytes received and not yet parsed: a frame's head may be spread over chunks.
@@ -143,7 +143,7 @@ impl Unframer {
         self.buffer.len() >= count
     }
 
-    /// One step on what is at hand: `None` when more bytes are needed.
+    /// Parses the next piece of the buffered input; `None` if more bytes are needed.
     fn step(&mut self) -> Option<Result<Option<Bytes>, CallError>> {
         if self.left > 0 {
             if self.chunk.is_empty() {
@@ -163,7 +163,7 @@ impl Unframer {
                 self.buffer.advance(1);
                 self.left = self.buffer.get_u32_le() as usize;
                 if self.left == 0 || self.left > FRAME_MAX {
-                    return Some(Err(malformed("a data frame of impossible length")));
+                    return Some(Err(malformed("invalid data frame length")));
                 }
                 self.step()
             }
@@ -173,11 +173,11 @@ impl Unframer {
                 Some(if said == self.sum.close() {
                     Ok(None)
                 } else {
-                    Err(malformed("the end frame does not fit the bytes"))
+                    Err(malformed("body length or checksum mismatch"))
                 })
             }
             DATA | END => None,
-            _ => Some(Err(malformed("an unknown frame"))),
+            _ => Some(Err(malformed("unknown frame type"))),
         }
     }
 }

@@ -9,7 +9,6 @@ use crate::split::Split;
 /// Asks a group's leader to run the handover test for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandoverRequest {
-    /// The group.
     pub group: GroupId,
     /// The node whose copies are to go.
     pub node: NodeId,

@@ -1,5 +1,5 @@
-//! The first bytes on every connection between nodes: both sides prove that they know the cluster's secret, and that
-//! they mean the same cluster and node, before a request is read. HTTP/1.1 follows on the same stream.
+//! The handshake on every connection between nodes. Before any request is read, both sides prove that they know the
+//! cluster secret and agree on the cluster and node. HTTP/1.1 follows on the same stream.
 //!
 //! ```text
 //! client  "HFP" version u8 | nonce 32 | cluster u128 LE (0: any) | node u64 LE (0: any)
@@ -7,9 +7,9 @@
 //! client  mac 32
 //! server  0x00
 //! ```
-//! Each side says the newest version of the protocol behind this handshake that it speaks; both go on with the older of
-//! the two. Neighbouring versions understand each other (a rolling upgrade), others refuse; so does a process that holds
-//! what older ones could not read. This handshake itself keeps its form in all versions.
+//! Each side announces the newest protocol version that it supports, and both use the older of the two. Adjacent
+//! versions are compatible, which allows rolling upgrades. A process rejects other versions, and also older ones that
+//! could not read its data. The format of the handshake itself never changes.
 //!
 //! A mac is HMAC-SHA256 under the secret over `"server"` or `"client"` and both hellos.
 
@@ -24,8 +24,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::id::{ClusterId, NodeId};
 use crate::seam::{Connection, Random};
 
-/// The version of the protocol that this software speaks. It goes up by one with every release that changes what
-/// processes say to each other; the one before must be understood, too.
+/// The protocol version of this release. Increment it in every release that changes the messages between processes; the
+/// previous version must remain supported.
 pub const VERSION: u8 = 2;
 
 const MAGIC: [u8; 3] = *b"HFP";
@@ -38,30 +38,30 @@ const OTHER_NODE: u8 = 2;
 const WRONG_SECRET: u8 = 3;
 const OTHER_VERSION: u8 = 4;
 
-/// The versions of the protocol that a process speaks, and who speaks an older one with it.
+/// The protocol versions that a process supports, and a count of its connections from older peers.
 #[derive(Debug)]
-pub struct Versions {
+pub struct ProtocolVersions {
     newest: u8,
     oldest: AtomicU8,
     older: AtomicUsize,
 }
 
-impl Versions {
+impl ProtocolVersions {
     fn new(newest: u8) -> Arc<Self> {
         Arc::new(Self { newest, oldest: AtomicU8::new(0), older: AtomicUsize::new(0) })
     }
 
-    /// Refuses everybody from now on who speaks only older versions than this.
+    /// From now on, rejects peers whose newest version is older than `version`.
     pub fn none_before(&self, version: u8) {
         self.oldest.fetch_max(version, Ordering::Relaxed);
     }
 
-    /// Connections to this process from those who speak an older version than it does.
+    /// The number of incoming connections from peers with an older protocol version.
     pub fn older(&self) -> usize {
         self.older.load(Ordering::Relaxed)
     }
 
-    /// Whether both sides understand each other: they are neighbours.
+    /// Checks that the peer's version is adjacent to ours and not below the minimum.
     fn fit(&self, theirs: u8) -> Result<(), HandshakeError> {
         if self.newest.abs_diff(theirs) <= 1 && theirs >= self.oldest.load(Ordering::Relaxed) {
             return Ok(());
@@ -70,23 +70,23 @@ impl Versions {
     }
 }
 
-/// A connection that was accepted; counted while it lives if the other side is older.
+/// An accepted connection. If the peer is older, it is counted until this value is dropped.
 #[derive(Debug)]
-pub struct Accepted {
-    older: Option<Arc<Versions>>,
+pub struct AcceptedPeer {
+    older: Option<Arc<ProtocolVersions>>,
     /// The cluster that the authenticated caller asked for, which is its own.
     pub cluster: Option<ClusterId>,
 }
 
-impl Accepted {
-    fn from(versions: &Arc<Versions>, theirs: u8, cluster: Option<ClusterId>) -> Self {
+impl AcceptedPeer {
+    fn from(versions: &Arc<ProtocolVersions>, theirs: u8, cluster: Option<ClusterId>) -> Self {
         let older = theirs < versions.newest;
         older.then(|| versions.older.fetch_add(1, Ordering::Relaxed));
         Self { older: older.then(|| versions.clone()), cluster }
     }
 }
 
-impl Drop for Accepted {
+impl Drop for AcceptedPeer {
     fn drop(&mut self) {
         if let Some(versions) = &self.older {
             versions.older.fetch_sub(1, Ordering::Relaxed);
@@ -94,38 +94,37 @@ impl Drop for Accepted {
     }
 }
 
-/// The secret that all processes of a cluster share, and the versions of the protocol that this one speaks. Empty only when
-/// every address is loopback. Clones share the versions.
+/// The secret that all processes of a cluster share, and the protocol versions that this process supports. The secret
+/// may be empty only if every address is loopback. Clones share the versions.
 #[derive(Clone)]
 pub struct ClusterSecret {
     key: Vec<u8>,
-    /// Believed, too, while the secret is changed.
+    /// A second secret that is accepted during rotation.
     other: Option<Vec<u8>>,
-    versions: Arc<Versions>,
+    versions: Arc<ProtocolVersions>,
 }
 
 impl ClusterSecret {
-    /// Takes the secret's bytes.
     pub fn new(secret: impl Into<Vec<u8>>) -> Self {
-        Self { key: secret.into(), other: None, versions: Versions::new(VERSION) }
+        Self { key: secret.into(), other: None, versions: ProtocolVersions::new(VERSION) }
     }
 
-    /// The same, but whoever proves `other` is believed as well, and what was sealed under it opens.
+    /// Also accepts peers that know `other`, and decrypts data that was encrypted with it.
     pub fn or(self, other: Option<impl Into<Vec<u8>>>) -> Self {
         Self { other: other.map(Into::into), ..self }
     }
 
-    /// The same for a release that speaks this version and the one before.
+    /// Behaves like a release that supports `version` and the one before it.
     pub fn speaking(self, version: u8) -> Self {
-        Self { versions: Versions::new(version), ..self }
+        Self { versions: ProtocolVersions::new(version), ..self }
     }
 
-    /// What is spoken, and with whom.
-    pub fn versions(&self) -> &Versions {
+    pub fn versions(&self) -> &ProtocolVersions {
         &self.versions
     }
 
-    /// Keys for one purpose, the secret's own first: HMAC-SHA256 under it, as HKDF (RFC 5869) expands a key of one block.
+    /// Derives a key for `purpose` from each secret, the primary one first. Uses HMAC-SHA256, like a one-block HKDF
+    /// expansion (RFC 5869).
     pub fn derive(&self, purpose: &str) -> impl Iterator<Item = [u8; 32]> {
         self.keys().map(move |key| {
             let mut mac = hmac(key);
@@ -139,7 +138,7 @@ impl ClusterSecret {
         [&self.key].into_iter().chain(&self.other).map(Vec::as_slice)
     }
 
-    /// The key under which the other side has made `proof`.
+    /// Returns the secret with which the peer computed `proof`.
     fn proven(&self, side: &str, hellos: [&[u8]; 2], proof: &[u8]) -> Result<&[u8], HandshakeError> {
         let proves = |key: &&[u8]| mac(key, side, hellos).verify_slice(proof).is_ok();
         self.keys().find(proves).ok_or(HandshakeError::WrongSecret)
@@ -157,16 +156,14 @@ fn mac(key: &[u8], side: &str, hellos: [&[u8]; 2]) -> Hmac<Sha256> {
     mac
 }
 
-/// Who a process is, or whom it wants to reach. `None` is "not yet known" or "anybody".
+/// Identifies a process, or the peer that it wants to reach. `None` means "not yet known" or "any".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Identity {
-    /// The cluster.
+pub struct PeerIdentity {
     pub cluster: Option<ClusterId>,
-    /// The node.
     pub node: Option<NodeId>,
 }
 
-impl Identity {
+impl PeerIdentity {
     fn bytes(&self) -> [u8; 24] {
         let mut bytes = [0; 24];
         bytes[..16].copy_from_slice(&self.cluster.unwrap_or_default().0.to_le_bytes());
@@ -187,38 +184,35 @@ pub enum HandshakeError {
     /// The connection broke.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The other side speaks something else.
-    #[error("the other side does not speak this version of the peer protocol")]
+    /// The peer uses a different protocol.
+    #[error("the peer does not support this version of the peer protocol")]
     NotOurProtocol,
-    /// The other side is too old or too new.
+    /// The peer is too old or too new.
     #[error(
-        "the other side speaks version {theirs} of the peer protocol and this one version {own}: upgrade by one version \
+        "the peer uses protocol version {theirs} and this process uses version {own}: upgrade by one version \
          at a time"
     )]
     OtherVersion {
-        /// Spoken here.
+        /// The version of this process.
         own: u8,
-        /// Spoken there.
+        /// The version of the peer.
         theirs: u8,
     },
-    /// The other side belongs to another cluster.
-    #[error("the other side belongs to another cluster; check the peer addresses")]
+    #[error("the peer belongs to another cluster; check the peer addresses")]
     OtherCluster,
-    /// Another node answers at this address.
-    #[error("another node answers at this address")]
+    #[error("a different node is listening at this address")]
     OtherNode,
-    /// The secrets differ.
     #[error("the cluster secrets differ; set the same HOLDFAST_CLUSTER_SECRET everywhere")]
     WrongSecret,
 }
 
-/// The connecting side. Returns who answered.
+/// Performs the client side of the handshake and returns the server's identity.
 pub async fn connect(
     stream: &mut dyn Connection,
     secret: &ClusterSecret,
     random: &dyn Random,
-    wanted: Identity,
-) -> Result<Identity, HandshakeError> {
+    wanted: PeerIdentity,
+) -> Result<PeerIdentity, HandshakeError> {
     let version = secret.versions.newest;
     let mut hello = [0; CLIENT_HELLO];
     hello[..3].copy_from_slice(&MAGIC);
@@ -241,24 +235,24 @@ pub async fn connect(
     let mut proof = [0; 32];
     stream.read_exact(&mut proof).await?;
     let hellos: [&[u8]; 2] = [&hello, &answer];
-    // The other side may not know any other yet, or any more.
+    // Reply with the secret that the server used. During rotation it may not know the other one.
     let key = secret.proven("server", hellos, &proof)?;
     stream.write_all(&mac(key, "client", hellos).finalize().into_bytes()).await?;
     stream.flush().await?;
     match stream.read_u8().await? {
-        WELCOME => Ok(Identity::from_bytes(&answer[34..])),
+        WELCOME => Ok(PeerIdentity::from_bytes(&answer[34..])),
         WRONG_SECRET => Err(HandshakeError::WrongSecret),
         _ => Err(HandshakeError::NotOurProtocol),
     }
 }
 
-/// The accepting side.
+/// Performs the server side of the handshake.
 pub async fn accept(
     stream: &mut dyn Connection,
     secret: &ClusterSecret,
     random: &dyn Random,
-    own: Identity,
-) -> Result<Accepted, HandshakeError> {
+    own: PeerIdentity,
+) -> Result<AcceptedPeer, HandshakeError> {
     let mut hello = [0; CLIENT_HELLO];
     stream.read_exact(&mut hello).await?;
     if hello[..3] != MAGIC {
@@ -266,7 +260,7 @@ pub async fn accept(
     }
     let theirs = hello[3];
     let spoken = secret.versions.fit(theirs);
-    let wanted = Identity::from_bytes(&hello[36..]);
+    let wanted = PeerIdentity::from_bytes(&hello[36..]);
     let verdict = match (wanted.cluster, own.cluster) {
         _ if spoken.is_err() => OTHER_VERSION,
         (Some(wanted), Some(own)) if wanted != own => OTHER_CLUSTER,
@@ -300,7 +294,7 @@ pub async fn accept(
     }
     stream.write_u8(WELCOME).await?;
     stream.flush().await?;
-    Ok(Accepted::from(&secret.versions, theirs, wanted.cluster))
+    Ok(AcceptedPeer::from(&secret.versions, theirs, wanted.cluster))
 }
 
 #[cfg(test)]
@@ -308,14 +302,14 @@ mod tests {
     use super::*;
     use crate::seam::OsRandom;
 
-    async fn shake(client: (&str, Identity), server: (&str, Identity)) -> Result<Identity, HandshakeError> {
+    async fn shake(client: (&str, PeerIdentity), server: (&str, PeerIdentity)) -> Result<PeerIdentity, HandshakeError> {
         shake_with((ClusterSecret::new(client.0), client.1), (ClusterSecret::new(server.0), server.1)).await
     }
 
     async fn shake_with(
-        client: (ClusterSecret, Identity),
-        server: (ClusterSecret, Identity),
-    ) -> Result<Identity, HandshakeError> {
+        client: (ClusterSecret, PeerIdentity),
+        server: (ClusterSecret, PeerIdentity),
+    ) -> Result<PeerIdentity, HandshakeError> {
         let (mut near, mut far) = tokio::io::duplex(1024);
         let (client_secret, server_secret) = (client.0, server.0);
         let accepting = async move {
@@ -340,7 +334,7 @@ mod tests {
             let (connected, accepted) = meet(&speaking(client), &speaking(server)).await;
             assert_eq!((connected.is_ok(), accepted.is_ok()), (sound, sound), "{client} {server}");
             if let Err(error) = connected {
-                let expected = format!("version {server} of the peer protocol and this one version {client}");
+                let expected = format!("protocol version {server} and this process uses version {client}");
                 assert!(error.to_string().contains(&expected), "{error}");
                 assert!(accepted.unwrap_err().to_string().contains("upgrade by one version"));
             }
@@ -350,15 +344,15 @@ mod tests {
     async fn meet(
         client: &ClusterSecret,
         server: &ClusterSecret,
-    ) -> (Result<Identity, HandshakeError>, Result<Accepted, HandshakeError>) {
+    ) -> (Result<PeerIdentity, HandshakeError>, Result<AcceptedPeer, HandshakeError>) {
         let (mut near, mut far) = tokio::io::duplex(1024);
         let connecting = async move {
-            let connected = connect(&mut near, client, &OsRandom, Identity::default()).await;
+            let connected = connect(&mut near, client, &OsRandom, PeerIdentity::default()).await;
             drop(near);
             connected
         };
         let accepting = async move {
-            let accepted = accept(&mut far, server, &OsRandom, Identity::default()).await;
+            let accepted = accept(&mut far, server, &OsRandom, PeerIdentity::default()).await;
             drop(far);
             accepted
         };
@@ -385,7 +379,7 @@ mod tests {
     #[tokio::test]
     async fn a_secret_is_changed_while_everybody_talks_to_everybody() {
         let steps = [("old", None), ("old", Some("new")), ("new", Some("old")), ("new", None)];
-        let secret = |(own, other): (&str, Option<&str>)| (ClusterSecret::new(own).or(other), Identity::default());
+        let secret = |(own, other): (&str, Option<&str>)| (ClusterSecret::new(own).or(other), PeerIdentity::default());
         for pair in steps.windows(2) {
             for (client, server) in [(pair[0], pair[1]), (pair[1], pair[0])] {
                 assert!(shake_with(secret(client), secret(server)).await.is_ok(), "{client:?} {server:?}");
@@ -397,8 +391,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_same_secret_cluster_and_node_pass() {
-        let own = Identity { cluster: Some(ClusterId(7)), node: Some(NodeId(2)) };
-        let any = Identity::default();
+        let own = PeerIdentity { cluster: Some(ClusterId(7)), node: Some(NodeId(2)) };
+        let any = PeerIdentity::default();
         assert_eq!(shake(("s", any), ("s", own)).await.unwrap(), own);
         assert_eq!(shake(("s", own), ("s", own)).await.unwrap(), own);
         assert!(matches!(
@@ -406,9 +400,9 @@ mod tests {
             Err(HandshakeError::WrongSecret | HandshakeError::Io(_))
         ));
         assert!(matches!(shake(("", any), ("s", own)).await, Err(HandshakeError::WrongSecret | HandshakeError::Io(_))));
-        let other = Identity { cluster: Some(ClusterId(8)), ..own };
+        let other = PeerIdentity { cluster: Some(ClusterId(8)), ..own };
         assert!(matches!(shake(("s", other), ("s", own)).await, Err(HandshakeError::OtherCluster)));
-        let other = Identity { node: Some(NodeId(3)), ..own };
+        let other = PeerIdentity { node: Some(NodeId(3)), ..own };
         assert!(matches!(shake(("s", other), ("s", own)).await, Err(HandshakeError::OtherNode)));
         assert!(matches!(shake(("s", own), ("s", any)).await, Err(HandshakeError::OtherNode)));
     }

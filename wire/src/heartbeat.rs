@@ -1,4 +1,5 @@
-//! What replicas tell every gateway and one another, several times a second and at every change of role.
+//! The heartbeats that replicas send to every gateway and to each other, several times a second and on every role
+//! change.
 
 use std::sync::Arc;
 
@@ -10,20 +11,20 @@ use crate::placement::ShardMap;
 /// A node as the cluster knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// Its id; 0 while it has none.
+    /// The node's ID; 0 until one is assigned.
     pub id: NodeId,
     /// Its configured name; unique among the nodes that are not removed.
     pub name: String,
     /// Peer address, `host:port`.
     pub address: String,
-    /// Software version.
+    /// The release that the node runs.
     pub version: String,
 }
 
-/// What part a member plays in its group.
+/// A member's Raft role in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "Raft's own names")]
-pub enum Role {
+pub enum RaftRole {
     Leader,
     Follower,
     Candidate,
@@ -33,25 +34,19 @@ pub enum Role {
 /// One group as one of its members sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupStatus {
-    /// The group.
     pub group: GroupId,
-    /// This member's part.
-    pub role: Role,
-    /// Who leads, as far as this member knows.
+    pub role: RaftRole,
+    /// The leader, as far as this member knows.
     pub leader: Option<NodeId>,
-    /// Raft term.
     pub term: u64,
-    /// Voters by the newest membership it knows.
+    /// The voters in the newest membership that this member knows.
     pub voters: Vec<NodeId>,
-    /// Last log index.
     pub last_log: u64,
-    /// Committed index.
     pub committed: u64,
-    /// Applied index.
     pub applied: u64,
-    /// Blobs that the index names and this node has yet to fetch.
+    /// The number of blobs that the index references and this node has yet to fetch.
     pub missing_blobs: u64,
-    /// Up to this log index, no blob that the index names is missing.
+    /// The node has every blob that is referenced up to this log index.
     pub whole_to: u64,
 }
 
@@ -68,32 +63,25 @@ pub struct Load {
     pub memory: u64,
     /// Free bytes of the file system with the data.
     pub disk_free: u64,
-    /// All bytes of it.
+    /// Total bytes of that file system.
     pub disk_total: u64,
-    /// Moving average of a log sync, µs; of a node whose disk is slow the 99th percentile.
+    /// Moving average of the log sync latency in µs, or the 99th percentile if the node's disk is slow.
     pub sync_us: u32,
 }
 
-/// One heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Who speaks.
     pub node: NodeInfo,
-    /// What its clock said: milliseconds since 1970, or [`UNSAID`].
+    /// The sender's clock in Unix milliseconds, or [`CLOCK_UNKNOWN`].
     pub clock_ms: u64,
     /// Why it is not ready to serve, if it is not.
     pub not_ready: Option<String>,
-    /// How busy it is.
     pub load: Load,
-    /// Its groups.
     pub groups: Vec<GroupStatus>,
-    /// The cluster as of the newest root state that it has applied or heard of. A stream of heartbeats carries each
-    /// layout once.
+    /// The newest layout that the node has applied or received. A heartbeat stream carries each layout only once.
     pub layout: Arc<Layout>,
-    /// Whether its disk is so full that it takes no new objects. On the wire it stands behind the heartbeat, where those who
-    /// do not know it do not look.
+    /// Whether the disk is too full to accept new objects. Sent in a trailer, which older releases ignore.
     #[serde(skip)]
     pub full: bool,
     /// Whether the node enforces the blob custody rules. Sent in a trailer, so it is false for older releases.
@@ -105,16 +93,16 @@ pub struct Heartbeat {
     /// What the node has synced to disk, per group. Sent in the same trailer.
     #[serde(skip)]
     pub durable: Vec<DurableMark>,
-    /// Whether the node has `bootstrap = auto` although the cluster has nodes outside its `peers`. Sent in the same trailer.
+    /// Whether the node has `bootstrap = auto` although the cluster has nodes outside its `peers`. Sent in the same
+    /// trailer.
     #[serde(skip)]
     pub may_bootstrap: bool,
 }
 
-/// A lower bound on a replica's Raft state that no crash or power cut can undo. A data directory that is below a mark which
-/// it once reported has been rolled back.
+/// A lower bound on a replica's Raft state that no crash or power cut can undo. A data directory that is below a mark
+/// which it once reported has been rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DurableMark {
-    /// The group.
     pub group: GroupId,
     /// The term of the last synced vote.
     pub term: u64,
@@ -129,38 +117,33 @@ pub const DIVERGED: &str = "diverged from the leader";
 /// hashes at the same index have diverged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedHash {
-    /// The group.
     pub group: GroupId,
     /// The last log index that the hash covers.
     pub index: u64,
-    /// The hash.
     pub hash: u64,
 }
 
-/// The time of a heartbeat that tells none.
-pub const UNSAID: u64 = 0;
+/// The value of `clock_ms` in a heartbeat that does not report the time.
+pub const CLOCK_UNKNOWN: u64 = 0;
 
-/// Nodes and map, as root keeps them.
+/// The nodes and the shard map, as stored by the root group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
-    /// Root's log index of this state: the higher one is the newer one.
+    /// The root log index of this state, so higher is newer.
     pub version: u64,
     /// All nodes that are not removed.
     pub nodes: Vec<NodeInfo>,
-    /// Those of them that give everything away and get nothing new, ascending.
+    /// The nodes that are being drained and receive no new replicas, in ascending order.
     pub draining: Vec<NodeId>,
-    /// The map.
     pub map: ShardMap,
-    /// How many copies each group should have, where there are nodes enough; 0 before genesis.
+    /// The replication factor, which applies as far as there are enough nodes; 0 before bootstrap.
     pub copies: u8,
 }
 
 /// The cluster as one process sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Nodes and map.
     pub layout: Layout,
     /// The newest heartbeat of each node, with its age in milliseconds.
     pub heartbeats: Vec<(Heartbeat, u64)>,

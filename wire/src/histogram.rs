@@ -1,4 +1,4 @@
-//! How often something took how long, in buckets that Prometheus can read.
+//! Latency histograms with Prometheus-compatible buckets.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,24 +15,23 @@ fn bucket(micros: u64) -> usize {
     BOUNDS.partition_point(|bound| *bound < micros)
 }
 
-/// Counts of one moment; not cumulative, the last bucket has no bound.
+/// A snapshot of a histogram. The counts are not cumulative, and the last bucket has no upper bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// How many fell between a bound and the one before.
+pub struct HistogramCounts {
+    /// The number of samples between each bound and the previous one.
     pub buckets: [u64; BUCKETS],
-    /// Sum of all, microseconds.
+    /// The sum of all samples, in microseconds.
     pub sum_micros: u64,
 }
 
-impl Counts {
-    /// Counts one.
+impl HistogramCounts {
     pub fn record(&mut self, took: Duration) {
         let micros = took.as_micros() as u64;
         self.buckets[bucket(micros)] += 1;
         self.sum_micros += micros;
     }
 
-    /// How many there were.
+    /// The total number of samples.
     pub fn total(&self) -> u64 {
         self.buckets.iter().sum()
     }
@@ -41,7 +40,7 @@ impl Counts {
     pub fn render(&self, page: &mut String, name: &str, labels: &str) {
         let comma = if labels.is_empty() { "" } else { "," };
         let mut below = 0;
-        let mut line = |text: std::fmt::Arguments<'_>| page.write_fmt(text).expect("a string takes what is written");
+        let mut line = |text: std::fmt::Arguments<'_>| page.write_fmt(text).expect("writing to a String cannot fail");
         for (at, count) in self.buckets.iter().enumerate() {
             below += count;
             match BOUNDS.get(at) {
@@ -58,7 +57,7 @@ impl Counts {
     }
 }
 
-/// Counts that many tasks add to: two relaxed additions each time.
+/// A histogram for concurrent use. Each sample costs two relaxed atomic additions.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [AtomicU64; BUCKETS],
@@ -66,16 +65,15 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts one.
     pub fn record(&self, took: Duration) {
         let micros = took.as_micros() as u64;
         self.buckets[bucket(micros)].fetch_add(1, Ordering::Relaxed);
         self.sum_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// The counts now.
-    pub fn counts(&self) -> Counts {
-        Counts {
+    /// Returns a snapshot of the counts.
+    pub fn counts(&self) -> HistogramCounts {
+        HistogramCounts {
             buckets: std::array::from_fn(|at| self.buckets[at].load(Ordering::Relaxed)),
             sum_micros: self.sum_micros.load(Ordering::Relaxed),
         }
@@ -101,7 +99,7 @@ mod tests {
             page.ends_with("x_bucket{a=\"b\",le=\"+Inf\"} 3\nx_sum{a=\"b\"} 40.000201\nx_count{a=\"b\"} 3\n"),
             "{page}"
         );
-        let (mut one, mut page) = (Counts::default(), String::new());
+        let (mut one, mut page) = (HistogramCounts::default(), String::new());
         one.record(Duration::ZERO);
         one.render(&mut page, "x", "");
         assert!(page.contains("x_bucket{le=\"0.0001\"} 1\n") && page.ends_with("x_sum 0\nx_count 1\n"), "{page}");

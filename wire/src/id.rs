@@ -47,12 +47,12 @@ macro_rules! hex128 {
         }
 
         impl FromStr for $name {
-            type Err = NotAnId;
-            fn from_str(text: &str) -> Result<Self, NotAnId> {
+            type Err = ParseIdError;
+            fn from_str(text: &str) -> Result<Self, ParseIdError> {
                 if text.len() != 32 || !text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')) {
-                    return Err(NotAnId);
+                    return Err(ParseIdError);
                 }
-                u128::from_str_radix(text, 16).map(Self).map_err(|_| NotAnId)
+                u128::from_str_radix(text, 16).map(Self).map_err(|_| ParseIdError)
             }
         }
     };
@@ -61,10 +61,10 @@ macro_rules! hex128 {
 /// Text that is not 32 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected 32 lower-case hexadecimal digits")]
-pub struct NotAnId;
+pub struct ParseIdError;
 
 number! {
-    /// A replica process with its data directory. Given out by the root group, never reused.
+    /// A replica process with its data directory. The root group assigns IDs and never reuses them.
     NodeId(u64)
 }
 number! {
@@ -72,7 +72,7 @@ number! {
     GroupId(u32)
 }
 number! {
-    /// A bucket, immutable over its life; given out by root, never reused.
+    /// A bucket's immutable ID. The root group assigns IDs and never reuses them.
     BucketId(u64)
 }
 number! {
@@ -80,7 +80,7 @@ number! {
     Epoch(u64)
 }
 hex128! {
-    /// A cluster, from its first start on.
+    /// Identifies a cluster. Assigned at bootstrap.
     ClusterId
 }
 hex128! {
@@ -88,7 +88,7 @@ hex128! {
     BlobId
 }
 hex128! {
-    /// One logical request. A repetition carries the same id and is applied at most once.
+    /// One logical request. Retries carry the same ID, so the request is applied at most once.
     RequestId
 }
 hex128! {
@@ -104,9 +104,9 @@ impl GroupId {
 /// The version number of a write: shard and log index. Never repeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seq {
-    /// The group in whose log the write stands.
+    /// The group whose log contains the write.
     pub group: GroupId,
-    /// Its log index there.
+    /// The write's index in that log.
     pub index: u64,
 }
 
@@ -117,17 +117,17 @@ impl fmt::Display for Seq {
 }
 
 impl FromStr for Seq {
-    type Err = NotASeq;
-    fn from_str(text: &str) -> Result<Self, NotASeq> {
-        let (group, index) = text.split_once('-').ok_or(NotASeq)?;
-        Ok(Self { group: group.parse().map_err(|_| NotASeq)?, index: index.parse().map_err(|_| NotASeq)? })
+    type Err = ParseSeqError;
+    fn from_str(text: &str) -> Result<Self, ParseSeqError> {
+        let (group, index) = text.split_once('-').ok_or(ParseSeqError)?;
+        Ok(Self { group: group.parse().map_err(|_| ParseSeqError)?, index: index.parse().map_err(|_| ParseSeqError)? })
     }
 }
 
 /// Text that is not `GROUP-INDEX`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected GROUP-INDEX, two decimal numbers")]
-pub struct NotASeq;
+pub struct ParseSeqError;
 
 /// The name of one version of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -148,17 +148,17 @@ impl fmt::Display for VersionId {
 }
 
 impl FromStr for VersionId {
-    type Err = NotAVersionId;
-    fn from_str(text: &str) -> Result<Self, NotAVersionId> {
+    type Err = ParseVersionIdError;
+    fn from_str(text: &str) -> Result<Self, ParseVersionIdError> {
         if text == "null" {
             return Ok(Self::Null);
         }
         if text.len() != 24 || !text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')) {
-            return Err(NotAVersionId);
+            return Err(ParseVersionIdError);
         }
         let (group, index) = text.split_at(8);
-        let group = u32::from_str_radix(group, 16).map_err(|_| NotAVersionId)?;
-        let index = u64::from_str_radix(index, 16).map_err(|_| NotAVersionId)?;
+        let group = u32::from_str_radix(group, 16).map_err(|_| ParseVersionIdError)?;
+        let index = u64::from_str_radix(index, 16).map_err(|_| ParseVersionIdError)?;
         Ok(Self::Of(Seq { group: GroupId(group), index }))
     }
 }
@@ -166,20 +166,20 @@ impl FromStr for VersionId {
 /// Text that is neither `null` nor 24 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected null or 24 lower-case hexadecimal digits")]
-pub struct NotAVersionId;
+pub struct ParseVersionIdError;
 
 /// A bucket's name, valid by the S3 rules for general-purpose buckets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BucketName(String);
 
-/// Why a text is no bucket name.
+/// The error for an invalid bucket name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "bucket names have 3 to 63 characters of a-z, 0-9, '.' and '-', start and end with a letter or digit, \
-     have no two dots in a row and are not IP addresses"
+    "a bucket name must have 3 to 63 characters of a-z, 0-9, '.' and '-', start and end with a letter or digit, \
+     contain no consecutive dots and not be an IP address"
 )]
-pub struct NotABucketName;
+pub struct BucketNameError;
 
 impl BucketName {
     /// The name as text.
@@ -189,9 +189,9 @@ impl BucketName {
 }
 
 impl TryFrom<String> for BucketName {
-    type Error = NotABucketName;
+    type Error = BucketNameError;
     /// The rules of the S3 user guide, "General purpose bucket naming rules".
-    fn try_from(text: String) -> Result<Self, NotABucketName> {
+    fn try_from(text: String) -> Result<Self, BucketNameError> {
         let bytes = text.as_bytes();
         let edge = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
         let sound = (3..=63).contains(&bytes.len())
@@ -202,13 +202,13 @@ impl TryFrom<String> for BucketName {
             && text.parse::<std::net::Ipv4Addr>().is_err()
             && !["xn--", "sthree-", "amzn-s3-demo-"].iter().any(|reserved| text.starts_with(reserved))
             && !["-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3"].iter().any(|end| text.ends_with(end));
-        if sound { Ok(Self(text)) } else { Err(NotABucketName) }
+        if sound { Ok(Self(text)) } else { Err(BucketNameError) }
     }
 }
 
 impl FromStr for BucketName {
-    type Err = NotABucketName;
-    fn from_str(text: &str) -> Result<Self, NotABucketName> {
+    type Err = BucketNameError;
+    fn from_str(text: &str) -> Result<Self, BucketNameError> {
         text.to_owned().try_into()
     }
 }
@@ -233,14 +233,14 @@ pub struct ObjectKey(String);
 /// The longest key, in bytes of UTF-8.
 pub const KEY_BYTES_MAX: usize = 1024;
 
-/// Why a text is no object key.
+/// The error for an invalid object key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotAKey {
+pub enum ObjectKeyError {
     /// No bytes at all.
     #[error("an object key must not be empty")]
     Empty,
     /// More than [`KEY_BYTES_MAX`] bytes.
-    #[error("an object key has at most 1024 bytes of UTF-8")]
+    #[error("an object key must be at most 1024 bytes of UTF-8")]
     TooLong,
 }
 
@@ -250,26 +250,26 @@ impl ObjectKey {
         &self.0
     }
 
-    /// The part before the first `/`, or the whole key: what the placement hash sees.
+    /// The part before the first `/`, or the whole key if it has none. The placement hash uses it.
     pub fn root_directory(&self) -> &str {
         self.0.split_once('/').map_or(&self.0, |(root, _)| root)
     }
 }
 
 impl TryFrom<String> for ObjectKey {
-    type Error = NotAKey;
-    fn try_from(text: String) -> Result<Self, NotAKey> {
+    type Error = ObjectKeyError;
+    fn try_from(text: String) -> Result<Self, ObjectKeyError> {
         match text.len() {
-            0 => Err(NotAKey::Empty),
+            0 => Err(ObjectKeyError::Empty),
             1..=KEY_BYTES_MAX => Ok(Self(text)),
-            _ => Err(NotAKey::TooLong),
+            _ => Err(ObjectKeyError::TooLong),
         }
     }
 }
 
 impl FromStr for ObjectKey {
-    type Err = NotAKey;
-    fn from_str(text: &str) -> Result<Self, NotAKey> {
+    type Err = ObjectKeyError;
+    fn from_str(text: &str) -> Result<Self, ObjectKeyError> {
         text.to_owned().try_into()
     }
 }

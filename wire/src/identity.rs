@@ -1,30 +1,27 @@
-//! Who may ask: users, groups, roles, access keys, and the policies attached to them, as root keeps them and gateways copy
-//! them. What a policy means is the gateways' business; here it is text.
-//!
-//! [`Identities::change`] is the one way to change them: either all changes hold together or none is made.
+//! IAM identities: users, groups, roles, access keys and their policies. The root group owns them, and gateways cache
+//! them. Only gateways interpret policies; in this module they are text.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-/// Everybody whom the cluster knows. Kept as one record: meant for thousands of users, not for millions.
+/// All identities of the cluster. They are stored as one record, which suits thousands of users but not millions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identities {
-    /// Root's log index of the newest change: the higher one is the newer one. 0: never changed.
+    /// The root log index of the latest change, so higher is newer; 0 if never changed.
     pub version: u64,
     /// Users by name.
     pub users: BTreeMap<String, User>,
     /// Groups by name.
-    pub groups: BTreeMap<String, Group>,
+    pub groups: BTreeMap<String, UserGroup>,
     /// Roles by name.
     pub roles: BTreeMap<String, Role>,
-    /// Policies by name: IAM's JSON.
+    /// IAM policy documents (JSON) by name.
     pub policies: BTreeMap<String, String>,
-    /// Access keys by their public halves.
+    /// Access keys by access key ID.
     pub keys: BTreeMap<String, AccessKey>,
 }
 
-/// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
     /// Whether its keys work.
@@ -33,47 +30,45 @@ pub struct User {
     pub policies: BTreeSet<String>,
 }
 
-/// A group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct UserGroup {
     /// Users, by name.
     pub members: BTreeSet<String>,
     /// Attached policies, by name.
     pub policies: BTreeSet<String>,
 }
 
-/// A role that users or the users of an identity provider may take on for a while.
+/// A role that local users or users of an identity provider can assume temporarily.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Role {
-    /// Who may: IAM's JSON.
+    /// The trust policy (JSON), which says who may assume the role.
     pub trust: String,
     /// Attached policies, by name.
     pub policies: BTreeSet<String>,
-    /// The longest session, seconds.
+    /// The maximum session duration, in seconds.
     pub session_max_s: u32,
 }
 
 /// An access key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessKey {
-    /// Whose it is.
+    /// The user who owns the key.
     pub user: String,
-    /// Its secret half, [sealed](crate::seal) with the public half as context.
+    /// The secret key, [encrypted](crate::seal) with the access key ID as context.
     pub sealed: Vec<u8>,
-    /// Whether it works.
     pub enabled: bool,
-    /// When it stops working, Unix milliseconds.
+    /// When the key expires, in Unix milliseconds.
     pub expires_ms: Option<u64>,
-    /// Creation, Unix milliseconds.
+    /// The creation time, in Unix milliseconds.
     pub created_ms: u64,
 }
 
 /// One change: `Some` sets, `None` removes. Removing a user removes its keys and memberships.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "a name and what it is to become")]
+#[expect(missing_docs, reason = "each variant holds a name and its new value")]
 pub enum IdentityChange {
     User(String, Option<User>),
-    Group(String, Option<Group>),
+    Group(String, Option<UserGroup>),
     Role(String, Option<Role>),
     Policy(String, Option<String>),
     Key(String, Option<AccessKey>),
@@ -81,7 +76,7 @@ pub enum IdentityChange {
 
 /// A kind of entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "named as the fields of `Identities` are")]
+#[expect(missing_docs, reason = "named after the fields of `Identities`")]
 pub enum EntityKind {
     User,
     Group,
@@ -91,7 +86,7 @@ pub enum EntityKind {
 }
 
 impl EntityKind {
-    /// As in commands.
+    /// The name that CLI commands use.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -103,36 +98,30 @@ impl EntityKind {
     }
 }
 
-/// Why changes are refused as a whole.
+/// The reason why a batch of changes is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum IdentityRefusal {
-    /// Somebody else was faster: look again, decide again.
-    #[error("the identities have changed meanwhile")]
+    /// A concurrent change came first. Read the identities again and retry.
+    #[error("the identities were changed concurrently; try again")]
     Moved,
-    /// What is to be removed is not there.
+    /// The entity to remove does not exist.
     #[error("there is no {} {name:?}", kind.as_str())]
-    NoSuch {
-        /// What kind.
-        kind: EntityKind,
-        /// Its name.
-        name: String,
-    },
-    /// Something would name what is not there.
-    #[error("{} {by:?} names {} {name:?}, which would not be there", by_kind.as_str(), kind.as_str())]
+    NoSuch { kind: EntityKind, name: String },
+    /// The changes would leave a reference to an entity that does not exist.
+    #[error("{} {by:?} refers to {} {name:?}, which would not exist", by_kind.as_str(), kind.as_str())]
     Dangling {
-        /// What names it.
+        /// The kind of the referring entity.
         by_kind: EntityKind,
-        /// Its name.
+        /// The name of the referring entity.
         by: String,
-        /// What is missing.
+        /// The kind of the missing entity.
         kind: EntityKind,
-        /// Its name.
         name: String,
     },
 }
 
 impl Identities {
-    /// Makes all changes in order, if afterwards everything that is named is there.
+    /// Applies all changes in order. Fails if the result would contain a dangling reference.
     pub fn change(&self, changes: Vec<IdentityChange>) -> Result<Self, IdentityRefusal> {
         let mut next = self.clone();
         for change in changes {
@@ -207,7 +196,7 @@ mod tests {
     #[test]
     fn changes_hold_together_or_not_at_all() {
         let none = Identities::default();
-        let group = Group { members: ["ann".to_owned()].into(), policies: BTreeSet::new() };
+        let group = UserGroup { members: ["ann".to_owned()].into(), policies: BTreeSet::new() };
         let made = none
             .change(vec![
                 IdentityChange::User("ann".into(), Some(user(&["read"]))),
@@ -218,7 +207,7 @@ mod tests {
             .unwrap();
         let removed = |change| made.change(vec![change]).unwrap_err();
         let error = removed(IdentityChange::Policy("read".into(), None));
-        assert_eq!(error.to_string(), r#"user "ann" names policy "read", which would not be there"#);
+        assert_eq!(error.to_string(), r#"user "ann" refers to policy "read", which would not exist"#);
         let error = removed(IdentityChange::Key("BK".into(), None));
         assert_eq!(error, IdentityRefusal::NoSuch { kind: EntityKind::Key, name: "BK".into() });
         assert!(matches!(

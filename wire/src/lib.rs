@@ -1,10 +1,10 @@
-//! What gateways and replicas say to each other, and the seams both are built on.
+//! The protocol between gateways and replicas, and the seams that both are built on.
 //!
-//! This crate uses neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock, randomness), [`id`] and
-//! [`placement`] (names and where keys live), [`object`], [`bucket`], [`sealed`], [`identity`], [`elsewhere`], [`condition`] (records), [`request`] and
-//! [`error`] (what is asked and answered), [`heartbeat`] (what replicas tell everyone), [`context`] (whose request it is), [`frame`], [`handshake`] and
-//! [`transport`] (bytes on an authenticated connection), [`service`] (the one trait behind which a replica stands,
-//! whether it lives in this process or on another node).
+//! This crate depends on neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock,
+//! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`sealed`], [`identity`],
+//! [`elsewhere`] and [`condition`] (records); [`request`] and [`error`] (requests and responses); [`heartbeat`]
+//! (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and [`transport`] (authenticated
+//! connections); and [`service`] (the trait for a replica, in this process or on another node).
 
 pub mod acl;
 pub mod audit;

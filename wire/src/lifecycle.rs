@@ -1,5 +1,5 @@
-//! Lifecycle rules: what of a bucket goes, and when. Pure, and the same everywhere: shards carry rules out with it,
-//! gateways announce with it. S3 user guide, "Lifecycle configuration elements".
+//! Lifecycle rules: which objects expire, and when. The logic is pure and shared, so shards execute the same dates that
+//! gateways report. See "Lifecycle configuration elements" in the S3 user guide.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,78 +10,76 @@ use crate::object::Summary;
 pub struct Lifecycle {
     /// In the order given.
     pub rules: Vec<Rule>,
-    /// Milliseconds of what the rules call a day: a day, but in tests.
+    /// The length of a day in milliseconds. Only tests shorten it.
     pub day_ms: u64,
-    /// Whether the smallest object of a transition was to vary by storage class. Only told again: there are no transitions.
+    /// Whether the minimum object size for transitions varies by storage class. It is only echoed to clients, because
+    /// transitions are not supported.
     pub size_varies: bool,
 }
 
-/// One rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
     /// Its name, unique in the configuration.
     pub id: String,
-    /// Whether it is carried out.
     pub enabled: bool,
-    /// To what it applies.
-    pub filter: Filter,
-    /// How the filter was written, and is shown.
-    pub form: Form,
-    /// When current objects go.
+    pub filter: RuleFilter,
+    /// The syntax in which the filter was written and is returned.
+    pub form: FilterForm,
+    /// When current versions expire.
     pub expiration: Option<Expiration>,
-    /// Whether a delete marker goes when nothing is left behind it.
+    /// Whether to remove a delete marker that is the only remaining version of its key.
     pub expired_markers: bool,
-    /// When versions go that are not current.
+    /// When noncurrent versions expire.
     pub noncurrent: Option<Noncurrent>,
-    /// Open uploads go after so many days.
+    /// The number of days after which incomplete multipart uploads are aborted.
     pub abort_uploads: Option<u32>,
 }
 
-/// How a rule says to what it applies. Clients compare what they get with what they gave.
+/// The syntax of a rule's filter. It is preserved because clients compare what they read with what they wrote.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Form {
+pub enum FilterForm {
     /// A filter of one condition, or of none.
     #[default]
     Filter,
-    /// A filter that joins conditions, though it be one.
+    /// An `And` filter, even if it has only one condition.
     And,
-    /// A prefix without a filter around it, as configurations of old have it.
+    /// The legacy `Prefix` element without a filter.
     Prefix,
 }
 
-/// To what a rule applies: to all of it.
+/// Selects the objects that a rule applies to. All conditions must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Filter {
+pub struct RuleFilter {
     /// Keys with this prefix.
     pub prefix: Option<String>,
     /// Objects with all these tags.
     pub tags: Vec<(String, String)>,
-    /// Objects of more bytes.
+    /// Objects larger than this many bytes.
     pub greater_than: Option<u64>,
-    /// Objects of fewer bytes.
+    /// Objects smaller than this many bytes.
     pub less_than: Option<u64>,
 }
 
-/// When a current object goes.
+/// When a current version expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expiration {
-    /// So many days after it was written.
+    /// This many days after it was written.
     Days(u32),
     /// At this time, Unix milliseconds.
     At(u64),
 }
 
-/// When a version goes that is not current.
+/// When a noncurrent version expires. Both conditions must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noncurrent {
-    /// So many days after it was replaced,
+    /// The number of days since it became noncurrent.
     pub days: u32,
-    /// if so many newer ones are not current either.
+    /// The number of newer noncurrent versions that must exist.
     pub newer: u32,
 }
 
-impl Filter {
-    /// Whether keys like this one are meant, whatever else is asked of the object.
+impl RuleFilter {
+    /// Whether the key matches the prefix, ignoring the other conditions.
     pub fn takes_key(&self, key: &str) -> bool {
         self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix))
     }
@@ -99,7 +97,7 @@ impl Lifecycle {
         self.rules.iter().filter(|rule| rule.enabled)
     }
 
-    /// So many days after `from_ms`, at the beginning of the day after.
+    /// Adds `days` to `from_ms` and rounds up to the next start of a day.
     fn after(&self, from_ms: u64, days: u32) -> u64 {
         let day_ms = self.day_ms.max(1);
         from_ms.saturating_add(u64::from(days) * day_ms).div_ceil(day_ms) * day_ms
@@ -112,7 +110,7 @@ impl Lifecycle {
         }
     }
 
-    /// When a current object goes, Unix milliseconds, and by which rule.
+    /// Returns when a current version expires, in Unix milliseconds, and under which rule.
     pub fn current(&self, key: &str, summary: &Summary, tags: &[(String, String)]) -> Option<(u64, &Rule)> {
         let rules = self.enabled().filter(|rule| rule.filter.takes(key, summary, tags));
         rules
@@ -120,8 +118,8 @@ impl Lifecycle {
             .min_by_key(|(due_ms, _)| *due_ms)
     }
 
-    /// When a version goes that was replaced at `since_ms`, by each of the rules, and how many newer ones that are not
-    /// current the rule keeps.
+    /// For each matching rule, returns when a version that became noncurrent at `since_ms` expires, and how many newer
+    /// noncurrent versions the rule retains.
     pub fn noncurrent<'a>(
         &'a self,
         key: &'a str,
@@ -136,7 +134,7 @@ impl Lifecycle {
         })
     }
 
-    /// When a delete marker goes that is all there is of its key.
+    /// Returns when a delete marker expires if it is the only version of its key.
     pub fn marker(&self, key: &str, summary: &Summary) -> Option<u64> {
         let rules = self.enabled().filter(|rule| rule.filter.takes(key, summary, &[]));
         rules
@@ -147,7 +145,7 @@ impl Lifecycle {
             .min()
     }
 
-    /// When an open upload goes.
+    /// Returns when an incomplete multipart upload is aborted.
     pub fn upload(&self, key: &str, initiated_ms: u64) -> Option<u64> {
         let rules = self.enabled().filter(|rule| rule.filter.takes_key(key));
         rules.filter_map(|rule| Some(self.after(initiated_ms, rule.abort_uploads?))).min()
@@ -165,7 +163,7 @@ mod tests {
     }
 
     fn rule(id: &str, prefix: &str) -> Rule {
-        let filter = Filter { prefix: Some(prefix.to_owned()), ..Filter::default() };
+        let filter = RuleFilter { prefix: Some(prefix.to_owned()), ..RuleFilter::default() };
         Rule { id: id.to_owned(), enabled: true, filter, ..Rule::default() }
     }
 
@@ -201,7 +199,7 @@ mod tests {
     fn filters_are_met_in_all_they_ask() {
         let tag = |value: &str| ("t".to_owned(), value.to_owned());
         let filter =
-            Filter { prefix: Some("a".into()), tags: vec![tag("1")], greater_than: Some(5), less_than: Some(9) };
+            RuleFilter { prefix: Some("a".into()), tags: vec![tag("1")], greater_than: Some(5), less_than: Some(9) };
         let all = lifecycle(vec![Rule { filter, expiration: Some(Expiration::Days(1)), ..rule("a", "") }]);
         let due = |key: &str, size, value: &str| all.current(key, &object(0, size), &[tag(value)]).is_some();
         assert!(due("ab", 6, "1") && due("ab", 8, "1"));

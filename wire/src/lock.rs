@@ -1,4 +1,5 @@
-//! Object Lock: which versions must not go, and until when. S3 user guide, "Locking objects with Object Lock".
+//! Object Lock: which versions must not be deleted, and until when. See "Locking objects with Object Lock" in the S3
+//! user guide.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,22 +9,20 @@ pub const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Object Lock of a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketLock {
-    /// What a new version gets that brings no retention of its own.
+    /// The retention for new versions that do not specify their own.
     pub default: Option<DefaultRetention>,
 }
 
 /// Retention for new versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DefaultRetention {
-    /// The mode.
     pub mode: LockMode,
-    /// For how long.
     pub period: Period,
 }
 
-/// For how long.
+/// The length of a default retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the names are self-explanatory")]
 pub enum Period {
     Days(u32),
     Years(u32),
@@ -39,35 +38,33 @@ impl Period {
     }
 }
 
-/// Who may take a retention back.
+/// Determines who may shorten or remove a retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockMode {
-    /// Whoever may bypass it, and asks for that.
+    /// Callers who are allowed to bypass governance and request it.
     Governance,
-    /// Nobody.
+    /// Nobody, including the root user.
     Compliance,
 }
 
-/// Until when a version must stay.
+/// The period during which a version cannot be deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
-    /// Who may take it back.
     pub mode: LockMode,
-    /// Unix milliseconds.
+    /// The end of the retention, in Unix milliseconds.
     pub until_ms: u64,
 }
 
 /// What protects one version. The default is nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectLock {
-    /// Until when it must stay.
     pub retention: Option<Retention>,
-    /// It must stay until this is taken back; `None`: nobody ever said.
+    /// A legal hold protects the version until it is removed; `None` if one was never set.
     pub legal_hold: Option<bool>,
 }
 
 impl ObjectLock {
-    /// Whether the version must stay at `now_ms`, for somebody who asks to bypass governance or does not.
+    /// Whether the version is protected at `now_ms`. `bypass` says whether the caller bypasses governance mode.
     pub fn holds(&self, now_ms: u64, bypass: bool) -> bool {
         let retained = self.retention.is_some_and(|retention| {
             retention.until_ms > now_ms && !(bypass && retention.mode == LockMode::Governance)
@@ -80,8 +77,8 @@ impl ObjectLock {
         self.legal_hold == Some(true)
     }
 
-    /// Whether the retention may become `next` at `now_ms`: one in force may be made longer by anybody; made shorter,
-    /// stricter or taken back only where it is of governance and bypassed.
+    /// Whether the retention may be changed to `next` at `now_ms`. An active retention can always be extended.
+    /// Shortening it, changing its mode or removing it requires governance mode and `bypass`.
     pub fn may_become(&self, next: Option<Retention>, now_ms: u64, bypass: bool) -> bool {
         let Some(now) = self.retention.filter(|retention| retention.until_ms > now_ms) else { return true };
         let longer = next.is_some_and(|next| next.until_ms >= now.until_ms && next.mode == now.mode);

@@ -11,7 +11,7 @@ use crate::sealed::{Encryption, Salt};
 
 /// The checksum algorithms of S3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the names are self-explanatory")]
 pub enum ChecksumAlgorithm {
     Crc32,
     Crc32c,
@@ -28,20 +28,18 @@ pub enum ChecksumAlgorithm {
 /// Whether a multipart object's checksum covers its bytes or its parts' checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChecksumKind {
-    /// Of the object's bytes.
+    /// Covers the object's bytes.
     FullObject,
-    /// Of the concatenated checksums of its parts; the value ends in `-PARTS`.
+    /// Covers the concatenated checksums of the parts. The value ends in `-PARTS`.
     Composite,
 }
 
 /// A checksum kept with an object or part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checksum {
-    /// The algorithm.
     pub algorithm: ChecksumAlgorithm,
-    /// What it covers.
     pub kind: ChecksumKind,
-    /// As S3 writes it: base64, with `-PARTS` behind it when composite.
+    /// In S3's format: base64, followed by `-PARTS` if composite.
     pub value: String,
 }
 
@@ -50,11 +48,11 @@ pub struct Checksum {
 pub struct Summary {
     /// The version number of the write that made it.
     pub seq: Seq,
-    /// Whether that number is its version id; otherwise it is the version `null`.
+    /// Whether `seq` is its version ID. Otherwise it is the `null` version.
     pub versioned: bool,
-    /// Whether it is a delete marker: no object, and nothing but the fields above, the time and the owner.
+    /// Whether it is a delete marker, which has only the fields above, the time and the owner.
     pub marker: bool,
-    /// Bytes.
+    /// The size in bytes, before encryption.
     pub size: u64,
     /// Unix milliseconds of the leader's clock when the write was proposed.
     pub modified_ms: u64,
@@ -62,9 +60,9 @@ pub struct Summary {
     pub etag: String,
     /// The checksum's algorithm and kind.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
-    /// As the client named it; `None` is STANDARD.
+    /// The storage class that the client specified; `None` means `STANDARD`.
     pub storage_class: Option<String>,
-    /// Access-key id of the owner.
+    /// The access key ID of the owner.
     pub owner: String,
 }
 
@@ -75,10 +73,10 @@ impl Summary {
     }
 }
 
-/// System headers that are stored and given back verbatim.
+/// System headers that are stored and returned verbatim.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "named as the headers are")]
-pub struct Headers {
+#[expect(missing_docs, reason = "named after the HTTP headers")]
+pub struct SystemHeaders {
     pub content_type: Option<String>,
     pub content_encoding: Option<String>,
     pub content_language: Option<String>,
@@ -91,38 +89,35 @@ pub struct Headers {
 /// Everything about an object beyond its [`Summary`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detail {
-    /// System headers.
-    pub headers: Headers,
+    pub headers: SystemHeaders,
     /// User metadata, names in lower case without `x-amz-meta-`.
     pub metadata: Vec<(String, String)>,
-    /// Object tags.
     pub tags: Vec<(String, String)>,
     /// The value of the checksum that the summary announces.
     pub checksum: Option<String>,
     /// The parts of a multipart object, ascending; empty for a simple one.
     pub parts: Vec<ObjectPart>,
-    /// Where the bytes are, in order; their lengths sum to the size, or to what [`crate::sealed`] makes of it.
+    /// The locations of the data, in order. The lengths add up to the size, or to the encrypted size (see
+    /// [`crate::sealed`]).
     pub pieces: Vec<Piece>,
-    /// What protects it.
     pub lock: ObjectLock,
-    /// Since when it is not the newest version of its key, Unix milliseconds.
+    /// When it became noncurrent, in Unix milliseconds.
     pub noncurrent_ms: Option<u64>,
-    /// If it is encrypted.
+    /// Set if the object is encrypted.
     pub seal: Option<Encryption>,
-    /// Its access control list; `None`: its owner's full control.
+    /// The ACL; `None` grants full control to the owner only.
     pub acl: Option<Acl>,
 }
 
 /// One part of a finished multipart object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectPart {
-    /// 1 to 10,000.
+    /// The part number, from 1 to 10,000.
     pub number: u16,
-    /// Bytes.
+    /// The size in bytes, before encryption.
     pub size: u64,
-    /// Its checksum.
     pub checksum: Option<Checksum>,
-    /// If it is encrypted.
+    /// Set if the part is encrypted.
     pub salt: Option<Salt>,
 }
 
@@ -131,7 +126,6 @@ pub struct ObjectPart {
 pub struct Object {
     /// What a listing shows.
     pub summary: Summary,
-    /// The rest.
     pub detail: Detail,
 }
 
@@ -143,19 +137,18 @@ impl Object {
     }
 }
 
-/// A run of bytes in one place.
+/// A contiguous run of bytes from one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
-    /// Where.
-    pub source: Source,
-    /// Bytes, from the start of the source.
+    pub source: PieceSource,
+    /// The length in bytes, counted from the start of the source.
     pub len: u64,
 }
 
 /// Where bytes are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Source {
-    /// In the index, under this number (the log index of the write that brought it).
+pub enum PieceSource {
+    /// In the index, under the log index of the write that stored it.
     Inline(u64),
     /// In a blob file.
     Blob(BlobId),
@@ -167,16 +160,10 @@ pub enum NewBody {
     /// Travels in the log entry itself. Empty for an empty object.
     Inline(bytes::Bytes),
     /// On disk already, on a majority of the group's voters.
-    Blob {
-        /// The blob.
-        id: BlobId,
-        /// Bytes.
-        len: u64,
-    },
+    Blob { id: BlobId, len: u64 },
 }
 
 impl NewBody {
-    /// Bytes.
     pub fn len(&self) -> u64 {
         match self {
             Self::Inline(bytes) => bytes.len() as u64,
@@ -184,7 +171,6 @@ impl NewBody {
         }
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -193,56 +179,50 @@ impl NewBody {
 /// What a client sets on a new object besides its bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attributes {
-    /// System headers.
-    pub headers: Headers,
+    pub headers: SystemHeaders,
     /// User metadata, names in lower case without `x-amz-meta-`.
     pub metadata: Vec<(String, String)>,
-    /// Object tags.
     pub tags: Vec<(String, String)>,
-    /// As the client named it; `None` is STANDARD.
+    /// The storage class that the client specified; `None` means `STANDARD`.
     pub storage_class: Option<String>,
-    /// What is to protect the new version; where it says nothing of a retention, the bucket's default is taken.
+    /// The retention and legal hold of the new version. Without a retention, the bucket's default applies.
     pub lock: ObjectLock,
     /// How the bytes are encrypted.
     pub seal: Option<Encryption>,
-    /// Its access control list; `None`: its owner's full control.
+    /// The ACL; `None` grants full control to the owner only.
     pub acl: Option<Acl>,
 }
 
 /// An open multipart upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
-    /// Its key.
     pub key: ObjectKey,
-    /// Its id.
     pub id: UploadId,
-    /// Unix milliseconds.
+    /// When the upload was initiated, in Unix milliseconds.
     pub initiated_ms: u64,
-    /// Access-key id of who started it.
+    /// The access key ID of the initiator.
     pub owner: String,
-    /// What the finished object gets.
+    /// The attributes of the completed object.
     pub attributes: Attributes,
-    /// The checksum that Create named.
+    /// The checksum algorithm and type from CreateMultipartUpload.
     pub checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
 }
 
 /// An uploaded part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// 1 to 10,000.
+    /// The part number, from 1 to 10,000.
     pub number: u16,
-    /// The version number of the write that brought it.
+    /// The version number of the write that stored it.
     pub seq: Seq,
-    /// Bytes.
+    /// The size in bytes, before encryption.
     pub size: u64,
-    /// Unix milliseconds.
+    /// When the part was uploaded, in Unix milliseconds.
     pub modified_ms: u64,
     /// MD5 in hex, without quotes.
     pub etag: String,
-    /// Its checksum.
     pub checksum: Option<Checksum>,
-    /// Where its bytes are.
     pub pieces: Vec<Piece>,
-    /// If it is encrypted.
+    /// Set if the part is encrypted.
     pub salt: Option<Salt>,
 }

@@ -1,4 +1,4 @@
-//! Where keys live: placement hash, hash ranges, the shard map.
+//! Key placement: the placement hash, hash ranges and the shard map.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -6,36 +6,37 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use crate::id::{BucketId, Epoch, GroupId, NodeId, ObjectKey};
 use crate::split::Split;
 
-/// What of a key the placement hash sees.
+/// Which part of a key the placement hash covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Placement {
-    /// The root directory: everything under one top-level prefix lives at one point. Of buckets from before [`Nested`](Self::Nested),
-    /// and what is asked for: root makes the other of it.
+    /// The root directory: all keys under one top-level prefix hash to one point. Used by buckets that predate
+    /// [`Nested`](Self::Nested), and in requests, where the root group converts it to `Nested`.
     #[default]
     RootDirectory,
-    /// The whole key: one prefix spreads over all shards, and every listing asks all of them.
+    /// The whole key: a prefix is spread over all shards, and every listing queries all of them.
     WholeKey,
-    /// The root directory, and within it the whole key: a directory lives side by side, mostly in one shard, and can be
-    /// divided between its keys.
+    /// The root directory, then the whole key. A directory's keys are adjacent and usually in one shard, but a split
+    /// can divide them.
     ///
     /// ```text
     /// bits of a point   hash of the bucket: `arc` | hash of the root directory: 44 - `arc` | hash of the whole key: 20
     /// ```
     Nested {
-        /// The bucket lives in so small a part of the hash space: 2 to the power of `-arc`. At most [`ARC_MAX`].
+        /// The bucket occupies a fraction of 2 to the power of `-arc` of the hash space. At most [`ARC_MAX`].
         arc: u8,
     },
 }
 
-/// The smallest part of the hash space in which a bucket lives, as [`Placement::Nested`] has it.
+/// The largest `arc` of [`Placement::Nested`], which gives a bucket the smallest part of the hash space.
 pub const ARC_MAX: u8 = 12;
-/// In how many shards a new bucket begins, at most.
+/// Maximum number of shards that a new bucket starts in.
 const SPREAD: usize = 16;
 /// Bits of a point that tell the keys of one directory apart.
 const KEY_BITS: u32 = 20;
 
 impl Placement {
-    /// That of a new bucket in a cluster of so many shards: listings without a directory ask few of them.
+    /// Returns the placement of a new bucket in a cluster with this many shards, so that a listing without a directory
+    /// queries only a few of them.
     pub fn nested(shards: usize) -> Self {
         let arc = shards.div_ceil(SPREAD).next_power_of_two().trailing_zeros();
         Self::Nested { arc: ARC_MAX.min(arc as u8) }
@@ -53,7 +54,7 @@ pub fn hash(bucket: BucketId, placement: Placement, key: &ObjectKey) -> u64 {
     }
 }
 
-/// Where every key with `prefix` lives.
+/// Returns the hash range that contains every key with `prefix`.
 pub fn range_of_prefix(bucket: BucketId, placement: Placement, prefix: &str) -> HashRange {
     match (placement, prefix.split_once('/')) {
         (Placement::RootDirectory, Some((root, _))) => HashRange::point(hash_text(bucket, root)),
@@ -63,12 +64,12 @@ pub fn range_of_prefix(bucket: BucketId, placement: Placement, prefix: &str) -> 
     }
 }
 
-/// Where a bucket lives.
+/// Returns the hash range of a bucket.
 fn arc_of(bucket: BucketId, arc: u8) -> HashRange {
     HashRange::below(hash_text(bucket, ""), 64 - u32::from(arc.min(ARC_MAX)))
 }
 
-/// Where a directory lives.
+/// Returns the hash range of a root directory.
 fn directory(bucket: BucketId, arc: u8, root: &str) -> HashRange {
     let HashRange { first, last } = arc_of(bucket, arc);
     HashRange::below(first | hash_text(bucket, root) & (last - first), KEY_BITS)
@@ -90,9 +91,8 @@ fn hash_text(bucket: BucketId, text: &str) -> u64 {
 /// A closed range of the hash space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashRange {
-    /// First point.
     pub first: u64,
-    /// Last point, included.
+    /// The last point, inclusive.
     pub last: u64,
 }
 
@@ -110,13 +110,13 @@ impl HashRange {
         Self { first: point & !lowest, last: point | lowest }
     }
 
-    /// The points before `at`, and the others; `None` if there are none of either.
+    /// Splits the range into the points before `at` and the rest; `None` if either half would be empty.
     pub fn cut(&self, at: u64) -> Option<(Self, Self)> {
         let inside = self.first < at && at <= self.last;
         inside.then(|| (Self { last: at - 1, ..*self }, Self { first: at, ..*self }))
     }
 
-    /// Whether both ranges have a point in common.
+    /// Whether the ranges overlap.
     pub fn meets(&self, other: &Self) -> bool {
         self.first <= other.last && other.first <= self.last
     }
@@ -136,20 +136,19 @@ impl HashRange {
 
 /// One group of the map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupPlace {
-    /// The group.
+pub struct GroupPlacement {
     pub group: GroupId,
     /// The hash range it holds; `None` for root.
     pub range: Option<HashRange>,
-    /// Moves with every change of this entry.
+    /// Incremented on every change to this entry.
     pub epoch: Epoch,
-    /// The nodes that are to be its voters, ascending.
+    /// The desired voters, in ascending order.
     pub voters: Vec<NodeId>,
 }
 
-impl GroupPlace {
-    /// How many voters come before `node` in beginning the group, so that the first leaders spread round robin; `None` if it is no
-    /// voter.
+impl GroupPlacement {
+    /// Returns the position of `node` in the order in which voters try to start the group, so that initial leaders are
+    /// spread round-robin; `None` if it is not a voter.
     pub fn turn(&self, node: NodeId) -> Option<u32> {
         let count = self.voters.len();
         let first = (self.group.0 as usize).checked_rem(count)?;
@@ -161,37 +160,37 @@ impl GroupPlace {
 /// Hash ranges → groups → nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardMap {
-    /// Moves with every change of the map.
+    /// Incremented on every change to the map.
     pub epoch: Epoch,
     /// All groups, root included, ascending by id. The ranges tile the hash space.
-    pub groups: Vec<GroupPlace>,
+    pub groups: Vec<GroupPlacement>,
 }
 
 impl ShardMap {
     /// The shard that holds `point`.
-    pub fn shard_of(&self, point: u64) -> Option<&GroupPlace> {
+    pub fn shard_of(&self, point: u64) -> Option<&GroupPlacement> {
         self.groups.iter().find(|g| g.range.is_some_and(|range| range.contains(point)))
     }
 
-    /// Every shard.
-    pub fn shards(&self) -> impl Iterator<Item = &GroupPlace> {
+    /// Iterates over all groups except root.
+    pub fn shards(&self) -> impl Iterator<Item = &GroupPlacement> {
         self.groups.iter().filter(|g| g.range.is_some())
     }
 
     /// One group's entry.
-    pub fn group(&self, group: GroupId) -> Option<&GroupPlace> {
+    pub fn group(&self, group: GroupId) -> Option<&GroupPlacement> {
         self.groups.binary_search_by_key(&group, |place| place.group).ok().map(|at| &self.groups[at])
     }
 
-    /// Shows a split: the new shard gets the rest of the range in which it begins, on the same nodes. `false`, and no
-    /// change, if the map shows it already.
+    /// Records a split: the new shard gets the rest of the range that contains `at`, on the same nodes. Returns `false`
+    /// and changes nothing if the map already has the split.
     pub fn divide(&mut self, Split { child, at, .. }: Split) -> bool {
         let Err(slot) = self.groups.binary_search_by_key(&child, |place| place.group) else { return false };
         let halves = self.groups.iter_mut().find_map(|place| Some((place.range?.cut(at)?, place)));
         let Some(((lower, upper), place)) = halves else { return false };
         place.range = Some(lower);
         let voters = place.voters.clone();
-        self.groups.insert(slot, GroupPlace { group: child, range: Some(upper), epoch: Epoch(1), voters });
+        self.groups.insert(slot, GroupPlacement { group: child, range: Some(upper), epoch: Epoch(1), voters });
         true
     }
 }

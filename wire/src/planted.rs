@@ -1,9 +1,9 @@
-//! Deliberate bugs, for tests that prove that tests find bugs. Without the feature `planted-faults`, which no default
-//! build has, there are none: every question is answered with a constant no.
+//! Deliberate bugs that prove that the tests can find bugs. They exist only with the `planted-faults` feature, which is
+//! off by default; without it, every check is a constant `false`.
 
-/// A bug. Each is one that a store of this kind has had.
+/// A planted bug. Each has occurred in a comparable storage system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum PlantedBug {
     /// A vote is acknowledged before it is on disk.
     VoteUnsynced,
     /// Entries are acknowledged before they are on disk.
@@ -14,45 +14,45 @@ pub enum Fault {
     OneReplica,
     /// A blob's bytes are not synced.
     BlobUnsynced,
-    /// A leader reads without asking whether it still leads.
+    /// A leader serves reads without confirming that it is still the leader.
     LeaseUnchecked,
-    /// How far the index is gets there apart from what it holds.
+    /// The applied index is persisted separately from the data that it covers.
     AppliedApart,
-    /// Purged entries go without a word that they did.
+    /// Log entries are purged without recording the purge.
     PurgeUnmarked,
-    /// A log that is damaged in its middle is cut there, like one whose end is torn.
+    /// A log that is corrupt in the middle is truncated there, as if its tail were torn.
     CorruptAsTorn,
-    /// Listings are answered without becoming fresh.
+    /// Listings are served without a freshness check.
     StaleList,
-    /// A remembered record is used without a look at which is newer.
+    /// A cached record is used without checking for a newer one.
     CacheUnchecked,
-    /// The collector removes what an upload under way will name.
+    /// Garbage collection removes a blob that an upload in progress will reference.
     CollectsUploads,
-    /// A shard takes keys that another shard has.
+    /// A shard accepts keys that belong to another shard.
     RangeUnchecked,
     /// A repeated request is applied again.
     AppliedTwice,
-    /// A shard answers reads of keys that it has given away.
+    /// A shard serves reads of keys that were split off.
     MovedRead,
-    /// A shard that was split answers a listing of its whole former range.
+    /// A shard that was split serves a listing of its whole former range.
     GapListed,
-    /// The halves of a shard lack what changed last before the split.
+    /// The halves of a split shard lack the last changes before the split.
     MirrorLags,
-    /// A new shard does not know the requests that its parent has carried out.
+    /// A child shard does not know which requests its parent has applied.
     IdsForgotten,
     /// A late split replaces a new shard that the node has already.
     BornTwice,
-    /// A node begins a new shard empty while its parent there still has the rows.
+    /// A node starts a child shard empty while its replica of the parent still has the rows.
     BornEmpty,
-    /// A shard takes back a range that it has given away.
+    /// A shard takes back a range that was split off.
     RangeWidened,
     /// Both halves get the whole of a shard's share of a quota.
     ShareDoubled,
-    /// What follows a body in chunks counts although its signature is wrong.
+    /// The trailer of a chunked body is accepted although its signature is wrong.
     TrailerUnsigned,
-    /// A sync that failed is taken for done.
+    /// A failed sync is treated as successful.
     SyncRetried,
-    /// What the cache has of a key is served whatever its record says.
+    /// Cached data is served without validating it against the object's record.
     StaleBlock,
     /// A learner becomes a voter while it lacks blobs.
     VoteEarly,
@@ -78,15 +78,15 @@ pub enum Fault {
     RangeFirst,
     /// A node deletes its copies although it has become a member again.
     ReturnUnnoticed,
-    /// What a client deletes in a moving bucket is brought all the same.
+    /// An object that a client deleted during a migration is ingested anyway.
     DropForgotten,
-    /// A version that is brought covers what a client has written.
+    /// An ingested version supersedes a client's write.
     BroughtNewest,
     /// An empty node ignores the calls of cluster members and bootstraps a second cluster.
     Deaf,
 }
 
-impl Fault {
+impl PlantedBug {
     /// Every bug, by its name.
     pub const ALL: [(&'static str, Self); 40] = [
         ("vote-unsynced", Self::VoteUnsynced),
@@ -131,7 +131,7 @@ impl Fault {
         ("deaf", Self::Deaf),
     ];
 
-    /// Whether this process has the bug: `HOLDFAST_PLANTED` names it, alone or in a list with commas.
+    /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.
     #[inline]
     pub fn is_planted(self) -> bool {
         cfg!(feature = "planted-faults")

@@ -1,7 +1,7 @@
-//! The first of a few futures to end.
+//! Waits for the first of a few futures to complete.
 //!
-//! `FuturesUnordered` is made for many. It wakes its own task whenever it has polled all that it holds, so with one or two each
-//! wait costs a second poll of the whole request.
+//! `FuturesUnordered` is designed for many futures. It wakes its own task whenever it has polled all of them, so with
+//! one or two, each wait costs a second poll of the whole request.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -9,21 +9,19 @@ use std::task::Poll;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-/// A few futures under way.
+/// A small set of pending futures.
 pub struct Race<'a, T>(Vec<BoxFuture<'a, T>>);
 
 impl<'a, T> Race<'a, T> {
-    /// Adds one.
     pub fn push(&mut self, future: impl Future<Output = T> + Send + 'a) {
         self.0.push(future.boxed());
     }
 
-    /// Whether none is under way.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// What the next one ends with; `None` when none is under way. May be dropped and asked again.
+    /// Returns the output of the next future to complete; `None` if the set is empty. This method is cancel safe.
     pub async fn next(&mut self) -> Option<T> {
         poll_fn(|cx| {
             for (at, future) in self.0.iter_mut().enumerate() {

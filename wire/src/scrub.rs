@@ -1,25 +1,25 @@
-//! Orders to check all that a node holds, and what came of it.
+//! Commands for the scrub, which verifies all data on a node, and its results.
 
 use serde::{Deserialize, Serialize};
 
-/// The path of a [`ScrubOrder`]; answered with a [`ScrubState`].
+/// The path for sending a [`ScrubCommand`]. The response is a [`ScrubState`].
 pub const SCRUB: &str = "/scrub";
 
-/// What a node's scrub is to do.
+/// A command for a node's scrub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ScrubOrder {
-    /// Nothing: only say how it stands.
+pub enum ScrubCommand {
+    /// Reports the state and changes nothing.
     Status,
-    /// Begin now, unless one is under way.
+    /// Starts a scrub unless one is running.
     Start,
 }
 
-/// How it stands with a node's scrub.
+/// The state of a node's scrub.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScrubState {
-    /// What the one under way has found so far.
+    /// The results so far of the running scrub.
     pub running: Option<ScrubReport>,
-    /// What the last one that was finished had found.
+    /// The results of the last completed scrub.
     pub last: Option<ScrubReport>,
 }
 
@@ -28,26 +28,26 @@ pub struct ScrubState {
 pub struct ScrubReport {
     /// When it began, Unix milliseconds.
     pub started_ms: u64,
-    /// When it ended, Unix milliseconds; 0 while it is under way.
+    /// When it ended, in Unix milliseconds; 0 while it is running.
     pub finished_ms: u64,
-    /// Blobs read to their ends.
+    /// Blobs that were read completely.
     pub blobs: u64,
-    /// Bytes of them.
+    /// The total size of those blobs, in bytes.
     pub bytes: u64,
-    /// Copies that were bad: handed to repair.
+    /// Corrupt blobs, which were queued for repair.
     pub corrupt: u64,
-    /// Blobs that should be here and are not: handed to repair.
+    /// Missing blobs, which were queued for repair.
     pub missing: u64,
-    /// Blobs that repair made whole meanwhile.
+    /// Blobs that have been repaired since.
     pub repaired: u64,
-    /// Bytes there are to be read, as of its beginning.
+    /// The bytes to read, as of the start of the scrub.
     pub total_bytes: u64,
-    /// Log entries read again.
+    /// Log entries that were verified.
     pub log_entries: u64,
     /// Groups whose log cannot be read to its end.
     pub log_damaged: u64,
-    /// Files of the index read again.
+    /// Index files that were verified.
     pub index_files: u64,
-    /// Those of them that do not verify.
+    /// Index files that failed verification.
     pub index_damaged: u64,
 }

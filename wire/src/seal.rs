@@ -1,10 +1,11 @@
-//! Secrets at rest and in tokens: AES-256-GCM under keys derived from the cluster's secret.
+//! Encrypts secrets at rest and in tokens with AES-256-GCM, using keys derived from the cluster secret.
 //!
 //! ```text
 //! sealed   01 | nonce 12 | ciphertext | tag 16
 //! ```
-//! The context (an access key's public half, for example) is authenticated with it: what was sealed for one thing does not
-//! open as another. Nonces are random: good for some four thousand million seals under one key (NIST SP 800-38D, 8.3).
+//! The context (an access key ID, for example) is authenticated as associated data, so a ciphertext cannot be decrypted
+//! in another context. Nonces are random, which is safe for about four billion encryptions per key (NIST SP 800-38D,
+//! 8.3).
 
 use aes_gcm::aead::{Aead, KeyInit, Nonce, Payload};
 use aes_gcm::{Aes256Gcm, Key};
@@ -19,14 +20,14 @@ const NONCE: usize = 12;
 #[derive(Clone)]
 pub struct Seal {
     cipher: Aes256Gcm,
-    /// Of the secret that is believed, too, while the cluster's is changed.
+    /// Derived from the second secret that is accepted during rotation.
     other: Option<Aes256Gcm>,
 }
 
-/// Not sealed with this key and context, or damaged.
+/// The data is corrupt, or was not encrypted with this key and context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not sealed under this cluster's secret")]
-pub struct NotSealed;
+#[error("cannot be decrypted with this cluster's secret")]
+pub struct UnsealError;
 
 impl Seal {
     /// The key for `purpose`, derived from the cluster's secret.
@@ -35,7 +36,7 @@ impl Seal {
         Self { cipher: ciphers.next().expect("a secret has a key"), other: ciphers.next() }
     }
 
-    /// Seals `plain` for `context`.
+    /// Encrypts `plain` and binds it to `context`.
     pub fn seal(&self, random: &dyn Random, context: &[u8], plain: &[u8]) -> Vec<u8> {
         let mut nonce = [0; NONCE];
         random.fill(&mut nonce);
@@ -45,12 +46,12 @@ impl Seal {
         [&[VERSION], &nonce[..], &sealed].concat()
     }
 
-    /// Opens what was sealed for `context`.
-    pub fn open(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, NotSealed> {
-        open(&self.cipher, context, sealed).or_else(|_| open(self.other.as_ref().ok_or(NotSealed)?, context, sealed))
+    /// Decrypts data that was encrypted for `context`.
+    pub fn open(&self, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, UnsealError> {
+        open(&self.cipher, context, sealed).or_else(|_| open(self.other.as_ref().ok_or(UnsealError)?, context, sealed))
     }
 
-    /// The same, sealed anew, if it was sealed under the secret that is on its way out.
+    /// Re-encrypts data that was encrypted with the outgoing secret. Returns `None` for any other data.
     pub fn renew(&self, random: &dyn Random, context: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         if open(&self.cipher, context, sealed).is_ok() {
             return None;
@@ -59,14 +60,14 @@ impl Seal {
     }
 }
 
-fn open(cipher: &Aes256Gcm, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, NotSealed> {
-    let (version, rest) = sealed.split_first().ok_or(NotSealed)?;
-    let (nonce, sealed) = rest.split_first_chunk::<NONCE>().ok_or(NotSealed)?;
+fn open(cipher: &Aes256Gcm, context: &[u8], sealed: &[u8]) -> Result<Vec<u8>, UnsealError> {
+    let (version, rest) = sealed.split_first().ok_or(UnsealError)?;
+    let (nonce, sealed) = rest.split_first_chunk::<NONCE>().ok_or(UnsealError)?;
     if *version != VERSION {
-        return Err(NotSealed);
+        return Err(UnsealError);
     }
     let payload = Payload { msg: sealed, aad: context };
-    cipher.decrypt(&Nonce::<Aes256Gcm>::from(*nonce), payload).map_err(|_| NotSealed)
+    cipher.decrypt(&Nonce::<Aes256Gcm>::from(*nonce), payload).map_err(|_| UnsealError)
 }
 
 #[cfg(test)]
@@ -82,16 +83,16 @@ mod tests {
         assert_eq!(ours.open(b"AK", &sealed).unwrap(), b"plain");
         assert_ne!(sealed, ours.seal(&OsRandom, b"AK", b"plain"), "nonces differ");
         assert!(!sealed.windows(5).any(|part| part == b"plain"));
-        assert_eq!(ours.open(b"BK", &sealed), Err(NotSealed));
-        assert_eq!(seal("other", "keys").open(b"AK", &sealed), Err(NotSealed));
-        assert_eq!(seal("secret", "tokens").open(b"AK", &sealed), Err(NotSealed));
+        assert_eq!(ours.open(b"BK", &sealed), Err(UnsealError));
+        assert_eq!(seal("other", "keys").open(b"AK", &sealed), Err(UnsealError));
+        assert_eq!(seal("secret", "tokens").open(b"AK", &sealed), Err(UnsealError));
         for at in 0..sealed.len() {
             let mut damaged = sealed.clone();
             damaged[at] ^= 1;
-            assert_eq!(ours.open(b"AK", &damaged), Err(NotSealed), "{at}");
+            assert_eq!(ours.open(b"AK", &damaged), Err(UnsealError), "{at}");
         }
         for len in 0..sealed.len() {
-            assert_eq!(ours.open(b"AK", &sealed[..len]), Err(NotSealed), "{len}");
+            assert_eq!(ours.open(b"AK", &sealed[..len]), Err(UnsealError), "{len}");
         }
     }
 }

@@ -1,71 +1,69 @@
-//! Encrypted objects: what their records keep, and where their plain bytes lie within what is stored.
+//! Encrypted objects: their encryption metadata, and the mapping from plaintext offsets to stored offsets.
 //!
 //! ```text
 //! segment     the bytes of one request: a whole object, or one part of a multipart object
 //! plain       | CHUNK bytes    | CHUNK bytes    | rest  |
 //! stored      | CHUNK  + TAG   | CHUNK  + TAG   | rest + TAG |        an empty segment stores nothing
 //! ```
-//! Sizes in records (objects, parts, listings, counters) are plain; lengths of pieces are stored ones. Replicas know
-//! this layout and no key: they read whole chunks, gateways open them.
+//! Sizes in records (objects, parts, listings, counters) are plaintext sizes; piece lengths are stored sizes. Replicas
+//! know this layout but no keys: they read whole chunks, and gateways decrypt them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::object::Object;
 
-/// Plain bytes of one chunk.
+/// Plaintext bytes per chunk.
 pub const CHUNK: u64 = 64 << 10;
-/// Stored bytes of a chunk beyond its plain ones.
+/// Bytes that the authentication tag adds to each chunk.
 pub const TAG: u64 = 16;
 
 /// How an object, or an open upload, is encrypted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encryption {
-    /// Whose key wraps the object's own.
     pub by: SealedBy,
-    /// The object's own key, wrapped.
+    /// The object's data key, wrapped.
     pub wrapped: Vec<u8>,
-    /// Of the one segment of a simple object; parts have their own.
+    /// The salt of a single-part object's only segment. Parts have their own salts.
     pub salt: Salt,
 }
 
-/// Whose key an object's own is wrapped with.
+/// The key that wraps an object's data key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SealedBy {
     /// The cluster's key of this name (SSE-S3).
     Ring(String),
-    /// A customer's (SSE-C), which is nowhere kept.
+    /// A customer-provided key (SSE-C), which is never stored.
     Customer,
 }
 
-/// Makes the key of one segment out of the object's: drawn for every attempt to send it, so no key and nonce ever
-/// meet two plain texts.
+/// Derives a segment's key from the object's data key. It is random for every upload attempt, so a key and nonce are
+/// never reused for different plaintexts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Salt(pub u128);
 
-/// Stored bytes of a segment of so many plain ones.
+/// Returns the stored size of a segment with this plaintext size.
 pub fn stored_len(plain: u64) -> u64 {
     plain + plain.div_ceil(CHUNK) * TAG
 }
 
-/// Plain bytes of a segment that stores so many.
+/// Returns the plaintext size of a segment with this stored size.
 pub fn plain_len(stored: u64) -> u64 {
     stored.saturating_sub(stored.div_ceil(CHUNK + TAG) * TAG)
 }
 
-/// Plain bytes within one segment.
+/// A range of plaintext within one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
-    /// The segment's.
+pub struct SegmentSpan {
     pub salt: Salt,
-    /// Plain bytes of the whole segment.
+    /// The plaintext size of the whole segment.
     pub segment: u64,
-    /// The first of the wanted bytes, within the segment.
+    /// The offset of the range within the segment.
     pub first: u64,
-    /// How many are wanted; never 0.
+    /// The length of the range; never 0.
     pub count: u64,
 }
 
-impl Span {
+impl SegmentSpan {
     /// The first chunk that holds a wanted byte.
     pub fn first_chunk(&self) -> u64 {
         self.first / CHUNK
@@ -76,7 +74,7 @@ impl Span {
         (self.first + self.count - 1) / CHUNK
     }
 
-    /// Plain bytes of a chunk.
+    /// The plaintext size of a chunk.
     pub fn chunk_len(&self, chunk: u64) -> u64 {
         CHUNK.min(self.segment - chunk * CHUNK)
     }
@@ -88,21 +86,21 @@ impl Span {
 }
 
 /// The segments that `count` plain bytes from `first` lie in, in order.
-pub fn spans(object: &Object, (first, count): (u64, u64)) -> Vec<Span> {
+pub fn spans(object: &Object, (first, count): (u64, u64)) -> Vec<SegmentSpan> {
     let mut spans = Vec::new();
     let mut at = 0;
     for (segment, salt) in segments(object) {
         let (from, to) = (first.max(at), (first + count).min(at + segment));
         if from < to {
-            spans.push(Span { salt, segment, first: from - at, count: to - from });
+            spans.push(SegmentSpan { salt, segment, first: from - at, count: to - from });
         }
         at += segment;
     }
     spans
 }
 
-/// First byte and count of what must be read of the stored bytes for `count` plain bytes from `first`: whole chunks of
-/// a sealed object, and just these bytes of any other.
+/// Maps a plaintext range to the offset and length of the stored bytes to read: whole chunks for an encrypted object,
+/// and the same range for any other.
 pub fn stored_range(object: &Object, range: (u64, u64)) -> (u64, u64) {
     if object.detail.seal.is_none() {
         return range;
@@ -114,7 +112,7 @@ pub fn stored_range(object: &Object, range: (u64, u64)) -> (u64, u64) {
     for (segment, salt) in segments(object) {
         let (from, to) = (first.max(at), (first + count).min(at + segment));
         if from < to {
-            let span = Span { salt, segment, first: from - at, count: to - from };
+            let span = SegmentSpan { salt, segment, first: from - at, count: to - from };
             begin.get_or_insert(stored + span.first_chunk() * (CHUNK + TAG));
             let last = span.last_chunk();
             end = stored + last * (CHUNK + TAG) + span.chunk_len(last) + TAG;
@@ -126,7 +124,7 @@ pub fn stored_range(object: &Object, range: (u64, u64)) -> (u64, u64) {
     (begin, end.saturating_sub(begin))
 }
 
-/// Plain bytes and salt of each segment.
+/// The plaintext size and salt of each segment.
 fn segments(object: &Object) -> impl Iterator<Item = (u64, Salt)> {
     let simple = object.detail.parts.is_empty();
     let salt = object.detail.seal.as_ref().map_or(Salt::default(), |seal| seal.salt);
@@ -173,7 +171,7 @@ mod tests {
         assert_eq!(stored_range(&object, (0, 3 * CHUNK + 5)), (0, stored_len(3 * CHUNK + 5)));
         assert_eq!(stored_range(&object, (7, 0)), (0, 0));
         assert_eq!(stored_range(&sealed(&[0]), (0, 0)), (0, 0));
-        let span = Span { salt: Salt(9), segment: 3 * CHUNK + 5, first: CHUNK - 1, count: 2 };
+        let span = SegmentSpan { salt: Salt(9), segment: 3 * CHUNK + 5, first: CHUNK - 1, count: 2 };
         assert_eq!(spans(&object, (CHUNK - 1, 2)), [span]);
         assert_eq!((span.first_chunk(), span.last_chunk(), span.chunk_len(3)), (0, 1, 5));
         assert!(span.is_last(3) && !span.is_last(2));

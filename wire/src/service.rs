@@ -1,4 +1,4 @@
-//! The one trait behind which a replica stands: in this process, or on another node.
+//! The trait for a replica, whether it runs in this process or on another node.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -8,16 +8,15 @@ use crate::error::CallError;
 use crate::heartbeat::Heartbeat;
 use crate::request::{Request, Response};
 
-/// Raw bytes that follow a request or an answer.
+/// Raw bytes that follow a request or a response.
 pub struct Body {
-    /// Bytes to come, where that is known beforehand.
+    /// The length in bytes, if it is known in advance.
     pub len: Option<u64>,
     /// The bytes. An error ends the stream; ending short of `len` is reported as one.
     pub stream: BoxStream<'static, Result<Bytes, CallError>>,
 }
 
 impl Body {
-    /// No bytes.
     pub fn empty() -> Self {
         Self { len: Some(0), stream: futures::stream::empty().boxed() }
     }
@@ -27,7 +26,7 @@ impl Body {
         Self { len: None, stream: stream.boxed() }
     }
 
-    /// Everything that is left, refusing more than `limit` bytes with [`CallError::Malformed`].
+    /// Reads the rest of the body. Fails with [`CallError::Malformed`] if it exceeds `limit` bytes.
     pub async fn collect(mut self, limit: usize) -> Result<Bytes, CallError> {
         let Some(first) = self.stream.next().await.transpose()? else { return Ok(Bytes::new()) };
         let Some(second) = self.stream.next().await.transpose()? else {
@@ -47,7 +46,7 @@ impl Body {
 }
 
 fn too_long(limit: usize) -> CallError {
-    CallError::Malformed { reason: format!("a body of at most {limit} bytes was expected") }
+    CallError::Malformed { reason: format!("the body exceeds the limit of {limit} bytes") }
 }
 
 impl From<Bytes> for Body {
@@ -60,14 +59,14 @@ impl From<Bytes> for Body {
     }
 }
 
-/// An answer and the bytes that follow it.
-pub type Answer = Result<(Response, Body), CallError>;
+/// A response and the bytes that follow it.
+pub type ServiceResponse = Result<(Response, Body), CallError>;
 
-/// A replica, wherever it is.
+/// A local or remote replica.
 pub trait Service: Send + Sync + 'static {
-    /// Answers one request. Dropping the future or the answer's body abandons the request.
-    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, Answer>;
+    /// Serves one request. Dropping the future or the response body cancels the request.
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse>;
 
-    /// Its heartbeats, from now on; ends when the replica can no longer be heard.
+    /// Streams the replica's heartbeats. The stream ends when the replica becomes unreachable.
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat>;
 }

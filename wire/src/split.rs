@@ -1,42 +1,42 @@
-//! A shard that becomes two while it serves.
+//! Online shard splits.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
 
-/// The path of a [`SplitOrder`] for root's leader. Answered with a `Result<(Split, Middle), SplitRefusal>`.
+/// The path for sending a [`SplitRequest`] to the root leader. The response is a
+/// `Result<(Split, SplitPoint), SplitRefusal>`.
 pub const SPLIT: &str = "/split";
-/// The path of a [`Split`] for a member of the shard. Answered with its [`Prepared`].
+/// The path for sending a [`Split`] to a member of the shard. The response is its [`Prepared`].
 pub const PREPARED: &str = "/split/prepared";
-/// The path of a [`GroupId`] for a member of the shard. Answered with an `Option<Middle>`.
+/// The path for sending a [`GroupId`] to a member of the shard. The response is an `Option<SplitPoint>`.
 pub const MIDDLE: &str = "/split/middle";
 
-/// That a shard is to be split.
+/// A request to split a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SplitOrder {
-    /// The shard.
+pub struct SplitRequest {
     pub shard: GroupId,
-    /// Whether only to say what would come of it.
+    /// Whether to only report the expected result.
     pub dry_run: bool,
 }
 
-/// Where a shard divides best.
+/// The best point at which to split a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Middle {
+pub struct SplitPoint {
     /// The first point of the upper half.
     pub at: u64,
     /// Objects and versions of the lower and the upper half, estimated from a sample.
     pub rows: [u64; 2],
 }
 
-/// Why a shard is to split by itself.
+/// The reason for an automatic split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SplitReason {
-    /// It has so many objects and versions.
+    /// The shard has this many objects and versions.
     Rows(u64),
-    /// It holds so many bytes.
+    /// The shard holds this many bytes.
     Bytes(u64),
-    /// Its leader's node uses so many percent of its CPU, mostly for this shard.
+    /// The leader's node uses this percentage of its CPU, mostly for this shard.
     Cpu(u32),
     /// The cluster has too few shards for its nodes, and this one is the largest.
     FewShards,
@@ -47,49 +47,46 @@ pub enum SplitReason {
 pub struct Split {
     /// The shard. It keeps the points before `at`.
     pub parent: GroupId,
-    /// The new one, which gets the others.
+    /// The new shard, which gets the points from `at` on.
     pub child: GroupId,
     /// A point of the hash space.
     pub at: u64,
 }
 
-/// How far a member has come with what makes a split quick.
+/// A member's progress in preparing a split, which makes the split itself fast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepared {
-    /// Rows that stand where they will belong.
+    /// The number of rows already copied to their destination.
     pub rows: u64,
-    /// Whether only those are missing that change all the time.
+    /// Whether only frequently changing rows remain to be copied.
     pub ready: bool,
-    /// Whether a backup is under way, which wants the shard as it is.
+    /// Whether a running backup needs the shard to stay unsplit.
     pub held: bool,
 }
 
-/// How far a split is.
+/// The progress of a split.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitProgress {
-    /// Which.
     pub split: Split,
-    /// Rows that the slowest of its members has brought to where they will belong.
+    /// The number of rows that the slowest member has copied to their destination.
     pub rows: u64,
     /// Members that are not ready.
     pub waits_for: Vec<NodeId>,
 }
 
-/// Why a shard is not split.
+/// The reason why a split is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum SplitRefusal {
     /// The map has no such shard.
     #[error("there is no shard {0}")]
     NoSuchShard(GroupId),
-    /// One at a time.
-    #[error("shard {0} is being split: one shard at a time")]
+    /// Only one shard can be split at a time.
+    #[error("shard {0} is being split, and only one split can run at a time")]
     UnderWay(GroupId),
-    /// All that it holds belongs together.
-    #[error(
-        "shard {0} holds nothing that could be divided: that takes two keys, or two directories of an older bucket"
-    )]
+    /// All of the shard's data hashes to one point.
+    #[error("shard {0} cannot be split: it needs at least two keys, or two directories of an older bucket")]
     Indivisible(GroupId),
-    /// Somebody could not read what it would store.
+    /// A process is too old to read the records that a split would store.
     #[error("{0}")]
     TooEarly(String),
 }

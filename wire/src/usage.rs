@@ -1,19 +1,19 @@
-//! What a bucket holds, and what it may hold.
+//! Bucket usage and quotas.
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::BucketId;
 
-/// What a bucket holds, in one shard or in all of them. Exact.
+/// The exact usage of a bucket, in one shard or in all of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Current objects.
+    /// The number of current objects.
     pub objects: u64,
-    /// Other versions: older ones, and delete markers.
+    /// The number of noncurrent versions and delete markers.
     pub versions: u64,
-    /// Bytes of all versions, as clients sent them.
+    /// The size of all versions in bytes, before encryption.
     pub bytes: u64,
-    /// Open uploads.
+    /// The number of incomplete multipart uploads.
     pub uploads: u64,
     /// Bytes of their parts.
     pub part_bytes: u64,
@@ -26,11 +26,13 @@ impl Usage {
     }
 
     /// What a quota counts: objects and versions, and the bytes of all versions and parts.
-    pub fn weight(&self) -> Share {
-        Share { bytes: self.bytes.saturating_add(self.part_bytes), objects: self.objects.saturating_add(self.versions) }
+    pub fn weight(&self) -> QuotaShare {
+        QuotaShare {
+            bytes: self.bytes.saturating_add(self.part_bytes),
+            objects: self.objects.saturating_add(self.versions),
+        }
     }
 
-    /// Both together.
     pub fn plus(self, other: Self) -> Self {
         Self {
             objects: self.objects.saturating_add(other.objects),
@@ -41,7 +43,6 @@ impl Usage {
         }
     }
 
-    /// What is left without a part of it.
     pub fn less(self, part: Self) -> Self {
         Self {
             objects: self.objects.saturating_sub(part.objects),
@@ -53,7 +54,7 @@ impl Usage {
     }
 }
 
-/// What a bucket may hold. A bound that is not there is none.
+/// A bucket's quota. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     /// Bytes of all versions and of the parts of open uploads.
@@ -63,70 +64,67 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// Whether it bounds nothing.
+    /// Whether no limit is set.
     pub fn is_none(&self) -> bool {
         self.bytes.is_none() && self.objects.is_none()
     }
 
-    /// The same as numbers; [`u64::MAX`]: no bound.
-    pub fn whole(&self) -> Share {
-        Share { bytes: self.bytes.unwrap_or(u64::MAX), objects: self.objects.unwrap_or(u64::MAX) }
+    /// Returns the limits as numbers, with [`u64::MAX`] for unlimited.
+    pub fn whole(&self) -> QuotaShare {
+        QuotaShare { bytes: self.bytes.unwrap_or(u64::MAX), objects: self.objects.unwrap_or(u64::MAX) }
     }
 }
 
-/// An amount of both that a quota bounds: a shard's share of it, or what somebody needs.
+/// An amount of bytes and objects: a shard's share of a quota, or what a write needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
-    /// Bytes.
+pub struct QuotaShare {
     pub bytes: u64,
     /// Objects and versions.
     pub objects: u64,
 }
 
-impl Share {
-    /// Per dimension.
+impl QuotaShare {
+    /// Applies `f` to each dimension.
     fn each(self, other: Self, f: impl Fn(u64, u64) -> u64) -> Self {
         Self { bytes: f(self.bytes, other.bytes), objects: f(self.objects, other.objects) }
     }
 
-    /// The sum; what is unbounded stays so.
+    /// Saturating addition. Unlimited stays unlimited.
     pub fn plus(self, other: Self) -> Self {
         self.each(other, u64::saturating_add)
     }
 
-    /// What is left of it; never less than nothing. What is unbounded stays so.
+    /// Saturating subtraction. Unlimited stays unlimited.
     pub fn less(self, other: Self) -> Self {
         self.each(other, |all, part| if all == u64::MAX { all } else { all.saturating_sub(part) })
     }
 
-    /// The smaller of each.
+    /// The minimum in each dimension.
     pub fn min(self, other: Self) -> Self {
         self.each(other, Ord::min)
     }
 
-    /// The larger of each.
+    /// The maximum in each dimension.
     pub fn max(self, other: Self) -> Self {
         self.each(other, Ord::max)
     }
 
-    /// One of `parts` equal parts. What is unbounded stays so.
+    /// Divides the amount into `parts` equal parts. Unlimited stays unlimited.
     pub fn part(self, parts: u64) -> Self {
         let part = |all: u64| if all == u64::MAX { all } else { all / parts.max(1) };
         Self { bytes: part(self.bytes), objects: part(self.objects) }
     }
 
-    /// Whether `other` fits into it, in both.
+    /// Whether `other` fits in both dimensions.
     pub fn holds(&self, other: Self) -> bool {
         other.bytes <= self.bytes && other.objects <= self.objects
     }
 }
 
-/// A bucket in one shard.
+/// A bucket's usage in one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketUsage {
-    /// The bucket.
     pub bucket: BucketId,
-    /// What the shard holds of it.
     pub usage: Usage,
 }
 
@@ -137,10 +135,12 @@ mod tests {
     #[test]
     fn what_is_unbounded_stays_so() {
         let all = Quota { bytes: Some(10), objects: None }.whole();
-        let left = all.less(Share { bytes: 12, objects: 5 });
-        assert_eq!(left, Share { bytes: 0, objects: u64::MAX });
-        assert_eq!(all.part(4), Share { bytes: 2, objects: u64::MAX });
-        assert!(all.holds(Share { bytes: 10, objects: 1 << 60 }) && !all.holds(Share { bytes: 11, objects: 0 }));
-        assert_eq!(all.plus(Share { bytes: 1, objects: 1 }), Share { bytes: 11, objects: u64::MAX });
+        let left = all.less(QuotaShare { bytes: 12, objects: 5 });
+        assert_eq!(left, QuotaShare { bytes: 0, objects: u64::MAX });
+        assert_eq!(all.part(4), QuotaShare { bytes: 2, objects: u64::MAX });
+        assert!(
+            all.holds(QuotaShare { bytes: 10, objects: 1 << 60 }) && !all.holds(QuotaShare { bytes: 11, objects: 0 })
+        );
+        assert_eq!(all.plus(QuotaShare { bytes: 1, objects: 1 }), QuotaShare { bytes: 11, objects: u64::MAX });
     }
 }

@@ -3,26 +3,26 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use holdfast_wire::context::{self, Side};
+use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::Request;
-use holdfast_wire::service::{Answer, Body, Service};
-use holdfast_wire::transport::{Client, Remote, Target};
+use holdfast_wire::service::{Body, Service, ServiceResponse};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 
 /// Creates a service client for an address.
 pub trait Dial: Send + Sync + 'static {
     /// Returns a client for the replica at `target`. It connects lazily, on the first call.
-    fn dial(&self, target: Target) -> Arc<dyn Service>;
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service>;
 }
 
 impl Dial for Client {
-    fn dial(&self, target: Target) -> Arc<dyn Service> {
-        Arc::new(Remote::new(self.clone(), target))
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service> {
+        Arc::new(RemoteReplica::new(self.clone(), target))
     }
 }
 
 /// A node that can be called.
-pub struct Link {
+pub struct NodeLink {
     pub node: NodeId,
     /// Whether the node runs in this process.
     pub local: bool,
@@ -31,7 +31,7 @@ pub struct Link {
     open: AtomicU32,
 }
 
-impl Link {
+impl NodeLink {
     /// A link to `node` behind `service`.
     pub fn new(node: NodeId, local: bool, address: String, service: Arc<dyn Service>) -> Self {
         Self { node, local, address, service, open: AtomicU32::new(0) }
@@ -47,12 +47,12 @@ impl Link {
         self: &Arc<Self>,
         request: Request,
         body: Body,
-    ) -> (impl Future<Output = Answer> + Send + 'static, OpenCall) {
+    ) -> (impl Future<Output = ServiceResponse> + Send + 'static, OpenCall) {
         self.open.fetch_add(1, Ordering::Relaxed);
         let (service, kind, node) = (self.service.clone(), request.kind(), self.node.0);
         let call = async move {
             // Make the call inside the span, so that the replica's span becomes its child.
-            context::traced(Side::Client, kind, node, async move { service.call(request, body).await }).await
+            context::traced(SpanSide::Client, kind, node, async move { service.call(request, body).await }).await
         };
         (call, OpenCall { link: self.clone() })
     }
@@ -60,7 +60,7 @@ impl Link {
 
 /// Counts a call as in flight until it is dropped.
 pub struct OpenCall {
-    link: Arc<Link>,
+    link: Arc<NodeLink>,
 }
 
 impl OpenCall {

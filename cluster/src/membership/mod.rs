@@ -19,15 +19,17 @@ use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
 use holdfast_wire::split::Split;
-use holdfast_wire::transport::{Client, Target};
+use holdfast_wire::transport::{Client, PeerTarget};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use link::{Dial, Link, OpenCall};
-pub use view::{Heard, Leader, Node, NotOurs, REPORT_AFTER, SUSPECT_AFTER, Source, View};
+pub use link::{Dial, NodeLink, OpenCall};
+pub use view::{
+    ForeignHeartbeat, HeartbeatSource, KnownNode, LastHeartbeat, Leader, MembershipView, REPORT_AFTER, SUSPECT_AFTER,
+};
 
 /// The initial retry delay for an address. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -38,14 +40,14 @@ const OWN_ADDRESS: Duration = Duration::from_secs(30);
 
 /// Subscribes to the cluster's heartbeats until it is dropped.
 pub struct Membership {
-    shared: Arc<Shared>,
+    shared: Arc<MembershipShared>,
 }
 
-struct Shared {
+struct MembershipShared {
     dial: Arc<dyn Dial>,
     local: Option<Arc<dyn Service>>,
     seams: Seams,
-    view: ArcSwap<View>,
+    view: ArcSwap<MembershipView>,
     /// Counts the changes of the view that a request could wait for.
     changed: watch::Sender<u64>,
     /// The subscribed addresses: `None` for seeds, and a token that cancels the subscription for others. The lock also
@@ -70,7 +72,7 @@ impl Membership {
         seeds: Vec<String>,
         seams: Seams,
     ) -> Arc<Self> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(MembershipShared {
             dial,
             local,
             seams,
@@ -82,13 +84,13 @@ impl Membership {
             stop: CancellationToken::new(),
         });
         if shared.local.is_some() {
-            shared.tasks.spawn(shared.clone().listen(Source::Local, shared.stop.clone()));
+            shared.tasks.spawn(shared.clone().listen(HeartbeatSource::Local, shared.stop.clone()));
         }
         let mut listening = shared.listening.lock();
         for seed in seeds {
             let address: Arc<str> = seed.into();
             if listening.insert(address.clone(), None).is_none() {
-                shared.tasks.spawn(shared.clone().listen(Source::Address(address), shared.stop.clone()));
+                shared.tasks.spawn(shared.clone().listen(HeartbeatSource::Address(address), shared.stop.clone()));
             }
         }
         drop(listening);
@@ -100,7 +102,7 @@ impl Membership {
         self.shared.listen_to(address, &mut self.shared.listening.lock());
     }
 
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<MembershipView> {
         self.shared.view.load_full()
     }
 
@@ -110,7 +112,7 @@ impl Membership {
     }
 
     /// Waits until the view satisfies `enough`.
-    pub async fn until(&self, enough: impl Fn(&View) -> bool) {
+    pub async fn until(&self, enough: impl Fn(&MembershipView) -> bool) {
         let mut changes = self.changes();
         loop {
             if enough(&self.shared.view.load()) {
@@ -128,7 +130,7 @@ impl Membership {
     ///
     /// # Errors
     /// Fails if the heartbeat does not belong to this cluster.
-    pub fn hear(&self, heartbeat: Heartbeat, source: Source, at: Instant) -> Result<(), NotOurs> {
+    pub fn hear(&self, heartbeat: Heartbeat, source: HeartbeatSource, at: Instant) -> Result<(), ForeignHeartbeat> {
         self.shared.absorb(heartbeat, source, at)?;
         self.shared.wake.notify_waiters();
         Ok(())
@@ -162,9 +164,9 @@ impl Drop for Membership {
     }
 }
 
-impl Shared {
+impl MembershipShared {
     /// Listens to one source until `stop`.
-    async fn listen(self: Arc<Self>, source: Source, stop: CancellationToken) {
+    async fn listen(self: Arc<Self>, source: HeartbeatSource, stop: CancellationToken) {
         stop.run_until_cancelled(async {
             let mut pause = PAUSE_MIN;
             loop {
@@ -192,13 +194,13 @@ impl Shared {
 
     /// Consumes one heartbeat stream to its end. Returns the delay before reconnecting, or `None` if no heartbeat was
     /// accepted.
-    async fn hear(self: &Arc<Self>, source: &Source) -> Option<Duration> {
+    async fn hear(self: &Arc<Self>, source: &HeartbeatSource) -> Option<Duration> {
         let service = match (source, &self.local) {
-            (Source::Local, Some(local)) => local.clone(),
-            (Source::Local, None) => return None,
-            (Source::Address(address), _) => {
+            (HeartbeatSource::Local, Some(local)) => local.clone(),
+            (HeartbeatSource::Local, None) => return None,
+            (HeartbeatSource::Address(address), _) => {
                 let cluster = self.view.load().cluster();
-                self.dial.dial(Target { address: address.to_string(), cluster, node: None })
+                self.dial.dial(PeerTarget { address: address.to_string(), cluster, node: None })
             }
         };
         let mut heartbeats = service.heartbeats();
@@ -208,13 +210,13 @@ impl Shared {
             match self.absorb(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(PAUSE_MIN),
                 // A replica that has just started sends its identity later on the same stream.
-                Err(NotOurs::Nobody) => heard = Some(PAUSE_MIN),
-                Err(error @ NotOurs::OtherCluster(_)) => {
+                Err(ForeignHeartbeat::Nobody) => heard = Some(PAUSE_MIN),
+                Err(error @ ForeignHeartbeat::OtherCluster(_)) => {
                     tracing::warn!(?source, %error, "rejected heartbeats from another cluster");
                     return None;
                 }
             }
-            if *source != Source::Local && self.view.load().link(node).is_some_and(|link| link.local) {
+            if *source != HeartbeatSource::Local && self.view.load().link(node).is_some_and(|link| link.local) {
                 return Some(OWN_ADDRESS);
             }
         }
@@ -224,10 +226,15 @@ impl Shared {
         heard
     }
 
-    fn absorb(self: &Arc<Self>, heartbeat: Heartbeat, source: Source, at: Instant) -> Result<(), NotOurs> {
+    fn absorb(
+        self: &Arc<Self>,
+        heartbeat: Heartbeat,
+        source: HeartbeatSource,
+        at: Instant,
+    ) -> Result<(), ForeignHeartbeat> {
         let mut listening = self.listening.lock();
         let view = self.view.load();
-        let mut link = |cluster, node, source: &Source| self.link(cluster, node, source);
+        let mut link = |cluster, node, source: &HeartbeatSource| self.link(cluster, node, source);
         let (next, material) = view.after(heartbeat, source, at, &mut link)?;
         let layout_changed = !Arc::ptr_eq(next.layout(), view.layout());
         let next = Arc::new(next);
@@ -242,7 +249,7 @@ impl Shared {
         Ok(())
     }
 
-    fn lose(&self, source: &Source) {
+    fn lose(&self, source: &HeartbeatSource) {
         let listening = self.listening.lock();
         let next = self.view.load().after_silence(source);
         self.view.store(Arc::new(next));
@@ -250,20 +257,20 @@ impl Shared {
         self.changed.send_modify(|count| *count += 1);
     }
 
-    fn link(&self, cluster: ClusterId, node: NodeId, source: &Source) -> Arc<Link> {
+    fn link(&self, cluster: ClusterId, node: NodeId, source: &HeartbeatSource) -> Arc<NodeLink> {
         let (address, service) = match (source, &self.local) {
-            (Source::Local, Some(local)) => (String::new(), local.clone()),
-            (Source::Local, None) => unreachable!("a local heartbeat requires a local replica"),
-            (Source::Address(address), _) => {
-                let target = Target { address: address.to_string(), cluster: Some(cluster), node: Some(node) };
+            (HeartbeatSource::Local, Some(local)) => (String::new(), local.clone()),
+            (HeartbeatSource::Local, None) => unreachable!("a local heartbeat requires a local replica"),
+            (HeartbeatSource::Address(address), _) => {
+                let target = PeerTarget { address: address.to_string(), cluster: Some(cluster), node: Some(node) };
                 (address.to_string(), self.dial.dial(target))
             }
         };
-        Arc::new(Link::new(node, *source == Source::Local, address, service))
+        Arc::new(NodeLink::new(node, *source == HeartbeatSource::Local, address, service))
     }
 
     /// Subscribes to the nodes that the layout lists, and unsubscribes from the others.
-    fn follow(self: &Arc<Self>, view: &View, listening: &mut BTreeMap<Arc<str>, Option<CancellationToken>>) {
+    fn follow(self: &Arc<Self>, view: &MembershipView, listening: &mut BTreeMap<Arc<str>, Option<CancellationToken>>) {
         let wanted = |address: &str| view.layout().nodes.iter().any(|info| info.address == address);
         listening.retain(|address, stop| match stop {
             Some(stop) if !wanted(address) => {
@@ -284,7 +291,7 @@ impl Shared {
         if !address.is_empty() && !listening.contains_key(address) {
             let (address, stop) = (Arc::<str>::from(address), self.stop.child_token());
             listening.insert(address.clone(), Some(stop.clone()));
-            self.tasks.spawn(self.clone().listen(Source::Address(address), stop));
+            self.tasks.spawn(self.clone().listen(HeartbeatSource::Address(address), stop));
         }
     }
 }

@@ -3,25 +3,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Role};
+use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, RaftRole};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
-use crate::balance::Tier;
-use crate::fake::{CLUSTER, Fleet, info};
+use crate::balance::AvailabilityTier;
+use crate::fake::{CLUSTER, FakeCluster, info};
 
-fn start(fleet: &Arc<Fleet>, local: Option<u64>, seeds: &[&str]) -> Arc<Membership> {
+fn start(fleet: &Arc<FakeCluster>, local: Option<u64>, seeds: &[&str]) -> Arc<Membership> {
     let local = local.map(|id| fleet.node(id).clone() as Arc<dyn Service>);
     let seeds = seeds.iter().map(|&seed| seed.to_owned()).collect();
     Membership::start_with(fleet.clone(), local, seeds, Seams::real())
 }
 
-fn heard(view: &View, count: usize) -> bool {
+fn heard(view: &MembershipView, count: usize) -> bool {
     view.nodes().filter(|node| node.heard.is_some()).count() == count
 }
 
@@ -31,7 +31,7 @@ fn alive(membership: &Membership, node: u64) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn one_seed_is_enough_to_hear_everybody() {
-    let fleet = Fleet::new(3, 2);
+    let fleet = FakeCluster::new(3, 2);
     let membership = start(&fleet, None, &["n2"]);
     membership.until(|view| heard(view, 3)).await;
     assert_eq!(membership.view().cluster(), Some(CLUSTER));
@@ -40,7 +40,7 @@ async fn one_seed_is_enough_to_hear_everybody() {
 
 #[tokio::test(start_paused = true)]
 async fn a_seed_that_does_not_answer_yet_is_tried_at_least_once_a_second() {
-    let fleet = Fleet::new(1, 1);
+    let fleet = FakeCluster::new(1, 1);
     fleet.node(1).die();
     let membership = start(&fleet, None, &["n1", "not-resolving"]);
     sleep(Duration::from_secs(60)).await;
@@ -52,7 +52,7 @@ async fn a_seed_that_does_not_answer_yet_is_tried_at_least_once_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_is_suspected_after_a_second_and_a_broken_stream_at_once() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, None, &["n1"]);
     membership.until(|view| heard(view, 3)).await;
     fleet.node(2).fall_silent();
@@ -74,7 +74,7 @@ async fn a_silent_node_is_suspected_after_a_second_and_a_broken_stream_at_once()
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_of_another_cluster_are_refused() {
-    let fleet = Fleet::new(2, 1);
+    let fleet = FakeCluster::new(2, 1);
     fleet.relayout(|layout| layout.nodes.truncate(1));
     let mut stranger = fleet.node(2).heartbeat();
     stranger.cluster = ClusterId(8);
@@ -91,7 +91,7 @@ async fn heartbeats_of_another_cluster_are_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_process_belongs_to_the_cluster_of_its_replica_whoever_was_heard_first() {
-    let fleet = Fleet::new(2, 1);
+    let fleet = FakeCluster::new(2, 1);
     fleet.node(1).fall_silent();
     let membership = start(&fleet, Some(1), &["n2"]);
     membership.until(|view| heard(view, 1)).await;
@@ -103,7 +103,7 @@ async fn a_process_belongs_to_the_cluster_of_its_replica_whoever_was_heard_first
 
 #[tokio::test(start_paused = true)]
 async fn a_node_without_an_identity_counts_once_it_has_one() {
-    let fleet = Fleet::new(1, 1);
+    let fleet = FakeCluster::new(1, 1);
     let mut nobody = fleet.node(1).heartbeat();
     nobody.cluster = ClusterId(0);
     nobody.node.id = NodeId(0);
@@ -118,7 +118,7 @@ async fn a_node_without_an_identity_counts_once_it_has_one() {
 
 #[tokio::test(start_paused = true)]
 async fn the_replica_of_this_process_is_called_directly_and_not_listened_to_over_its_socket() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, Some(2), &["n1", "n2", "n3"]);
     membership.until(|view| heard(view, 3)).await;
     sleep(Duration::from_secs(3)).await;
@@ -129,7 +129,7 @@ async fn the_replica_of_this_process_is_called_directly_and_not_listened_to_over
 
 #[tokio::test(start_paused = true)]
 async fn nodes_come_and_go_with_the_newest_layout() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     fleet.relayout(|layout| layout.nodes.truncate(2));
     let membership = start(&fleet, None, &["n1"]);
     membership.until(|view| heard(view, 2)).await;
@@ -146,7 +146,7 @@ async fn nodes_come_and_go_with_the_newest_layout() {
 
 #[tokio::test(start_paused = true)]
 async fn only_what_a_request_could_wait_for_wakes_requests() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, None, &["n1"]);
     membership.until(|view| heard(view, 3)).await;
     sleep(Duration::from_secs(1)).await;
@@ -161,7 +161,7 @@ async fn only_what_a_request_could_wait_for_wakes_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn stopping_ends_every_task() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, Some(1), &["n2", "nowhere"]);
     membership.until(|view| heard(view, 3)).await;
     timeout(Duration::from_secs(1), membership.stop()).await.unwrap();
@@ -172,7 +172,7 @@ async fn stopping_ends_every_task() {
 
 #[tokio::test(start_paused = true)]
 async fn dropping_ends_every_task() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, None, &["n1", "nowhere"]);
     membership.until(|view| heard(view, 3)).await;
     let tasks = membership.shared.tasks.clone();
@@ -182,10 +182,10 @@ async fn dropping_ends_every_task() {
 }
 
 /// Remembers who was dialled.
-struct Dialled(Arc<Fleet>, Mutex<Vec<Target>>);
+struct Dialled(Arc<FakeCluster>, Mutex<Vec<PeerTarget>>);
 
 impl Dial for Dialled {
-    fn dial(&self, target: Target) -> Arc<dyn Service> {
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service> {
         self.1.lock().push(target.clone());
         self.0.dial(target)
     }
@@ -193,29 +193,29 @@ impl Dial for Dialled {
 
 #[tokio::test(start_paused = true)]
 async fn calls_name_the_cluster_and_node_that_must_answer() {
-    let fleet = Fleet::new(2, 1);
+    let fleet = FakeCluster::new(2, 1);
     let dialled = Arc::new(Dialled(fleet, Mutex::default()));
     let membership = Membership::start_with(dialled.clone(), None, vec!["n1".to_owned()], Seams::real());
     membership.until(|view| heard(view, 2)).await;
     let dialled = dialled.1.lock();
     for node in [1, 2] {
-        let wanted = Target { address: format!("n{node}"), cluster: Some(CLUSTER), node: Some(NodeId(node)) };
+        let wanted = PeerTarget { address: format!("n{node}"), cluster: Some(CLUSTER), node: Some(NodeId(node)) };
         assert!(dialled.contains(&wanted), "{dialled:?}");
     }
 }
 
 // The view itself, step by step.
 
-fn step(view: &View, heartbeat: Heartbeat, at: &str) -> View {
-    let mut link = |_, node, source: &Source| {
-        let Source::Address(address) = source else { panic!("nothing is local here") };
-        let fleet = Fleet::new(1, 1);
-        Arc::new(Link::new(node, false, address.to_string(), fleet.node(1).clone()))
+fn step(view: &MembershipView, heartbeat: Heartbeat, at: &str) -> MembershipView {
+    let mut link = |_, node, source: &HeartbeatSource| {
+        let HeartbeatSource::Address(address) = source else { panic!("nothing is local here") };
+        let fleet = FakeCluster::new(1, 1);
+        Arc::new(NodeLink::new(node, false, address.to_string(), fleet.node(1).clone()))
     };
-    view.after(heartbeat, Source::Address(at.into()), Instant::now(), &mut link).unwrap().0
+    view.after(heartbeat, HeartbeatSource::Address(at.into()), Instant::now(), &mut link).unwrap().0
 }
 
-fn claims(fleet: &Fleet, node: u64, role: Role, leader: Option<u64>, term: u64) -> Heartbeat {
+fn claims(fleet: &FakeCluster, node: u64, role: RaftRole, leader: Option<u64>, term: u64) -> Heartbeat {
     let mut heartbeat = fleet.node(node).heartbeat();
     let status = GroupStatus { role, leader: leader.map(NodeId), term, ..heartbeat.groups[1].clone() };
     heartbeat.groups[1] = status;
@@ -224,40 +224,41 @@ fn claims(fleet: &Fleet, node: u64, role: Role, leader: Option<u64>, term: u64) 
 
 #[tokio::test(start_paused = true)]
 async fn the_highest_term_leads_and_ones_own_word_beats_hearsay() {
-    let fleet = Fleet::new(3, 1);
-    let (shard, mut view) = (GroupId(1), View::default());
-    let expect = |view: &View, node, term| assert_eq!(view.leader(shard), Some(Leader { node: NodeId(node), term }));
-    view = step(&view, claims(&fleet, 1, Role::Leader, Some(1), 5), "n1");
+    let fleet = FakeCluster::new(3, 1);
+    let (shard, mut view) = (GroupId(1), MembershipView::default());
+    let expect =
+        |view: &MembershipView, node, term| assert_eq!(view.leader(shard), Some(Leader { node: NodeId(node), term }));
+    view = step(&view, claims(&fleet, 1, RaftRole::Leader, Some(1), 5), "n1");
     expect(&view, 1, 5);
-    view = step(&view, claims(&fleet, 2, Role::Follower, Some(3), 6), "n2");
+    view = step(&view, claims(&fleet, 2, RaftRole::Follower, Some(3), 6), "n2");
     expect(&view, 3, 6);
-    view = step(&view, claims(&fleet, 3, Role::Candidate, None, 9), "n3");
+    view = step(&view, claims(&fleet, 3, RaftRole::Candidate, None, 9), "n3");
     expect(&view, 3, 6);
     // Hearsay of the same term, of a node with a higher id, does not weigh more than the leader's own word.
-    view = step(&view, claims(&fleet, 2, Role::Follower, Some(3), 5), "n2");
+    view = step(&view, claims(&fleet, 2, RaftRole::Follower, Some(3), 5), "n2");
     expect(&view, 1, 5);
-    view = step(&view, claims(&fleet, 3, Role::Leader, None, 10), "n3");
+    view = step(&view, claims(&fleet, 3, RaftRole::Leader, None, 10), "n3");
     expect(&view, 3, 10);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_link_moves_to_the_address_that_is_heard() {
-    let fleet = Fleet::new(1, 1);
-    let view = step(&View::default(), fleet.node(1).heartbeat(), "seed");
-    let address = |view: &View| view.link(NodeId(1)).unwrap().address.clone();
+    let fleet = FakeCluster::new(1, 1);
+    let view = step(&MembershipView::default(), fleet.node(1).heartbeat(), "seed");
+    let address = |view: &MembershipView| view.link(NodeId(1)).unwrap().address.clone();
     let both = step(&view, fleet.node(1).heartbeat(), "n1");
     assert_eq!(address(&both), "seed", "one that works is kept");
-    let lost = both.after_silence(&Source::Address("seed".into()));
+    let lost = both.after_silence(&HeartbeatSource::Address("seed".into()));
     assert!(lost.node(NodeId(1)).unwrap().alive(Instant::now()), "the other stream still speaks");
     assert_eq!(address(&step(&lost, fleet.node(1).heartbeat(), "n1")), "n1");
-    let gone = lost.after_silence(&Source::Address("n1".into()));
+    let gone = lost.after_silence(&HeartbeatSource::Address("n1".into()));
     assert!(!gone.node(NodeId(1)).unwrap().alive(Instant::now()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_lags_learns_or_is_not_ready_is_doubtful() {
-    let fleet = Fleet::new(4, 1);
-    let mut view = step(&View::default(), fleet.node(1).heartbeat(), "n1");
+    let fleet = FakeCluster::new(4, 1);
+    let mut view = step(&MembershipView::default(), fleet.node(1).heartbeat(), "n1");
     let status = |id, change: &dyn Fn(&mut Heartbeat)| {
         let mut heartbeat = fleet.node(id).heartbeat();
         change(&mut heartbeat);
@@ -265,29 +266,45 @@ async fn a_replica_that_lags_learns_or_is_not_ready_is_doubtful() {
     };
     view = step(&view, status(2, &|h| h.groups[1].committed = 1_000_000), "n2");
     view = step(&view, status(3, &|h| h.not_ready = Some("starting".to_owned())), "n3");
-    let tiers = |view: &View| {
+    let tiers = |view: &MembershipView| {
         let mut candidates = Vec::new();
         view.candidates(GroupId(1), &[], Instant::now(), &mut candidates);
         candidates.into_iter().map(|candidate| candidate.tier).collect::<Vec<_>>()
     };
-    assert_eq!(tiers(&view), [Tier::Doubtful, Tier::Doubtful, Tier::Doubtful, Tier::Suspected]);
-    view = step(&view, status(2, &|h| h.groups[1].role = Role::Learner), "n2");
-    assert_eq!(tiers(&view), [Tier::Serving, Tier::Doubtful, Tier::Doubtful, Tier::Suspected]);
+    assert_eq!(
+        tiers(&view),
+        [
+            AvailabilityTier::Doubtful,
+            AvailabilityTier::Doubtful,
+            AvailabilityTier::Doubtful,
+            AvailabilityTier::Suspected
+        ]
+    );
+    view = step(&view, status(2, &|h| h.groups[1].role = RaftRole::Learner), "n2");
+    assert_eq!(
+        tiers(&view),
+        [
+            AvailabilityTier::Serving,
+            AvailabilityTier::Doubtful,
+            AvailabilityTier::Doubtful,
+            AvailabilityTier::Suspected
+        ]
+    );
     view = step(&view, status(4, &|h| drop(h.groups.remove(1))), "n4");
-    assert_eq!(tiers(&view)[3], Tier::Doubtful);
+    assert_eq!(tiers(&view)[3], AvailabilityTier::Doubtful);
     let report = view.report(Instant::now()).unwrap();
     assert_eq!((report.cluster, report.heartbeats.len()), (CLUSTER, 4));
 }
 
 #[tokio::test(start_paused = true)]
 async fn who_still_votes_is_asked_too_while_the_map_has_others() {
-    let fleet = Fleet::new(2, 1);
-    let mut leads = claims(&fleet, 1, Role::Leader, Some(1), 5);
+    let fleet = FakeCluster::new(2, 1);
+    let mut leads = claims(&fleet, 1, RaftRole::Leader, Some(1), 5);
     Arc::make_mut(&mut leads.layout).map.groups.iter_mut().for_each(|place| place.voters = vec![NodeId(2)]);
     leads.groups[1].voters = vec![NodeId(1)];
-    let view = step(&View::default(), leads, "n1");
+    let view = step(&MembershipView::default(), leads, "n1");
     let mut candidates = Vec::new();
     view.candidates(GroupId(1), &[], Instant::now(), &mut candidates);
     let found: Vec<_> = candidates.into_iter().map(|candidate| (candidate.node, candidate.tier)).collect();
-    assert_eq!(found, [(NodeId(2), Tier::Suspected), (NodeId(1), Tier::Serving)]);
+    assert_eq!(found, [(NodeId(2), AvailabilityTier::Suspected), (NodeId(1), AvailabilityTier::Serving)]);
 }

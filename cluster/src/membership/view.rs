@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout, Load, Role};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout, Load, RaftRole};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::ShardMap;
 use holdfast_wire::split::Split;
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use tokio::time::Instant;
 
-use super::link::Link;
+use super::link::NodeLink;
 use super::shards::Shards;
-use crate::balance::{self, Candidate, Tier};
+use crate::balance::{self, AvailabilityTier, Candidate};
 
 /// A node that sends no heartbeat for this long is suspected to be down.
 pub const SUSPECT_AFTER: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ pub struct Leader {
 
 /// Where a heartbeat came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum HeartbeatSource {
     /// The replica in this process.
     Local,
     /// The subscribed address.
@@ -38,29 +38,29 @@ pub enum Source {
 
 /// A node's newest heartbeat.
 #[derive(Clone)]
-pub struct Heard {
+pub struct LastHeartbeat {
     /// Its groups are sorted by id.
     pub heartbeat: Arc<Heartbeat>,
     /// When the heartbeat arrived.
     pub at: Instant,
     /// Whether the stream that delivered the heartbeat has ended since.
     pub lost: bool,
-    source: Source,
+    source: HeartbeatSource,
 }
 
 /// A node as this process sees it.
 #[derive(Clone)]
-pub struct Node {
-    pub link: Arc<Link>,
+pub struct KnownNode {
+    pub link: Arc<NodeLink>,
     /// The latest heartbeat, if there has been one.
-    pub heard: Option<Heard>,
+    pub heard: Option<LastHeartbeat>,
     /// Whether heartbeats over the link's own address have ended.
     link_lost: bool,
     /// Whether the layout lists the node.
     listed: bool,
 }
 
-impl Node {
+impl KnownNode {
     /// Whether a heartbeat arrived within [`SUSPECT_AFTER`].
     pub fn alive(&self, now: Instant) -> bool {
         self.heard.as_ref().is_some_and(|heard| !heard.lost && now.duration_since(heard.at) <= SUSPECT_AFTER)
@@ -75,17 +75,17 @@ impl Node {
 
 /// The cluster as this process sees it.
 #[derive(Clone, Default)]
-pub struct View {
+pub struct MembershipView {
     cluster: Option<ClusterId>,
     layout: Arc<Layout>,
-    nodes: BTreeMap<NodeId, Node>,
+    nodes: BTreeMap<NodeId, KnownNode>,
     shards: Arc<Shards>,
     leaders: Arc<BTreeMap<GroupId, Leader>>,
 }
 
 /// Why a heartbeat does not belong to this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotOurs {
+pub enum ForeignHeartbeat {
     /// The node has no cluster or no id yet.
     #[error("the node has no identity yet")]
     Nobody,
@@ -94,7 +94,7 @@ pub enum NotOurs {
     OtherCluster(ClusterId),
 }
 
-impl View {
+impl MembershipView {
     /// The cluster, once it is known.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster
@@ -115,7 +115,7 @@ impl View {
     }
 
     /// The latest heartbeats of the layout's nodes, however old, excluding the node in this process.
-    pub fn peers(&self) -> impl Iterator<Item = &Heard> {
+    pub fn peers(&self) -> impl Iterator<Item = &LastHeartbeat> {
         let nodes = self.layout.nodes.iter().filter_map(|info| self.node(info.id));
         nodes.filter(|node| !node.link.local).filter_map(|node| node.heard.as_ref())
     }
@@ -127,35 +127,35 @@ impl View {
     }
 
     /// The live nodes of the layout that report being members of `group`, as voters or learners.
-    pub fn members(&self, group: GroupId, now: Instant) -> impl Iterator<Item = &Arc<Link>> {
-        let within = move |node: &&Node| node.listed && node.alive(now) && node.status(group).is_some();
+    pub fn members(&self, group: GroupId, now: Instant) -> impl Iterator<Item = &Arc<NodeLink>> {
+        let within = move |node: &&KnownNode| node.listed && node.alive(now) && node.status(group).is_some();
         self.nodes().filter(within).map(|node| &node.link)
     }
 
     /// The address of a node: the one it advertises, or else the one registered with the root group.
-    pub fn target(&self, id: NodeId) -> Option<Target> {
+    pub fn target(&self, id: NodeId) -> Option<PeerTarget> {
         let node = self.node(id)?;
         let address = node.heard.as_ref().map_or(&node.link.address, |heard| &heard.heartbeat.node.address);
-        Some(Target { address: address.clone(), cluster: self.cluster, node: Some(id) })
+        Some(PeerTarget { address: address.clone(), cluster: self.cluster, node: Some(id) })
     }
 
     /// Whether a group has a live leader, or enough live members to elect one.
     pub fn can_lead(&self, group: GroupId, now: Instant) -> bool {
-        let leads = |link: &Arc<Link>| self.leader(group).is_some_and(|leader| leader.node == link.node);
+        let leads = |link: &Arc<NodeLink>| self.leader(group).is_some_and(|leader| leader.node == link.node);
         let voters = self.map().group(group).map_or(0, |place| place.voters.len());
         self.members(group, now).any(leads) || self.members(group, now).count() > voters / 2
     }
 
-    pub fn node(&self, node: NodeId) -> Option<&Node> {
+    pub fn node(&self, node: NodeId) -> Option<&KnownNode> {
         self.nodes.get(&node)
     }
 
     /// Every node that is in the layout or sent a heartbeat recently.
-    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+    pub fn nodes(&self) -> impl Iterator<Item = &KnownNode> {
         self.nodes.values()
     }
 
-    pub fn link(&self, node: NodeId) -> Option<&Arc<Link>> {
+    pub fn link(&self, node: NodeId) -> Option<&Arc<NodeLink>> {
         Some(&self.nodes.get(&node)?.link)
     }
 
@@ -189,13 +189,13 @@ impl View {
         let committed = voters().filter_map(|node| node.status(group)).map(|status| status.committed).max();
         for node in voters().filter(|node| !except.contains(&node.link.node)) {
             let keeps_up = node.status(group).is_some_and(|status| {
-                status.role != Role::Learner && status.applied + balance::LAG_MAX >= committed.unwrap_or(0)
+                status.role != RaftRole::Learner && status.applied + balance::LAG_MAX >= committed.unwrap_or(0)
             });
             let ready = node.heard.as_ref().is_some_and(|heard| heard.heartbeat.not_ready.is_none());
             let tier = match (node.alive(now), keeps_up && ready) {
-                (true, true) => Tier::Serving,
-                (true, false) => Tier::Doubtful,
-                (false, _) => Tier::Suspected,
+                (true, true) => AvailabilityTier::Serving,
+                (true, false) => AvailabilityTier::Doubtful,
+                (false, _) => AvailabilityTier::Suspected,
             };
             let load = node.heard.as_ref().map_or(Load::default(), |heard| heard.heartbeat.load);
             into.push(Candidate {
@@ -209,7 +209,7 @@ impl View {
 
     /// The view as reported to operators; `None` before the first heartbeat.
     pub fn report(&self, now: Instant) -> Option<ClusterView> {
-        let age = |heard: &Heard| now.duration_since(heard.at).as_millis() as u64;
+        let age = |heard: &LastHeartbeat| now.duration_since(heard.at).as_millis() as u64;
         let heard = self.nodes.values().filter_map(|node| node.heard.as_ref());
         Some(ClusterView {
             cluster: self.cluster?,
@@ -227,18 +227,18 @@ impl View {
     pub fn after(
         &self,
         mut heartbeat: Heartbeat,
-        source: Source,
+        source: HeartbeatSource,
         now: Instant,
-        link: &mut dyn FnMut(ClusterId, NodeId, &Source) -> Arc<Link>,
-    ) -> Result<(View, bool), NotOurs> {
+        link: &mut dyn FnMut(ClusterId, NodeId, &HeartbeatSource) -> Arc<NodeLink>,
+    ) -> Result<(MembershipView, bool), ForeignHeartbeat> {
         if heartbeat.cluster == ClusterId::default() || heartbeat.node.id == NodeId::default() {
-            return Err(NotOurs::Nobody);
+            return Err(ForeignHeartbeat::Nobody);
         }
         if self.cluster.is_some_and(|known| known != heartbeat.cluster) {
             return match source {
                 // A process belongs to the cluster of its own replica, whichever heartbeat arrived first.
-                Source::Local => View::default().after(heartbeat, source, now, link),
-                Source::Address(_) => Err(NotOurs::OtherCluster(heartbeat.cluster)),
+                HeartbeatSource::Local => MembershipView::default().after(heartbeat, source, now, link),
+                HeartbeatSource::Address(_) => Err(ForeignHeartbeat::OtherCluster(heartbeat.cluster)),
             };
         }
         let (cluster, id) = (heartbeat.cluster, heartbeat.node.id);
@@ -255,15 +255,15 @@ impl View {
         let was_known = before.is_some_and(|node| node.alive(now));
         let was_ready = before.and_then(|node| node.heard.as_ref()).map(|heard| heard.heartbeat.not_ready.is_none());
         let is_ready = heartbeat.not_ready.is_none();
-        let fits = |link: &Link| match &source {
-            Source::Local => link.local,
+        let fits = |link: &NodeLink| match &source {
+            HeartbeatSource::Local => link.local,
             // Heartbeats of the local replica may also arrive over its own socket.
-            Source::Address(address) => link.local || *link.address == **address,
+            HeartbeatSource::Address(address) => link.local || *link.address == **address,
         };
         let own = match before {
             Some(node) if fits(&node.link) => node.link.clone(),
             // The node is reachable at two addresses: keep the first while it works.
-            Some(node) if was_known && !node.link_lost && source != Source::Local => node.link.clone(),
+            Some(node) if was_known && !node.link_lost && source != HeartbeatSource::Local => node.link.clone(),
             _ => link(cluster, id, &source),
         };
         let link_lost = before.is_some_and(|node| node.link_lost && !fits(&own));
@@ -271,16 +271,16 @@ impl View {
         let same_claims = said_before.is_some_and(|said| claims(said).eq(claims(&heartbeat)));
         let same_node = said_before.is_some_and(|said| said.node == heartbeat.node);
         let listed = before.is_some_and(|node| node.listed);
-        let heard = Heard { heartbeat: Arc::new(heartbeat), at: now, lost: false, source };
-        next.nodes.insert(id, Node { link: own, heard: Some(heard), link_lost, listed });
+        let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at: now, lost: false, source };
+        next.nodes.insert(id, KnownNode { link: own, heard: Some(heard), link_lost, listed });
         if newer {
             next.nodes.values_mut().for_each(|node| node.listed = false);
             for info in next.layout.clone().nodes.iter().filter(|info| info.id != NodeId::default()) {
                 let known = next.nodes.get(&info.id);
                 if known.is_none_or(|node| node.heard.is_none() && node.link.address != info.address) {
-                    let at = Source::Address(info.address.as_str().into());
+                    let at = HeartbeatSource::Address(info.address.as_str().into());
                     let link = link(cluster, info.id, &at);
-                    next.nodes.insert(info.id, Node { link, heard: None, link_lost: false, listed: true });
+                    next.nodes.insert(info.id, KnownNode { link, heard: None, link_lost: false, listed: true });
                 } else if let Some(node) = next.nodes.get_mut(&info.id) {
                     node.listed = true;
                 }
@@ -298,21 +298,21 @@ impl View {
     }
 
     /// The view after a shard has reported its split; `None` if the split is already known.
-    pub fn after_split(&self, split: Split) -> Option<View> {
+    pub fn after_split(&self, split: Split) -> Option<MembershipView> {
         if self.map().group(split.child).is_some() {
             return None;
         }
         let mut map = self.map().clone();
-        map.divide(split).then(|| View { shards: Arc::new(Shards::new(map)), ..self.clone() })
+        map.divide(split).then(|| MembershipView { shards: Arc::new(Shards::new(map)), ..self.clone() })
     }
 
     /// The view after a stream of heartbeats has ended.
-    pub fn after_silence(&self, source: &Source) -> View {
+    pub fn after_silence(&self, source: &HeartbeatSource) -> MembershipView {
         let mut next = self.clone();
         for node in next.nodes.values_mut() {
             node.link_lost |= match source {
-                Source::Local => node.link.local,
-                Source::Address(address) => !node.link.local && *node.link.address == **address,
+                HeartbeatSource::Local => node.link.local,
+                HeartbeatSource::Address(address) => !node.link.local && *node.link.address == **address,
             };
             if let Some(heard) = node.heard.as_mut().filter(|heard| heard.source == *source) {
                 heard.lost = true;
@@ -325,13 +325,13 @@ impl View {
 /// The leader and term of each group according to one node, and whether that node is itself the leader.
 fn claims(heartbeat: &Heartbeat) -> impl Iterator<Item = (GroupId, (u64, bool, NodeId))> {
     heartbeat.groups.iter().filter_map(|status| {
-        let own = status.role == Role::Leader;
+        let own = status.role == RaftRole::Leader;
         Some((status.group, (status.term, own, if own { heartbeat.node.id } else { status.leader? })))
     })
 }
 
 /// Picks the claim with the highest term for each group. A node's claim about itself wins over those of other nodes.
-fn leaders<'a>(nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<GroupId, Leader> {
+fn leaders<'a>(nodes: impl Iterator<Item = &'a KnownNode>) -> BTreeMap<GroupId, Leader> {
     let mut best: BTreeMap<GroupId, (u64, bool, NodeId)> = BTreeMap::new();
     for (group, claim) in nodes.filter_map(|node| node.heard.as_ref()).flat_map(|heard| claims(&heard.heartbeat)) {
         best.entry(group).and_modify(|known| *known = (*known).max(claim)).or_insert(claim);

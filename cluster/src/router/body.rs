@@ -1,4 +1,4 @@
-//! An object's bytes on their way to a client: counted, and continued on another replica when one fails.
+//! Streams an object to a client, tracking the offset so that the stream can resume on another replica after a failure.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,24 +13,24 @@ use holdfast_wire::request::{Freshness, GetObject, RangeSpec, Read, ReadRequest,
 use holdfast_wire::service::Body;
 use tokio::time::timeout;
 
-use super::ask::Ask;
-use super::core::{Core, Pace};
+use super::core::{LatencyClass, RouterCore};
 use super::metrics;
+use super::query::ReplicaQuery;
 use crate::membership::OpenCall;
 
-/// A replica that gives no byte for so long, while one is wanted, has failed.
-const STALL: Duration = Duration::from_secs(5);
-/// How often one object is continued.
+/// A replica that sends no data for this long, while data is being requested, has failed.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of times that one stream is resumed.
 const CONTINUATIONS_MAX: u32 = 8;
 
-/// The bytes still to come of one version of an object.
-pub(super) struct Continuing {
-    core: Arc<Core>,
+/// The remaining bytes of one object version.
+pub(super) struct ResumableBody {
+    core: Arc<RouterCore>,
     get: GetObject,
-    /// Where the key lives.
+    /// The hash point of the key.
     point: u64,
     seq: Seq,
-    /// The next byte's place in what is stored.
+    /// The offset of the next byte in the stored data.
     next: u64,
     left: u64,
     body: Body,
@@ -40,10 +40,10 @@ pub(super) struct Continuing {
     continuations: u32,
 }
 
-impl Continuing {
-    /// The bytes of `body`, which are `range` (first byte, count) of what is stored of version `seq`.
+impl ResumableBody {
+    /// Wraps `body`, which carries `range` (offset, length) of the stored data of version `seq`.
     pub fn new(
-        core: Arc<Core>,
+        core: Arc<RouterCore>,
         point: u64,
         seq: Seq,
         get: GetObject,
@@ -55,7 +55,7 @@ impl Continuing {
         Self { core, get, point, seq, next, left, body, open, failed: Vec::new(), continuations: 0 }
     }
 
-    /// Exactly as many bytes as the range has, or an error.
+    /// Yields exactly the bytes of the range, or an error.
     pub fn into_stream(self) -> BoxStream<'static, Result<Bytes, CallError>> {
         futures::stream::unfold(Some(self), |state| async move {
             let mut this = state?;
@@ -71,31 +71,31 @@ impl Continuing {
     async fn next_chunk(&mut self) -> Option<Result<Bytes, CallError>> {
         loop {
             if self.left == 0 {
-                // Reading the end, if it is here, gives the connection back.
+                // Reading the end of the stream, if it has arrived, returns the connection to the pool.
                 let _ = self.body.stream.next().now_or_never();
                 return None;
             }
-            let failure = match timeout(STALL, self.body.stream.next()).await {
+            let failure = match timeout(STALL_TIMEOUT, self.body.stream.next()).await {
                 Ok(Some(Ok(chunk))) if chunk.is_empty() => continue,
                 Ok(Some(Ok(chunk))) if chunk.len() as u64 <= self.left => {
                     self.next += chunk.len() as u64;
                     self.left -= chunk.len() as u64;
                     return Some(Ok(chunk));
                 }
-                Ok(Some(Ok(_))) => CallError::Malformed { reason: "more bytes than announced".to_owned() },
+                Ok(Some(Ok(_))) => CallError::Malformed { reason: "received more bytes than expected".to_owned() },
                 Ok(Some(Err(error))) => error,
-                Ok(None) => CallError::Unknown { reason: "the bytes ended early".to_owned() },
-                Err(_) => CallError::Unknown { reason: format!("no byte for {STALL:?}") },
+                Ok(None) => CallError::Unknown { reason: "the object stream ended early".to_owned() },
+                Err(_) => CallError::Unknown { reason: format!("no data received for {STALL_TIMEOUT:?}") },
             };
-            tracing::debug!(node = %self.open.node(), %failure, left = self.left, "an object's bytes broke off");
+            tracing::debug!(node = %self.open.node(), %failure, left = self.left, "object stream was interrupted");
             if let Err(error) = self.go_on(failure).await {
-                tracing::warn!(%error, left = self.left, "an object's bytes could not be continued");
+                tracing::warn!(%error, left = self.left, "failed to resume an object stream; aborting the download");
                 return Some(Err(error));
             }
         }
     }
 
-    /// Asks another replica for the rest.
+    /// Requests the remaining bytes from another replica.
     async fn go_on(&mut self, failure: CallError) -> Result<(), CallError> {
         if self.continuations == CONTINUATIONS_MAX {
             return Err(failure);
@@ -105,16 +105,16 @@ impl Continuing {
         self.failed.push(self.open.node());
         let read = Read::Get(GetObject {
             range: RangeSpec::Stored { first: self.next, count: self.left },
-            // It was judged when the version was chosen.
+            // The conditions were evaluated when the version was chosen.
             condition: Default::default(),
             seq: Some(self.seq),
             ..self.get.clone()
         });
         let (point, seq) = (self.point, self.seq);
-        let ask = Ask {
+        let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
-                // Whoever has applied the write has the version, unless it is gone for all.
+                // Any replica that has applied the write has the version, unless it has been deleted everywhere.
                 let here = group == seq.group;
                 let freshness = if here { Freshness::AtLeast(seq.index) } else { Freshness::Mode(ReadMode::Strong) };
                 Request::Read(ReadRequest {
@@ -125,7 +125,7 @@ impl Continuing {
                     range: Default::default(),
                 })
             },
-            pace: Pace::Object,
+            pace: LatencyClass::Object,
             avoid: &self.failed,
             deadline: self.core.deadline(),
         };
@@ -138,7 +138,7 @@ impl Continuing {
                 self.open = asked.open;
                 Ok(())
             }
-            // Overwritten or deleted since: the rest is gone.
+            // The version has since been overwritten or deleted, so the remaining bytes are gone.
             _ => Err(failure),
         }
     }

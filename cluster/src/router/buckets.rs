@@ -1,8 +1,8 @@
-//! Buckets: a cache of root's records, and the requests that change them.
+//! A cache of the root group's bucket records, and the requests that change them.
 //!
-//! A record is used for five seconds without a question; then one request looks whether it has changed while the
-//! others go on with it. Wrong ids correct themselves (a shard that does not know the bucket says so). That there is
-//! no such bucket is never remembered.
+//! A record is used for five seconds without revalidation. Then one request refreshes it while the others keep using
+//! it. A stale id corrects itself, because a shard rejects a bucket that it does not know. The absence of a bucket is
+//! never cached.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,92 +10,92 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::{Elsewhere, Remotes};
+use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
 use holdfast_wire::id::{BucketId, BucketName, GroupId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::ask::Ask;
-use super::core::{Core, Pace};
-use super::lead::Lead;
+use super::core::{LatencyClass, RouterCore};
+use super::leader::LeaderRequest;
+use super::query::ReplicaQuery;
 use super::{RouteError, Router};
 
-/// How long a record is used without asking root whether it has changed.
-const FRESH_FOR: Duration = Duration::from_secs(5);
-/// How long that question may hold up the request that asks it.
-const REFRESH_WITHIN: Duration = Duration::from_millis(250);
-/// How soon it is asked again where no answer has come: the record may have been changed, and its policy with it.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// How long root may take to say what a bucket is that nobody has asked for before: longer than it takes to find a new
-/// leader. Then any replica's word is taken.
-const ROOT_WITHIN: Duration = Duration::from_millis(1500);
-/// How long that word may take.
-const KNOWN_WITHIN: Duration = Duration::from_secs(1);
-/// Creating, changing and deleting a bucket goes through every shard.
-const EVERY_SHARD_WITHIN: Duration = Duration::from_secs(6);
+/// How long a record is used without revalidating it with the root group.
+const CACHE_TTL: Duration = Duration::from_secs(5);
+/// How long a refresh may delay the request that triggers it.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
+/// The retry delay after an unanswered refresh. It is short because the record, including its policy, may have changed.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long to wait for the root group to resolve an uncached bucket; longer than a leader election. After that, a
+/// possibly stale record from any replica is accepted.
+const ROOT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The timeout for that fallback read.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for creating, changing or deleting a bucket, which involves every shard.
+const ALL_SHARDS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Records of buckets that exist.
 #[derive(Default)]
 pub(super) struct BucketCache {
-    entries: Mutex<Entries>,
+    entries: Mutex<BucketCacheEntries>,
 }
 
 #[derive(Default)]
-struct Entries {
-    by_name: HashMap<BucketName, Entry>,
-    /// Counts removals: an answer that was asked for before one may tell of what was removed.
+struct BucketCacheEntries {
+    by_name: HashMap<BucketName, BucketCacheEntry>,
+    /// Counts removals. A response to a request that was sent before a removal may describe the removed bucket.
     removals: u64,
 }
 
-struct Entry {
+struct BucketCacheEntry {
     bucket: Arc<Bucket>,
-    /// Until then nobody asks root.
+    /// When the record must be revalidated.
     until: Instant,
 }
 
-/// What the cache knows.
-enum Cached {
+/// The result of a cache lookup.
+enum CachedBucket {
     Fresh(Arc<Bucket>),
-    /// Usable, and the caller is the one to ask root.
+    /// The record is usable, but the caller must refresh it.
     Stale(Arc<Bucket>),
     Nothing,
 }
 
 impl BucketCache {
-    fn look(&self, name: &BucketName, now: Instant) -> Cached {
+    fn look(&self, name: &BucketName, now: Instant) -> CachedBucket {
         let mut entries = self.entries.lock();
-        let Some(entry) = entries.by_name.get_mut(name) else { return Cached::Nothing };
+        let Some(entry) = entries.by_name.get_mut(name) else { return CachedBucket::Nothing };
         if now <= entry.until {
-            return Cached::Fresh(entry.bucket.clone());
+            return CachedBucket::Fresh(entry.bucket.clone());
         }
-        entry.until = now + ASK_AGAIN;
-        Cached::Stale(entry.bucket.clone())
+        entry.until = now + RETRY_DELAY;
+        CachedBucket::Stale(entry.bucket.clone())
     }
 
     fn removals(&self) -> u64 {
         self.entries.lock().removals
     }
 
-    /// Keeps a record that root was asked for when there had been so many removals.
+    /// Caches a record. `removals` is the removal count at the time the record was requested.
     fn keep(&self, bucket: Arc<Bucket>, removals: u64, now: Instant) {
         let mut entries = self.entries.lock();
         let age = |bucket: &Bucket| (bucket.id, bucket.revision);
         let known = entries.by_name.get(&bucket.name);
-        let unchecked = Fault::CacheUnchecked.is_planted();
+        let unchecked = PlantedBug::CacheUnchecked.is_planted();
         let newest = known.is_none_or(|known| age(&known.bucket) <= age(&bucket));
         if unchecked || entries.removals == removals && newest {
-            entries.by_name.insert(bucket.name.clone(), Entry { bucket, until: now + FRESH_FOR });
+            entries.by_name.insert(bucket.name.clone(), BucketCacheEntry { bucket, until: now + CACHE_TTL });
         } else if newest {
-            // It cannot be kept, and what was known is older than it: the next request asks root.
+            // The new record cannot be cached and the cached one is older, so make the next request query root.
             entries.by_name.remove(&bucket.name);
         }
     }
 
-    /// Forgets the record of this name up to `id`: a bucket made since then stays.
+    /// Evicts the record of this name if its id is at most `id`. A bucket that was created later stays cached.
     fn forget(&self, name: &BucketName, id: Option<BucketId>) {
         let mut entries = self.entries.lock();
         entries.removals += 1;
@@ -105,8 +105,8 @@ impl BucketCache {
     }
 }
 
-impl Core {
-    /// The bucket from root.
+impl RouterCore {
+    /// Reads a bucket from the root group and updates the cache.
     pub async fn resolve(self: &Arc<Self>, name: &BucketName, deadline: Instant) -> Result<Arc<Bucket>, RouteError> {
         let removals = self.buckets.removals();
         match self.ask_root(RootRequest::Bucket { name: name.clone() }, deadline).await? {
@@ -124,17 +124,17 @@ impl Core {
         }
     }
 
-    /// A bucket that is not in the cache: from root, or, while root does not answer, as some replica has it. That may be
-    /// old, as what is in the cache may be then: reads that bear that go on, and shards refuse the others.
+    /// Resolves an uncached bucket from the root group or, while that does not respond, from any replica. Such a record
+    /// may be stale, as cached records may be then: reads that tolerate this continue, and shards reject the others.
     async fn meet(self: &Arc<Self>, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         let asking = self.resolve(name, self.deadline());
         tokio::pin!(asking);
-        if let Ok(answer) = tokio::time::timeout(ROOT_WITHIN, &mut asking).await {
+        if let Ok(answer) = tokio::time::timeout(ROOT_TIMEOUT, &mut asking).await {
             return answer;
         }
         let removals = self.buckets.removals();
         let known = RootRequest::KnownBucket { name: name.clone() };
-        match self.ask_root(known, Instant::now() + KNOWN_WITHIN).await {
+        match self.ask_root(known, Instant::now() + CONFIRM_TIMEOUT).await {
             Ok(Response::Bucket(bucket)) if bucket.state != BucketState::Creating => {
                 let bucket = Arc::new(*bucket);
                 self.buckets.keep(bucket.clone(), removals, Instant::now());
@@ -144,13 +144,13 @@ impl Core {
         }
     }
 
-    /// The bucket that now has the name of one that a shard does not know.
+    /// Resolves the name of `old` again after a shard has rejected its id.
     pub async fn resolve_again(self: &Arc<Self>, old: &Bucket, deadline: Instant) -> Result<Arc<Bucket>, RouteError> {
         self.buckets.forget(&old.name, Some(old.id));
         let new = self.resolve(&old.name, deadline).await?;
-        if new.id != old.id && Elsewhere::needed_by(&new).is_some() {
-            // Shards alone cannot answer for it.
-            return Err(RouteError::SlowDown("the bucket was made anew, with objects in another store".to_owned()));
+        if new.id != old.id && RemoteBucket::needed_by(&new).is_some() {
+            // The shards alone cannot serve this bucket.
+            return Err(RouteError::SlowDown("the bucket was recreated and now has remote objects".to_owned()));
         }
         Ok(new)
     }
@@ -161,15 +161,21 @@ impl Core {
         deadline: Instant,
     ) -> Result<Response, RouteError> {
         let request = |_, _| Request::Root(root.clone());
-        let ask = Ask { group: &|view| has_map(view), request: &request, pace: Pace::Root, avoid: &[], deadline };
+        let ask = ReplicaQuery {
+            group: &|view| has_map(view),
+            request: &request,
+            pace: LatencyClass::Root,
+            avoid: &[],
+            deadline,
+        };
         Ok(self.ask(ask).await?.response)
     }
 
     async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
         let request = |_, _| Request::Root(root.clone());
         let deadline = self.deadline();
-        let attempt = EVERY_SHARD_WITHIN.max(self.options.attempt);
-        Ok(self.lead(Lead { group: &|view| has_map(view), attempt, deadline }, &request).await?.response)
+        let attempt = ALL_SHARDS_TIMEOUT.max(self.options.attempt);
+        Ok(self.lead(LeaderRequest { group: &|view| has_map(view), attempt, deadline }, &request).await?.response)
     }
 
     pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
@@ -187,34 +193,34 @@ impl Core {
     }
 }
 
-fn has_map(view: &crate::membership::View) -> Option<GroupId> {
+fn has_map(view: &crate::membership::MembershipView) -> Option<GroupId> {
     view.map().group(GroupId::ROOT).map(|place| place.group)
 }
 
 impl Router {
-    /// The bucket of this name, from the cache or from root. What other gateways change arrives within five seconds.
+    /// Looks up a bucket in the cache or the root group. Changes through other gateways appear within five seconds.
     pub async fn bucket(&self, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         match self.core.buckets.look(name, Instant::now()) {
-            Cached::Fresh(bucket) => Ok(bucket),
-            Cached::Stale(bucket) => {
-                let deadline = Instant::now() + REFRESH_WITHIN;
+            CachedBucket::Fresh(bucket) => Ok(bucket),
+            CachedBucket::Stale(bucket) => {
+                let deadline = Instant::now() + REFRESH_TIMEOUT;
                 match tokio::time::timeout_at(deadline, Box::pin(self.core.resolve(name, self.core.deadline()))).await {
                     Ok(Ok(bucket)) => Ok(bucket),
                     Ok(Err(RouteError::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
-                    // Root does not answer now: reads of what is here must go on.
+                    // Root is unavailable, but reads of cached buckets must continue.
                     Ok(Err(_)) | Err(_) => Ok(bucket),
                 }
             }
-            Cached::Nothing => Box::pin(self.core.meet(name)).await,
+            CachedBucket::Nothing => Box::pin(self.core.meet(name)).await,
         }
     }
 
-    /// The bucket of this name, from root.
+    /// Looks up a bucket in the root group, bypassing the cache.
     pub async fn bucket_now(&self, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         self.core.resolve(name, self.core.deadline()).await
     }
 
-    /// All buckets, by name.
+    /// All buckets, sorted by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, RouteError> {
         match self.core.ask_root(RootRequest::Buckets, self.core.deadline()).await? {
             Response::Buckets(mut buckets) => {
@@ -225,7 +231,7 @@ impl Router {
         }
     }
 
-    /// Whom the cluster knows, if there are newer identities than `known`.
+    /// The cluster's identities, if they are newer than revision `known`.
     pub async fn identities(&self, known: u64) -> Result<Option<Identities>, RouteError> {
         match self.core.ask_root(RootRequest::Identities { known }, self.core.deadline()).await? {
             Response::Identities(identities) => Ok(identities.map(|identities| *identities)),
@@ -240,7 +246,7 @@ impl Router {
         entries.by_name.clear();
     }
 
-    /// The other stores that the cluster knows, if there are newer ones than `known`.
+    /// The configured remotes, if they are newer than revision `known`.
     pub async fn remotes(&self, known: u64) -> Result<Option<Remotes>, RouteError> {
         match self.core.ask_root(RootRequest::Remotes { known }, self.core.deadline()).await? {
             Response::Remotes(remotes) => Ok(remotes.map(|remotes| *remotes)),
@@ -266,7 +272,7 @@ impl Router {
     pub async fn delete_bucket(&self, name: BucketName) -> Result<(), RouteError> {
         let request = self.core.request_id();
         let deleted = self.core.lead_root(RootRequest::DeleteBucket { request, name: name.clone() }).await;
-        // Whatever became of it: the next request asks root.
+        // Whatever the outcome, the next request must query root.
         self.core.buckets.forget(&name, None);
         match deleted? {
             Response::Done | Response::Bucket(_) => Ok(()),
@@ -297,8 +303,8 @@ mod tests {
         cache.forget(&"another".parse().unwrap(), None);
         // An answer that is no newer says nothing new.
         cache.keep(Arc::new(Bucket { revision: 0, ..(*old).clone() }), asked, now);
-        assert!(matches!(cache.look(&old.name, now), Cached::Fresh(_)));
+        assert!(matches!(cache.look(&old.name, now), CachedBucket::Fresh(_)));
         cache.keep(Arc::new(Bucket { revision: 2, ..(*old).clone() }), asked, now);
-        assert!(matches!(cache.look(&old.name, now), Cached::Nothing));
+        assert!(matches!(cache.look(&old.name, now), CachedBucket::Nothing));
     }
 }

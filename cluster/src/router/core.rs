@@ -1,4 +1,4 @@
-//! What every request of the router shares: the view, chance, pauses, deadlines, and how it ends in failure.
+//! State and helpers that all router requests share: the view, randomness, backoff, deadlines and error reporting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -8,48 +8,49 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::seam::Seams;
-use holdfast_wire::service::{Answer, Body};
+use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::buckets::BucketCache;
-use super::metrics::{Cause, RouterMetrics};
+use super::metrics::{RetryCause, RouterMetrics};
 use super::retry::Backoff;
 use super::{RouteError, RouterOptions};
-use crate::hedge::{Budget, P95};
-use crate::membership::{Leader, Link, Membership, OpenCall, View};
+use crate::hedge::{HedgeBudget, P95};
+use crate::membership::{Leader, Membership, MembershipView, NodeLink, OpenCall};
 
-/// How long a caller that was told a deadline may overrun it before it is given up.
+/// How long a call may overrun the deadline that it was given before it is abandoned.
 const SLACK: Duration = Duration::from_millis(250);
-/// A leader that was replaced gets so much longer to answer what it was asked.
+/// How much longer a replaced leader has to respond to an outstanding request.
 const GRACE: Duration = Duration::from_millis(100);
 
-/// Requests of one kind take similarly long; each kind has its own idea of slow.
+/// A class of requests with similar latency. Each class has its own hedge delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
+pub(super) enum LatencyClass {
     /// Objects and records.
     Object,
     /// Pages of listings.
     Page,
-    /// Buckets, from root.
+    /// Bucket lookups in the root group.
     Root,
 }
 
-pub(super) struct Core {
+pub(super) struct RouterCore {
     pub membership: Arc<Membership>,
     pub seams: Seams,
     pub options: RouterOptions,
     pub metrics: Arc<RouterMetrics>,
     pub buckets: BucketCache,
-    pub budget: Mutex<Budget>,
+    pub budget: Mutex<HedgeBudget>,
     paces: [AtomicU32; 3],
     /// A counter whose mixed values are random enough for choosing replicas, without a system call for each.
     dice: AtomicU64,
-    /// The upper half of this process's request ids, from the seam; the lower half counts. No system call for each.
+    /// The upper half of this process's request ids is random and the lower half is a counter, which avoids a system
+    /// call per id.
     requests: (u64, AtomicU64),
 }
 
-impl Core {
+impl RouterCore {
     pub fn new(membership: Arc<Membership>, seams: Seams, options: RouterOptions) -> Self {
         let dice = AtomicU64::new(seams.random.next_u64());
         let paces = std::array::from_fn(|_| AtomicU32::new(P95::default().to_bits()));
@@ -59,7 +60,7 @@ impl Core {
         Self { membership, seams, options, metrics, buckets, budget, paces, dice, requests }
     }
 
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<MembershipView> {
         self.membership.view()
     }
 
@@ -80,30 +81,30 @@ impl Core {
         RequestId(u128::from(self.requests.0) << 64 | u128::from(count))
     }
 
-    pub fn pace(&self, pace: Pace) -> P95 {
+    pub fn pace(&self, pace: LatencyClass) -> P95 {
         P95::from_bits(self.paces[pace as usize].load(Ordering::Relaxed))
     }
 
-    /// Two samples at the same moment may become one: it is an estimate.
-    pub fn observe(&self, pace: Pace, first_byte: Duration) {
+    /// Records a sample. Concurrent samples may overwrite each other, which is acceptable for an estimate.
+    pub fn observe(&self, pace: LatencyClass, first_byte: Duration) {
         self.paces[pace as usize].store(self.pace(pace).after(first_byte).to_bits(), Ordering::Relaxed);
     }
 
     /// Waits until `until`, or until the view satisfies `enough`.
-    pub async fn pause(&self, until: Instant, enough: impl Fn(&View) -> bool) {
-        // Elapsed or enough: both mean going on.
+    pub async fn pause(&self, until: Instant, enough: impl Fn(&MembershipView) -> bool) {
+        // Continue whether the time elapsed or the condition was met.
         let _ = tokio::time::timeout_at(until, self.membership.until(enough)).await;
     }
 
-    /// Waits until a leader of the group is known, until `until` at most. Where one is already it cannot be called yet,
-    /// since no layout names it, or a hint named such a node: then only time helps.
+    /// Waits until the group has a known leader, at most until `until`. If a leader is already known, it or a hinted
+    /// node cannot be called because no layout lists it yet, so this only backs off.
     pub async fn leader_appears(
         &self,
-        group: &(dyn Fn(&View) -> Option<GroupId> + Send + Sync),
+        group: &(dyn Fn(&MembershipView) -> Option<GroupId> + Send + Sync),
         backoff: &mut Backoff,
         until: Instant,
     ) {
-        let known = |view: &View| group(view).is_some_and(|group| view.leader(group).is_some());
+        let known = |view: &MembershipView| group(view).is_some_and(|group| view.leader(group).is_some());
         if known(&self.view()) {
             tokio::time::sleep_until(until.min(Instant::now() + backoff.pause(self.chance()))).await;
         } else {
@@ -111,55 +112,55 @@ impl Core {
         }
     }
 
-    /// Ends when another node than `asked` has come to lead the group, and had a little time to show that the old
-    /// leader's answer is not under way.
+    /// Resolves when a node other than `asked` has become the leader, after a grace period for a response of the old
+    /// leader that may be in flight.
     pub async fn superseded(&self, group: GroupId, asked: Leader) {
-        let other = |view: &View| {
+        let other = |view: &MembershipView| {
             view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
         };
         self.membership.until(other).await;
         tokio::time::sleep(GRACE).await;
     }
 
-    /// Calls a node, which was told to answer within `within`.
+    /// Calls a node that was told to respond within `within`.
     pub async fn call(
         &self,
-        link: &Arc<Link>,
+        link: &Arc<NodeLink>,
         request: Request,
         body: Body,
         within: Duration,
     ) -> Result<(Response, Body, OpenCall), CallError> {
         let (answer, open) = link.call(request, body);
-        let answer: Answer = tokio::time::timeout(within + SLACK, answer)
+        let answer: ServiceResponse = tokio::time::timeout(within + SLACK, answer)
             .await
-            .unwrap_or_else(|_| Err(CallError::Unknown { reason: format!("no answer within {within:?}") }));
+            .unwrap_or_else(|_| Err(CallError::Unknown { reason: format!("no response within {within:?}") }));
         if let Err(CallError::Moved(split)) = answer {
             self.membership.learn(split);
         }
         answer.map(|(response, body)| (response, body, open))
     }
 
-    /// Nothing was applied: the client should try again.
-    pub fn slow_down(&self, cause: Cause, what: impl std::fmt::Display) -> RouteError {
+    /// Reports that nothing was applied and the client should retry.
+    pub fn slow_down(&self, cause: RetryCause, what: impl std::fmt::Display) -> RouteError {
         self.metrics.slow_down(cause);
         RouteError::SlowDown(what.to_string())
     }
 
-    /// As [`slow_down`](Self::slow_down), for the last error met.
+    /// Like [`slow_down`](Self::slow_down), with the cause taken from the last error.
     pub fn failed(&self, error: &CallError) -> RouteError {
         self.slow_down(super::retry::cause(error), error)
     }
 
-    /// A write may have been applied.
+    /// Reports that a write may or may not have been applied.
     pub fn unknown(&self, what: impl std::fmt::Display) -> RouteError {
         super::metrics::count(&self.metrics.unknown);
         tracing::warn!(%what, "the outcome of a write is unknown");
         RouteError::Unknown(what.to_string())
     }
 
-    /// An answer of a kind that was not asked for.
+    /// Reports a response of an unexpected type.
     pub fn nonsense(&self, response: &Response) -> RouteError {
-        tracing::error!(?response, "a replica gave an answer of another kind than was asked for");
-        self.slow_down(Cause::Malformed, "a replica gave an answer of another kind than was asked for")
+        tracing::error!(?response, "a replica returned an unexpected response type");
+        self.slow_down(RetryCause::Malformed, "a replica returned an unexpected response type")
     }
 }

@@ -1,4 +1,4 @@
-//! Requests to a group as such, not about a key: those of nodes and operators.
+//! Requests from nodes and operators that address a group rather than a key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,33 +7,33 @@ use futures::future::try_join_all;
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::request::{AtEnd, Freshness, Read, ReadRequest, Request, Response};
+use holdfast_wire::request::{Freshness, Read, ReadRequest, Request, Response, TrailingField};
 use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::Router;
-use super::lead::Lead;
-use super::retry::{Backoff, Next, after_leader};
-use crate::membership::{Link, View};
+use super::leader::LeaderRequest;
+use super::retry::{Backoff, RetryAction, after_leader};
+use crate::membership::{MembershipView, NodeLink};
 
 impl Router {
-    /// Does `call` with whoever leads the group, and again as leaders change: it must bear repetition. It is told how long it
-    /// may take, `attempt` at most.
+    /// Runs `call` against the group's leader, and repeats it when the leader changes, so it must be idempotent. `call`
+    /// receives its timeout, which is at most `attempt`.
     ///
     /// # Errors
     /// [`CallError::Unknown`] if any attempt may have been applied; otherwise the last attempt's error, or
-    /// [`CallError::NotLeader`] if nobody led.
+    /// [`CallError::NotLeader`] if there was no leader.
     pub async fn at_leader<T, F>(
         &self,
         group: GroupId,
         attempt: Duration,
         deadline: Instant,
-        call: impl Fn(Arc<Link>, Duration) -> F,
+        call: impl Fn(Arc<NodeLink>, Duration) -> F,
     ) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let lead = Lead { group: &|_| Some(group), attempt, deadline };
+        let lead = LeaderRequest { group: &|_| Some(group), attempt, deadline };
         Ok(self.core.follow_leader(lead, |link, _, within| call(link, within)).await?.response)
     }
 
@@ -50,28 +50,32 @@ impl Router {
         self.at_leader(group, Duration::MAX, deadline, call).await
     }
 
-    /// Does `call` by the newest view, and again while its error may pass: it must bear repetition.
+    /// Runs `call` with the latest view and retries it on transient errors, so it must be idempotent.
     ///
     /// # Errors
-    /// The first that would not pass, or that comes after `deadline`.
-    pub async fn until_answered<T, F>(&self, deadline: Instant, call: impl Fn(Arc<View>) -> F) -> Result<T, CallError>
+    /// The first error that is permanent or occurs after `deadline`.
+    pub async fn until_answered<T, F>(
+        &self,
+        deadline: Instant,
+        call: impl Fn(Arc<MembershipView>) -> F,
+    ) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, CallError>>,
     {
         let mut backoff = Backoff::new();
         loop {
             match call(self.core.view()).await {
-                Err(error) if after_leader(&error) != Next::GiveUp && Instant::now() < deadline => {}
+                Err(error) if after_leader(&error) != RetryAction::GiveUp && Instant::now() < deadline => {}
                 answer => return answer,
             }
             tokio::time::sleep(backoff.pause(self.core.chance())).await;
         }
     }
 
-    /// The answers of all shards' leaders to one strong read; together they cover every key once.
+    /// Sends one strong read to the leader of every shard. Together the responses cover every key once.
     ///
     /// # Errors
-    /// The first shard that does not answer, and why.
+    /// The first shard that fails, and its error.
     pub async fn every_shard(&self, read: &Read, within: Duration) -> Result<Vec<Response>, (GroupId, CallError)> {
         let (deadline, deadline_ms) = (Instant::now() + within, within.as_millis() as u32);
         let mut backoff = Backoff::new();
@@ -79,7 +83,8 @@ impl Router {
             let shards: Vec<_> = self.core.view().map().shards().map(|place| (place.group, place.range)).collect();
             let asked = shards.into_iter().map(|(group, range)| async move {
                 let freshness = Freshness::Mode(ReadMode::Strong);
-                let read = ReadRequest { group, freshness, deadline_ms, read: read.clone(), range: AtEnd(range) };
+                let read =
+                    ReadRequest { group, freshness, deadline_ms, read: read.clone(), range: TrailingField(range) };
                 self.ask_leader(group, &Request::Read(read), deadline).await.map_err(|error| (group, error))
             });
             match try_join_all(asked).await {

@@ -21,7 +21,7 @@ impl Router {
     /// Runs the test for one group.
     ///
     /// # Errors
-    /// If no leader answers in time, or the leader runs a release without the test.
+    /// Fails if no leader responds in time, or if the leader runs a release without the test.
     pub async fn handover(&self, request: HandoverRequest) -> Result<Handover, CallError> {
         let view = self.core.view();
         let leader = view.leader(request.group).and_then(|leader| view.alive(leader.node, Instant::now()));

@@ -1,5 +1,5 @@
-//! Listings: every shard that can hold the prefix is asked, and their pages become one. A shard that cannot answer
-//! fails the listing: it is never short.
+//! Listings query every shard that can hold the prefix and merge their pages. If a shard fails, the whole listing
+//! fails, so a listing is never silently incomplete.
 
 use std::sync::Arc;
 
@@ -9,45 +9,46 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::{self, HashRange};
 use holdfast_wire::request::{
-    AtEnd, ListObjects, ListPage, ListUploads, ListVersions, NotRead, Read, ReadRequest, Request, Response, VersionPage,
+    ListObjects, ListPage, ListUploads, ListVersions, NotRead, Read, ReadRequest, Request, Response, TrailingField,
+    VersionPage,
 };
 use tokio::time::Instant;
 
-use super::ask::{Ask, Asked};
-use super::core::{Core, Pace};
-use super::lead::ATTEMPT_MIN;
-use super::merge::{self, Entry, Page};
-use super::metrics::Cause;
+use super::core::{LatencyClass, RouterCore};
+use super::leader::ATTEMPT_MIN;
+use super::merge::{self, MergeEntry, MergePage};
+use super::metrics::RetryCause;
+use super::query::{ReplicaQuery, ReplicaResponse};
 use super::read::{freshness, strong};
-use super::{Modes, RouteError, Router};
-use crate::membership::View;
+use super::{RequestModes, RouteError, Router};
+use crate::membership::MembershipView;
 
 /// The shards that can hold keys with this prefix, with their ranges.
-fn shards_of(view: &View, bucket: &Bucket, prefix: &str) -> Vec<(GroupId, HashRange)> {
+fn shards_of(view: &MembershipView, bucket: &Bucket, prefix: &str) -> Vec<(GroupId, HashRange)> {
     let asked = placement::range_of_prefix(bucket.id, bucket.placement, prefix);
     let ranges = view.map().groups.iter().filter_map(|place| Some((place.group, place.range?)));
     ranges.filter(|(_, range)| range.meets(&asked)).collect()
 }
 
-impl Core {
-    /// The answers of every shard that can hold the prefix, all under one map; `None` when one of them does not know
-    /// the bucket.
+impl RouterCore {
+    /// The responses of every shard that can hold the prefix, all under the same shard map. `None` if a shard does not
+    /// know the bucket.
     async fn ask_shards(
         self: &Arc<Self>,
         bucket: &Bucket,
         prefix: &str,
-        modes: Modes,
+        modes: RequestModes,
         read: &Read,
         deadline: Instant,
     ) -> Result<Option<Vec<Response>>, RouteError> {
         loop {
             let shards = shards_of(&self.view(), bucket, prefix);
-            let outdated = |view: &View| shards_of(view, bucket, prefix) != shards;
+            let outdated = |view: &MembershipView| shards_of(view, bucket, prefix) != shards;
             if shards.is_empty() {
                 self.pause(deadline, outdated).await;
             } else {
-                // Each shard answers only if it holds exactly its range, so the answers tile what was asked for. The first
-                // failure ends the others.
+                // A shard responds only if it holds exactly the expected range, so the responses cover the request
+                // without gaps or overlaps. The first failure cancels the other requests.
                 let asked = try_join_all(shards.iter().map(|&shard| self.ask_shard(shard, modes, read, deadline)));
                 tokio::select! {
                     biased;
@@ -60,7 +61,7 @@ impl Core {
                 }
             }
             if deadline.saturating_duration_since(Instant::now()) < ATTEMPT_MIN {
-                return Err(self.slow_down(Cause::NoLeader, "the map is not known, or does not settle"));
+                return Err(self.slow_down(RetryCause::NoLeader, "the shard map is unknown or keeps changing"));
             }
         }
     }
@@ -68,31 +69,31 @@ impl Core {
     async fn ask_shard(
         self: &Arc<Self>,
         (shard, range): (GroupId, HashRange),
-        modes: Modes,
+        modes: RequestModes,
         read: &Read,
         deadline: Instant,
-    ) -> Result<Asked, RouteError> {
-        let ask = Ask {
+    ) -> Result<ReplicaResponse, RouteError> {
+        let ask = ReplicaQuery {
             group: &|_| Some(shard),
             request: &|group, deadline_ms| {
                 let freshness = freshness(modes, group);
-                let range = AtEnd(Some(range));
+                let range = TrailingField(Some(range));
                 Request::Read(ReadRequest { group, freshness, deadline_ms, read: read.clone(), range })
             },
-            pace: Pace::Page,
+            pace: LatencyClass::Page,
             avoid: &[],
             deadline,
         };
         self.ask(ask).await
     }
 
-    /// As [`ask_shards`](Self::ask_shards); where a shard does not know the bucket, once more, strongly, of the bucket
-    /// that has the name now.
+    /// Like [`ask_shards`](Self::ask_shards). If a shard does not know the bucket, resolves its name again and retries
+    /// once with a strong read.
     pub(super) async fn ask_shards_again(
         self: &Arc<Self>,
         bucket: &Bucket,
         prefix: &str,
-        modes: Modes,
+        modes: RequestModes,
         read: impl Fn(&Bucket) -> Read,
     ) -> Result<Vec<Response>, RouteError> {
         let deadline = self.deadline();
@@ -104,41 +105,41 @@ impl Core {
         answers.ok_or(RouteError::NoSuchBucket)
     }
 
-    fn merged<E: Entry>(
+    fn merged<E: MergeEntry>(
         &self,
         answers: Vec<Response>,
         limit: u32,
-        page: impl Fn(Response) -> Result<Page<E>, Response>,
-    ) -> Result<Page<E>, RouteError> {
+        page: impl Fn(Response) -> Result<MergePage<E>, Response>,
+    ) -> Result<MergePage<E>, RouteError> {
         let pages: Result<Vec<_>, _> = answers.into_iter().map(page).collect();
         let pages = pages.map_err(|other| match other {
             Response::NotRead(not) => RouteError::NotRead(not),
             other => self.nonsense(&other),
         })?;
-        merge::merge(pages, limit as usize).map_err(|error| self.slow_down(Cause::Malformed, error))
+        merge::merge(pages, limit as usize).map_err(|error| self.slow_down(RetryCause::Malformed, error))
     }
 }
 
 impl Router {
     /// A page of a listing, merged over every shard that can hold the prefix.
-    pub async fn list(&self, bucket: &Bucket, modes: Modes, list: ListObjects) -> Result<ListPage, RouteError> {
+    pub async fn list(&self, bucket: &Bucket, modes: RequestModes, list: ListObjects) -> Result<ListPage, RouteError> {
         if list.limit == 0 {
             return Ok(ListPage::default());
         }
         let read = |bucket: &Bucket| Read::List(ListObjects { bucket: bucket.id, ..list.clone() });
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
         let page = self.core.merged(answers, list.limit, |answer| match answer {
-            Response::Listed(page) => Ok(Page::from(page)),
+            Response::Listed(page) => Ok(MergePage::from(page)),
             other => Err(other),
         })?;
         Ok(ListPage { objects: page.entries, prefixes: page.prefixes, more: page.more })
     }
 
-    /// A page of versions, merged likewise.
+    /// A page of versions, merged over every shard that can hold the prefix.
     pub async fn list_versions(
         &self,
         bucket: &Bucket,
-        modes: Modes,
+        modes: RequestModes,
         list: ListVersions,
     ) -> Result<VersionPage, RouteError> {
         if list.limit == 0 {
@@ -148,15 +149,15 @@ impl Router {
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
         let page = self.core.merged(answers, list.limit, |answer| match answer {
             Response::ListedVersions(page) => {
-                Ok(Page { entries: page.versions, prefixes: page.prefixes, more: page.more })
+                Ok(MergePage { entries: page.versions, prefixes: page.prefixes, more: page.more })
             }
             other => Err(other),
         })?;
         Ok(VersionPage { versions: page.entries, prefixes: page.prefixes, more: page.more })
     }
 
-    /// Open uploads, merged likewise: uploads in order, common prefixes in order, whether there is more. Always
-    /// strong.
+    /// A merged page of open multipart uploads: the uploads and common prefixes in order, and whether the page is
+    /// truncated. Always a strong read.
     pub async fn list_uploads(
         &self,
         bucket: &Bucket,
@@ -166,10 +167,10 @@ impl Router {
             return Ok((Vec::new(), Vec::new(), false));
         }
         let read = |bucket: &Bucket| Read::ListUploads(ListUploads { bucket: bucket.id, ..list.clone() });
-        let modes = strong(Modes::default());
+        let modes = strong(RequestModes::default());
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
         let page = self.core.merged(answers, list.limit, |answer| match answer {
-            Response::Uploads { uploads, prefixes, more } => Ok(Page { entries: uploads, prefixes, more }),
+            Response::Uploads { uploads, prefixes, more } => Ok(MergePage { entries: uploads, prefixes, more }),
             other => Err(other),
         })?;
         Ok((page.entries, page.prefixes, page.more))

@@ -1,7 +1,7 @@
-//! Pages of several shards as one page: pure.
+//! Merges the listing pages of several shards into one page. Pure.
 //!
-//! A shard that has more says nothing about what lies behind its last entry, so the merged page ends there at the
-//! latest. Nothing is copied: entries move from the shards' pages into the merged one.
+//! A truncated page says nothing about what follows its last entry, so the merged page ends there at the latest.
+//! Entries are moved from the shards' pages into the merged one, not copied.
 
 use std::cmp::Ordering;
 use std::vec::IntoIter;
@@ -9,15 +9,15 @@ use std::vec::IntoIter;
 use holdfast_wire::object::{Summary, Upload};
 use holdfast_wire::request::{ListPage, ListedVersion};
 
-/// Something that a listing shows, in the listing's order.
-pub trait Entry {
-    /// What its place among common prefixes goes by.
+/// An entry of a listing.
+pub trait MergeEntry {
+    /// The text by which the entry sorts among common prefixes.
     fn text(&self) -> &str;
     /// The listing's order. Equal entries are the same one.
     fn order(&self, other: &Self) -> Ordering;
 }
 
-impl Entry for (String, Summary) {
+impl MergeEntry for (String, Summary) {
     fn text(&self) -> &str {
         &self.0
     }
@@ -27,7 +27,7 @@ impl Entry for (String, Summary) {
     }
 }
 
-impl Entry for ListedVersion {
+impl MergeEntry for ListedVersion {
     fn text(&self) -> &str {
         &self.key
     }
@@ -37,7 +37,7 @@ impl Entry for ListedVersion {
     }
 }
 
-impl Entry for Upload {
+impl MergeEntry for Upload {
     fn text(&self) -> &str {
         self.key.as_str()
     }
@@ -48,35 +48,33 @@ impl Entry for Upload {
     }
 }
 
-/// A page: entries and common prefixes, each in order, and whether there is more behind the last of either.
+/// One page of a listing. Entries and common prefixes are each sorted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page<E> {
-    /// Entries.
+pub struct MergePage<E> {
     pub entries: Vec<E>,
-    /// Common prefixes.
     pub prefixes: Vec<String>,
-    /// Whether there is more.
+    /// Whether the page is truncated.
     pub more: bool,
 }
 
-impl From<ListPage> for Page<(String, Summary)> {
+impl From<ListPage> for MergePage<(String, Summary)> {
     fn from(page: ListPage) -> Self {
         Self { entries: page.objects, prefixes: page.prefixes, more: page.more }
     }
 }
 
-/// A page that has more, and not one entry to go on from: listing on would never end.
+/// A truncated page has no entry to continue from, so the listing would never end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a shard gave a page that is empty and not the last")]
+#[error("a shard returned an empty page that is marked as truncated")]
 pub struct EmptyPage;
 
-struct Shard<E> {
+struct ShardCursor<E> {
     entries: IntoIter<E>,
     prefixes: IntoIter<String>,
     more: bool,
 }
 
-impl<E: Entry> Shard<E> {
+impl<E: MergeEntry> ShardCursor<E> {
     fn entry(&self) -> Option<&E> {
         self.entries.as_slice().first()
     }
@@ -85,7 +83,7 @@ impl<E: Entry> Shard<E> {
         self.prefixes.as_slice().first()
     }
 
-    /// It has more and shows nothing more: what comes next there is unknown.
+    /// Whether the page is truncated and used up, so that the shard's next entry is unknown.
     fn unknown(&self) -> bool {
         self.more && self.entry().is_none() && self.prefix().is_none()
     }
@@ -93,7 +91,7 @@ impl<E: Entry> Shard<E> {
 
 /// Merges pages of different shards, at most `limit` entries and prefixes together. A prefix that several shards have
 /// counts once.
-pub fn merge<E: Entry>(pages: Vec<Page<E>>, limit: usize) -> Result<Page<E>, EmptyPage> {
+pub fn merge<E: MergeEntry>(pages: Vec<MergePage<E>>, limit: usize) -> Result<MergePage<E>, EmptyPage> {
     if pages.iter().any(|page| page.more && page.entries.is_empty() && page.prefixes.is_empty()) {
         return Err(EmptyPage);
     }
@@ -104,17 +102,21 @@ pub fn merge<E: Entry>(pages: Vec<Page<E>>, limit: usize) -> Result<Page<E>, Emp
         return Ok(pages.into_iter().next().expect("there is one"));
     }
     let room = |sum: usize| sum.min(limit);
-    let mut merged = Page {
+    let mut merged = MergePage {
         entries: Vec::with_capacity(room(pages.iter().map(|page| page.entries.len()).sum())),
         prefixes: Vec::with_capacity(room(pages.iter().map(|page| page.prefixes.len()).sum())),
         more: false,
     };
     let mut shards: Vec<_> = pages
         .into_iter()
-        .map(|page| Shard { entries: page.entries.into_iter(), prefixes: page.prefixes.into_iter(), more: page.more })
+        .map(|page| ShardCursor {
+            entries: page.entries.into_iter(),
+            prefixes: page.prefixes.into_iter(),
+            more: page.more,
+        })
         .collect();
     loop {
-        let unknown = shards.iter().any(Shard::unknown);
+        let unknown = shards.iter().any(ShardCursor::unknown);
         let full = merged.entries.len() + merged.prefixes.len() == limit;
         let entries = shards.iter().enumerate().filter_map(|(at, shard)| Some((at, shard.entry()?)));
         let prefixes = shards.iter().enumerate().filter_map(|(at, shard)| Some((at, shard.prefix()?)));
@@ -177,9 +179,9 @@ mod tests {
 
     type Keys = Vec<(String, Summary)>;
 
-    /// What a listing of `keys` is, by its definition, cut at `limit`.
-    fn model(keys: &BTreeSet<String>, prefix: &str, after: &ListFrom, limit: usize) -> Page<(String, Summary)> {
-        let mut page = Page { entries: Keys::new(), prefixes: Vec::new(), more: false };
+    /// The reference listing of `keys`, truncated at `limit`.
+    fn model(keys: &BTreeSet<String>, prefix: &str, after: &ListFrom, limit: usize) -> MergePage<(String, Summary)> {
+        let mut page = MergePage { entries: Keys::new(), prefixes: Vec::new(), more: false };
         for key in keys.iter().filter(|key| key.starts_with(prefix)) {
             let common = key[prefix.len()..].find('/').map(|at| &key[..=prefix.len() + at]);
             let text = common.unwrap_or(key);
@@ -203,7 +205,7 @@ mod tests {
         page
     }
 
-    fn next_from(page: &Page<(String, Summary)>) -> ListFrom {
+    fn next_from(page: &MergePage<(String, Summary)>) -> ListFrom {
         match (page.entries.last(), page.prefixes.last()) {
             (Some((key, _)), Some(prefix)) if key > prefix => ListFrom::After(key.clone()),
             (_, Some(prefix)) => ListFrom::AfterPrefix(prefix.clone()),
@@ -256,8 +258,8 @@ mod tests {
         }
     }
 
-    fn page(keys: &[&str], prefixes: &[&str], more: bool) -> Page<(String, Summary)> {
-        Page {
+    fn page(keys: &[&str], prefixes: &[&str], more: bool) -> MergePage<(String, Summary)> {
+        MergePage {
             entries: keys.iter().map(|key| ((*key).to_owned(), summary())).collect(),
             prefixes: prefixes.iter().map(|&prefix| prefix.to_owned()).collect(),
             more,
@@ -292,8 +294,12 @@ mod tests {
     #[test]
     fn uploads_go_by_key_then_time_then_id() {
         let pages = vec![
-            Page { entries: vec![upload("a", 2, 1), upload("c", 1, 1)], prefixes: vec!["d/".to_owned()], more: false },
-            Page {
+            MergePage {
+                entries: vec![upload("a", 2, 1), upload("c", 1, 1)],
+                prefixes: vec!["d/".to_owned()],
+                more: false,
+            },
+            MergePage {
                 entries: vec![upload("a", 1, 9), upload("a", 2, 2), upload("b", 9, 9)],
                 prefixes: vec![],
                 more: false,
@@ -307,8 +313,8 @@ mod tests {
 
     #[test]
     fn versions_and_uploads_stand_among_common_prefixes_by_their_keys() {
-        fn first<E: Entry>(entry: E, prefix: &str) -> (usize, usize) {
-            let of = |entries, prefixes| Page { entries, prefixes, more: false };
+        fn first<E: MergeEntry>(entry: E, prefix: &str) -> (usize, usize) {
+            let of = |entries, prefixes| MergePage { entries, prefixes, more: false };
             let pages = vec![of(vec![entry], Vec::new()), of(Vec::new(), vec![prefix.to_owned()])];
             let merged = merge(pages, 1).unwrap();
             assert!(merged.more, "the other one is left");

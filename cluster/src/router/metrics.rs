@@ -1,29 +1,29 @@
-//! What the router counts.
+//! The router's counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Why a client was told to try again.
+/// Why a client was told to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum RetryCause {
     /// No leader, or no map, was known in time.
     NoLeader,
-    /// Nobody could be reached, or nobody answered in time.
+    /// No node could be reached, or none responded in time.
     Unreachable,
-    /// Those who were asked were starting, draining, without quorum, or of another opinion about the map.
+    /// The nodes were starting, draining or without quorum, or had a different shard map.
     Unavailable,
-    /// No replica had the bytes, or could confirm its freshness.
+    /// No replica had the data, or none could confirm that it was up to date.
     NotFresh,
     /// A disk is full.
     NoSpace,
-    /// Too much at once.
+    /// A node has too many concurrent requests.
     Overloaded,
-    /// The other side did not understand.
+    /// A request or response was malformed.
     Malformed,
 }
 
-impl Cause {
+impl RetryCause {
     /// Every cause, in the order of [`RouterMetrics::slow_downs`].
-    pub const ALL: [Cause; 7] = [
+    pub const ALL: [RetryCause; 7] = [
         Self::NoLeader,
         Self::Unreachable,
         Self::Unavailable,
@@ -33,7 +33,7 @@ impl Cause {
         Self::Malformed,
     ];
 
-    /// As a metric's label.
+    /// The value of the `cause` metric label.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::NoLeader => "no_leader",
@@ -50,37 +50,36 @@ impl Cause {
 /// Counters, all since the process started.
 #[derive(Debug, Default)]
 pub struct RouterMetrics {
-    /// Writes of shards and of root, uploads not counted.
+    /// Writes to shards and to the root group, excluding uploads.
     pub writes: AtomicU64,
     /// Uploads of large bodies.
     pub uploads: AtomicU64,
     /// Reads of one replica: objects, records, pages of listings per shard, buckets.
     pub reads: AtomicU64,
-    /// Attempts after a failed one, of all of these.
+    /// Retries of any of these requests.
     pub retries: AtomicU64,
     /// Reads sent to a second replica because the first was slow.
     pub hedges: AtomicU64,
-    /// Hedges that answered first.
+    /// Hedged reads that responded first.
     pub hedges_won: AtomicU64,
-    /// Objects whose bytes went on from another replica.
+    /// Object streams that were resumed on another replica.
     pub continuations: AtomicU64,
     /// Writes whose outcome stayed unknown.
     pub unknown: AtomicU64,
-    slow_downs: [AtomicU64; Cause::ALL.len()],
+    slow_downs: [AtomicU64; RetryCause::ALL.len()],
 }
 
 impl RouterMetrics {
-    /// Requests that were answered with "try again", for one cause.
-    pub fn slow_downs(&self, cause: Cause) -> u64 {
+    /// The number of requests that were told to retry for `cause`.
+    pub fn slow_downs(&self, cause: RetryCause) -> u64 {
         self.slow_downs[cause as usize].load(Ordering::Relaxed)
     }
 
-    pub(super) fn slow_down(&self, cause: Cause) {
+    pub(super) fn slow_down(&self, cause: RetryCause) {
         self.slow_downs[cause as usize].fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// Counts one.
 pub(super) fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
@@ -92,13 +91,15 @@ mod tests {
     #[test]
     fn each_cause_has_its_own_counter_and_label() {
         let metrics = RouterMetrics::default();
-        for (count, cause) in Cause::ALL.into_iter().enumerate() {
+        for (count, cause) in RetryCause::ALL.into_iter().enumerate() {
             for _ in 0..count {
                 metrics.slow_down(cause);
             }
         }
-        assert!(Cause::ALL.into_iter().enumerate().all(|(count, cause)| metrics.slow_downs(cause) == count as u64));
-        let labels: std::collections::BTreeSet<_> = Cause::ALL.iter().map(|cause| cause.as_str()).collect();
-        assert_eq!(labels.len(), Cause::ALL.len());
+        assert!(
+            RetryCause::ALL.into_iter().enumerate().all(|(count, cause)| metrics.slow_downs(cause) == count as u64)
+        );
+        let labels: std::collections::BTreeSet<_> = RetryCause::ALL.iter().map(|cause| cause.as_str()).collect();
+        assert_eq!(labels.len(), RetryCause::ALL.len());
     }
 }

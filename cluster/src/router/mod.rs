@@ -1,19 +1,20 @@
-//! From buckets and keys to replicas: finds shard and leader, balances reads, hides failovers, merges listings.
+//! Routes buckets and keys to replicas: finds the shard and leader, balances reads, hides failovers and merges
+//! listings.
 //!
-//! Every request has a deadline. Writes go to the leader ([`lead`]) and keep apart what is certain not to have been
-//! applied from what may have been; reads go to any replica ([`ask`]).
+//! Every request has a deadline. Writes go to the leader ([`leader`]) and distinguish attempts that were certainly not
+//! applied from those that may have been. Reads go to any replica ([`query`]).
 
-mod ask;
 mod body;
 mod buckets;
 mod core;
 mod group;
 mod handover;
-mod lead;
+mod leader;
 mod list;
 mod merge;
 mod metrics;
 mod moving;
+mod query;
 mod read;
 mod retry;
 mod upload;
@@ -33,81 +34,79 @@ use holdfast_wire::request::{NotRead, Refusal, RootRefusal, WriteOutcome};
 use holdfast_wire::seam::Seams;
 use tokio::time::Instant;
 
-use self::core::Core;
+use self::core::RouterCore;
 use crate::membership::Membership;
 
-pub use metrics::{Cause, RouterMetrics};
-pub use upload::Uploaded;
+pub use metrics::{RetryCause, RouterMetrics};
+pub use upload::UploadedBlob;
 
-/// What a client asked for beyond plain S3, per request.
+/// Per-request consistency options that extend plain S3.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Modes {
-    /// `x-holdfast-ack`; `None`: as the bucket says.
+pub struct RequestModes {
+    /// `x-holdfast-ack`; `None` uses the bucket's default.
     pub ack: Option<AckMode>,
-    /// `x-holdfast-read`; `None`: as the bucket says.
+    /// `x-holdfast-read`; `None` uses the bucket's default.
     pub read: Option<ReadMode>,
     /// `x-holdfast-seq`: the newest version that the client has seen.
     pub seq: Option<Seq>,
 }
 
-/// Why a request could not be carried out.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum RouteError {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
-    /// Root refuses.
+    /// The root group rejected the request.
     #[error(transparent)]
     Root(RootRefusal),
-    /// The shard's state machine refuses.
+    /// The shard's state machine rejected the request.
     #[error(transparent)]
     Refused(Refusal),
-    /// There is no such object, as far as this place in its shard's log.
+    /// The object does not exist as of this position in its shard's log.
     #[error("no such object up to {0}")]
     Absent(Seq),
-    /// A read that ends without an object.
-    #[error("not read: {0:?}")]
+    /// The read returned no object.
+    #[error("the read returned no object: {0:?}")]
     NotRead(NotRead),
-    /// Nothing was applied; the client should try again: 503 `SlowDown` with `Retry-After`.
+    /// Nothing was applied and the client should retry: 503 `SlowDown` with `Retry-After`.
     #[error("try again: {0}")]
     SlowDown(String),
-    /// A write may or may not have been applied: 503 `SlowDown` too, and the log says so.
+    /// A write may or may not have been applied. This is also a 503 `SlowDown`, and it is logged.
     #[error("unknown outcome: {0}")]
     Unknown(String),
-    /// The client's body ended early or was refused while it was read; the cause is with whoever made the body.
-    #[error("the body was aborted")]
+    /// The client's body ended early or was rejected while being read. The producer of the body knows the cause.
+    #[error("the request body was aborted")]
     Aborted,
 }
 
-/// A write's outcome and the mode that answered it.
+/// The result of a successful write.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct WriteResult {
     /// The outcome; never `Refused` (that is an error).
     pub outcome: WriteOutcome,
-    /// The mode that answered.
+    /// The ack mode that was actually used.
     pub ack: AckMode,
 }
 
 /// An object being read.
-pub struct Got {
-    /// The object.
+pub struct FetchedObject {
     pub object: Object,
-    /// First byte and count of the bytes that follow.
+    /// The offset and length of the bytes in `body`.
     pub range: (u64, u64),
-    /// The shard that was read, which need not have written the object, and the log index up to which the replica had applied.
+    /// The shard that was read, which need not have written the object, and the log index up to which the replica had
+    /// applied.
     pub seen: Seq,
     /// The bytes, checksums verified; continues on another replica when one fails. Empty for HEAD.
     pub body: BoxStream<'static, Result<Bytes, CallError>>,
 }
 
-/// How patient the router is, and where it counts.
+/// The router's timeouts and counters.
 #[derive(Clone)]
 pub struct RouterOptions {
-    /// When a request is given up.
+    /// The total timeout of a request, including retries.
     pub deadline: Duration,
-    /// How long one attempt of it may take.
+    /// The timeout of one attempt.
     pub attempt: Duration,
-    /// Counters, for operators.
     pub metrics: Arc<RouterMetrics>,
 }
 
@@ -121,16 +120,16 @@ impl Default for RouterOptions {
     }
 }
 
-/// Finds replicas and talks to them. Cheap to clone.
+/// Routes requests to replicas. Cheap to clone.
 #[derive(Clone)]
 pub struct Router {
-    core: Arc<Core>,
+    core: Arc<RouterCore>,
 }
 
 impl Router {
-    /// Routes by what `membership` hears.
+    /// Creates a router that uses the view of `membership`.
     pub fn new(membership: Arc<Membership>, seams: Seams, options: RouterOptions) -> Self {
-        Self { core: Arc::new(Core::new(membership, seams, options)) }
+        Self { core: Arc::new(RouterCore::new(membership, seams, options)) }
     }
 
     /// Whether two keys live in one shard, so that a copy moves no bytes. False while no map is known.
@@ -150,12 +149,10 @@ impl Router {
         self.core.view().cluster()
     }
 
-    /// What it routes by.
     pub fn membership(&self) -> &Arc<Membership> {
         &self.core.membership
     }
 
-    /// What was counted so far.
     pub fn metrics(&self) -> &Arc<RouterMetrics> {
         &self.core.metrics
     }

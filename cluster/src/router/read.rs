@@ -10,40 +10,40 @@ use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, Rea
 use holdfast_wire::sealed;
 use tokio::time::Instant;
 
-use super::ask::{Ask, Asked};
-use super::body::Continuing;
-use super::core::{Core, Pace};
+use super::body::ResumableBody;
+use super::core::{LatencyClass, RouterCore};
+use super::query::{ReplicaQuery, ReplicaResponse};
 use super::write::point_of;
-use super::{Got, Modes, RouteError, Router};
+use super::{FetchedObject, RequestModes, RouteError, Router};
 
 /// How fresh a read of `group` must be.
-pub(super) fn freshness(modes: Modes, group: GroupId) -> Freshness {
+pub(super) fn freshness(modes: RequestModes, group: GroupId) -> Freshness {
     let session = modes.seq.filter(|seq| seq.group == group).map(|seq| seq.index);
     match (modes.read, session) {
         (None, session) => Freshness::AsBucketSays(session),
         (Some(ReadMode::Session), Some(index)) => Freshness::AtLeast(index),
-        // Without a number of this shard a session is as good as new: strong.
+        // Without a sequence number from this shard, the session is effectively new and needs a strong read.
         (Some(ReadMode::Session), None) => Freshness::Mode(ReadMode::Strong),
         (Some(mode), _) => Freshness::Mode(mode),
     }
 }
 
-/// The same, but strong.
-pub(super) fn strong(modes: Modes) -> Modes {
-    Modes { read: Some(ReadMode::Strong), ..modes }
+/// `modes` with the read mode set to strong.
+pub(super) fn strong(modes: RequestModes) -> RequestModes {
+    RequestModes { read: Some(ReadMode::Strong), ..modes }
 }
 
-impl Core {
-    /// A read of the shard at one point.
+impl RouterCore {
+    /// Reads from the shard that owns a hash point.
     pub async fn read_at(
         self: &Arc<Self>,
         point: u64,
-        modes: Modes,
-        pace: Pace,
+        modes: RequestModes,
+        pace: LatencyClass,
         read: &Read,
         deadline: Instant,
-    ) -> Result<Asked, RouteError> {
-        let ask = Ask {
+    ) -> Result<ReplicaResponse, RouteError> {
+        let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
                 let freshness = freshness(modes, group);
@@ -62,24 +62,24 @@ impl Core {
         self.ask(ask).await
     }
 
-    /// A read of one key's shard. Where the shard does not know the bucket, once more, strongly, of the bucket that
-    /// has the name now.
+    /// Reads from the shard of one key. If the shard does not know the bucket, resolves its name again and retries once
+    /// with a strong read.
     pub(super) async fn read_key(
         self: &Arc<Self>,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         deadline: Instant,
         read: impl Fn(&Bucket) -> Read,
-    ) -> Result<(Asked, Read, u64), RouteError> {
+    ) -> Result<(ReplicaResponse, Read, u64), RouteError> {
         let (first, point) = (read(bucket), point_of(bucket, key));
-        let asked = self.read_at(point, modes, Pace::Object, &first, deadline).await?;
+        let asked = self.read_at(point, modes, LatencyClass::Object, &first, deadline).await?;
         if !matches!(asked.response, Response::NotRead(NotRead::NoSuchBucket)) {
             return Ok((asked, first, point));
         }
         let bucket = Box::pin(self.resolve_again(bucket, deadline)).await?;
         let (again, point) = (read(&bucket), point_of(&bucket, key));
-        let asked = self.read_at(point, strong(modes), Pace::Object, &again, deadline).await?;
+        let asked = self.read_at(point, strong(modes), LatencyClass::Object, &again, deadline).await?;
         match asked.response {
             Response::NotRead(NotRead::NoSuchBucket) => Err(RouteError::NoSuchBucket),
             _ => Ok((asked, again, point)),
@@ -88,8 +88,8 @@ impl Core {
 }
 
 impl Router {
-    /// Reads an object; `get.bucket` and `get.key` are those of the arguments.
-    pub async fn get(&self, bucket: &Bucket, modes: Modes, get: GetObject) -> Result<Got, RouteError> {
+    /// Reads an object. `get.bucket` is replaced with the id of `bucket`.
+    pub async fn get(&self, bucket: &Bucket, modes: RequestModes, get: GetObject) -> Result<FetchedObject, RouteError> {
         let core = &self.core;
         let read = |bucket: &Bucket| Read::Get(GetObject { bucket: bucket.id, ..get.clone() });
         let (asked, read, point) = core.read_key(bucket, &get.key, modes, core.deadline(), read).await?;
@@ -104,9 +104,9 @@ impl Router {
                         RangeSpec::Stored { .. } => range,
                         _ => sealed::stored_range(&object, range),
                     };
-                    Continuing::new(core.clone(), point, seq, read, stored, asked.body, asked.open).into_stream()
+                    ResumableBody::new(core.clone(), point, seq, read, stored, asked.body, asked.open).into_stream()
                 };
-                Ok(Got { object: *object, range, seen: Seq { group: asked.group, index: applied }, body })
+                Ok(FetchedObject { object: *object, range, seen: Seq { group: asked.group, index: applied }, body })
             }
             Response::Absent(seq) => Err(RouteError::Absent(seq)),
             Response::NotRead(not) => Err(RouteError::NotRead(not)),
@@ -124,7 +124,7 @@ impl Router {
         limit: u32,
     ) -> Result<(Upload, Vec<Part>, bool), RouteError> {
         let core = &self.core;
-        let modes = strong(Modes::default());
+        let modes = strong(RequestModes::default());
         let read = |bucket: &Bucket| Read::ListParts { bucket: bucket.id, key: key.clone(), upload, after, limit };
         match core.read_key(bucket, key, modes, core.deadline(), read).await?.0.response {
             Response::Parts { upload, parts, more } => Ok((*upload, parts, more)),
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn a_session_counts_only_in_its_own_shard() {
         let seq = Some(Seq { group: GroupId(3), index: 41 });
-        let modes = |read| Modes { read, seq, ack: None };
+        let modes = |read| RequestModes { read, seq, ack: None };
         assert_eq!(freshness(modes(None), GroupId(3)), Freshness::AsBucketSays(Some(41)));
         assert_eq!(freshness(modes(None), GroupId(4)), Freshness::AsBucketSays(None));
         assert_eq!(freshness(modes(Some(ReadMode::Session)), GroupId(3)), Freshness::AtLeast(41));

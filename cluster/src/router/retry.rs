@@ -1,54 +1,56 @@
-//! What an error says about going on: pure.
+//! Classifies errors for retries. Pure.
 
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::NodeId;
 
-use super::metrics::Cause;
+use super::metrics::RetryCause;
 
-/// What to do after an attempt at a leader has failed.
+/// What to do after a request to a leader has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
-    /// Not applied: ask again, this node first if one is named.
+pub enum RetryAction {
+    /// Not applied: retry, starting with the given node if there is one.
     Again(Option<NodeId>),
-    /// Perhaps applied: only a repetition with the same request id, in the same group, may follow.
+    /// Possibly applied: retry only with the same request id, in the same group.
     Perhaps,
-    /// Not applied, and asking again at once would not help.
+    /// Not applied, and an immediate retry would not help.
     GiveUp,
 }
 
-/// What follows from an error of a leader.
-pub fn after_leader(error: &CallError) -> Next {
+/// Decides how to continue after a leader has returned `error`.
+pub fn after_leader(error: &CallError) -> RetryAction {
     match error {
-        CallError::NotLeader { leader } => Next::Again(*leader),
+        CallError::NotLeader { leader } => RetryAction::Again(*leader),
         CallError::NotHosted
         | CallError::Unavailable { .. }
         | CallError::Unreachable { .. }
         | CallError::NotFresh
         | CallError::NotHeld
-        | CallError::Aborted => Next::Again(None),
-        CallError::Unknown { .. } => Next::Perhaps,
-        CallError::NoSpace | CallError::Overloaded | CallError::Malformed { .. } | CallError::Moved(_) => Next::GiveUp,
-    }
-}
-
-/// How an error is counted when it was the last one.
-pub fn cause(error: &CallError) -> Cause {
-    match error {
-        CallError::NotLeader { .. } => Cause::NoLeader,
-        CallError::Unreachable { .. } | CallError::Unknown { .. } => Cause::Unreachable,
-        CallError::NotHosted | CallError::Unavailable { .. } | CallError::Aborted | CallError::Moved(_) => {
-            Cause::Unavailable
+        | CallError::Aborted => RetryAction::Again(None),
+        CallError::Unknown { .. } => RetryAction::Perhaps,
+        CallError::NoSpace | CallError::Overloaded | CallError::Malformed { .. } | CallError::Moved(_) => {
+            RetryAction::GiveUp
         }
-        CallError::NotHeld | CallError::NotFresh => Cause::NotFresh,
-        CallError::NoSpace => Cause::NoSpace,
-        CallError::Overloaded => Cause::Overloaded,
-        CallError::Malformed { .. } => Cause::Malformed,
     }
 }
 
-/// Pauses between attempts: 10 ms, doubling up to 320 ms, each cut by up to a half at random.
+/// The cause under which a request's final error is counted.
+pub fn cause(error: &CallError) -> RetryCause {
+    match error {
+        CallError::NotLeader { .. } => RetryCause::NoLeader,
+        CallError::Unreachable { .. } | CallError::Unknown { .. } => RetryCause::Unreachable,
+        CallError::NotHosted | CallError::Unavailable { .. } | CallError::Aborted | CallError::Moved(_) => {
+            RetryCause::Unavailable
+        }
+        CallError::NotHeld | CallError::NotFresh => RetryCause::NotFresh,
+        CallError::NoSpace => RetryCause::NoSpace,
+        CallError::Overloaded => RetryCause::Overloaded,
+        CallError::Malformed { .. } => RetryCause::Malformed,
+    }
+}
+
+/// Exponential backoff from 10 ms to 320 ms. Jitter shortens each delay by up to half.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     next: Duration,
@@ -58,12 +60,12 @@ impl Backoff {
     const FIRST: Duration = Duration::from_millis(10);
     const LONGEST: Duration = Duration::from_millis(320);
 
-    /// Starts with the shortest pause.
+    /// Starts with the shortest delay.
     pub fn new() -> Self {
         Self { next: Self::FIRST }
     }
 
-    /// The next pause; `random` is uniform.
+    /// Returns the next delay. `random` must be uniform.
     pub fn pause(&mut self, random: u64) -> Duration {
         let full = self.next;
         self.next = (full * 2).min(Self::LONGEST);
@@ -102,7 +104,7 @@ mod tests {
             CallError::Aborted,
         ];
         for error in all {
-            assert_eq!(after_leader(&error) == Next::Perhaps, !error.certainly_not_applied(), "{error}");
+            assert_eq!(after_leader(&error) == RetryAction::Perhaps, !error.certainly_not_applied(), "{error}");
         }
     }
 }

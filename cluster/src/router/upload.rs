@@ -1,8 +1,8 @@
-//! Large bodies on their way to a replica: to the one in this process if it votes in the shard, which spares them a way over
-//! the network, and otherwise to the leader.
+//! Streams large bodies to a replica: to the one in this process if it is a voter of the shard, which saves a network
+//! hop, and otherwise to the leader.
 //!
-//! The first mebibyte is kept until bytes behind it are taken: until then (and for a body that is no longer, for ever)
-//! a failed upload starts again from the beginning. Whatever goes beyond is passed on as it comes and kept by nobody.
+//! The first mebibyte is buffered until later bytes are consumed. Until then, and always for a body no longer than
+//! that, a failed upload is retried from the beginning. The rest of the body is streamed without buffering.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -21,80 +21,79 @@ use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::core::Core;
-use super::metrics::{self, Cause};
-use super::retry::{Backoff, Next, after_leader};
+use super::core::RouterCore;
+use super::metrics::{self, RetryCause};
+use super::retry::{Backoff, RetryAction, after_leader};
 use super::write::point_of;
 use super::{RouteError, Router};
 
-/// Bytes kept for another attempt.
-const KEPT: usize = 1 << 20;
-/// A replica that takes no byte, or gives no answer after the last one, for so long has failed.
-const STALL: Duration = Duration::from_secs(5);
-/// As [`STALL`], for a body that cannot be sent again, as long as the replica and a majority are heard: their disks may be
-/// busy, and sending everything once more would make that worse. The replica gives up slow voters before that.
-const BUSY_STALL: Duration = Duration::from_secs(20);
-/// As [`STALL`], when the request's time is up.
-const LATE_STALL: Duration = Duration::from_secs(1);
-/// How often that is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Waiting for the rest of an upload has no end of its own: the body is watched instead.
+/// The number of bytes buffered for a retry.
+const REPLAY_BYTES: usize = 1 << 20;
+/// A replica has failed if it accepts no data for this long, or does not respond this long after the last byte.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Replaces [`STALL_TIMEOUT`] for a body that cannot be resent, while the replica and a majority are alive: their disks
+/// may be busy, and resending everything would make that worse. The replica drops slow voters before this expires.
+const BUSY_STALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Replaces [`STALL_TIMEOUT`] once the request's deadline has passed.
+const LATE_STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often to check for a stall.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// An upload has no overall timeout; stall detection takes its place.
 const NO_LIMIT: Duration = Duration::from_secs(24 * 3600);
-const DROP_WITHIN: Duration = Duration::from_secs(2);
+const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the write that names an upload has at least, however late the upload was.
-const NAME_WITHIN: Duration = Duration::from_secs(1);
+/// The minimum time left for the write that commits an upload, however long the upload took.
+const COMMIT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// A blob that a majority has on disk.
 #[derive(Clone, Copy, Debug)]
-pub struct Uploaded {
-    /// Its id.
+pub struct UploadedBlob {
     pub id: BlobId,
-    /// Until when the write that names it may be waited for.
+    /// The deadline for the write that references the blob.
     pub name_by: Instant,
 }
 
-/// A body that can be sent again as long as nothing beyond its kept start was taken.
-struct Kept {
-    shared: Arc<Mutex<Source>>,
+/// A body that can be resent as long as nothing beyond its buffered start has been consumed.
+struct ReplayableBody {
+    shared: Arc<Mutex<ReplayBuffer>>,
 }
 
-struct Source {
+struct ReplayBuffer {
     start: Vec<Bytes>,
-    /// What follows the start; `None`: nothing does.
+    /// The body after the buffered start, if there is more.
     rest: Option<BoxStream<'static, Result<Bytes, CallError>>>,
-    /// Whether bytes behind the start were asked for.
+    /// Whether bytes after the buffered start were requested.
     consumed: bool,
     /// Whether the body itself failed.
     broken: bool,
-    /// When the replica last got a byte.
+    /// When the replica last received data.
     moved: Instant,
-    /// Whether the replica of this attempt has taken any.
+    /// Whether the replica of this attempt has accepted any data.
     taken: bool,
-    /// Whether the next step is the client's.
+    /// Whether the upload is waiting for the client.
     on_client: bool,
     /// When the last byte came in.
     ended: Option<Instant>,
 }
 
-impl Source {
-    /// Whether the replica has done nothing for too long, although there was something to do. `late`: the request is
-    /// past its deadline, and only a body that cannot be sent again may take its time: more of it
-    /// while those who have to keep it are `at_work`.
+impl ReplayBuffer {
+    /// Whether the replica has made no progress for too long although data was available. `late` means that the request
+    /// is past its deadline, in which case only a body that cannot be resent gets more time. Such a body gets longer
+    /// still while the nodes that must store it are alive (`at_work`).
     fn stalled(&self, attempt: Duration, late: bool, at_work: bool) -> bool {
         let limit = match (self.consumed, self.taken) {
-            (true, _) if at_work => BUSY_STALL,
-            (true, _) => STALL,
-            _ if late => LATE_STALL,
-            (_, true) => STALL,
+            (true, _) if at_work => BUSY_STALL_TIMEOUT,
+            (true, _) => STALL_TIMEOUT,
+            _ if late => LATE_STALL_TIMEOUT,
+            (_, true) => STALL_TIMEOUT,
             (_, false) => attempt,
         };
         !self.on_client && self.moved.elapsed() >= limit
     }
 }
 
-impl Kept {
-    /// Takes the body's start.
+impl ReplayableBody {
+    /// Buffers the start of the body.
     async fn collect(mut body: BoxStream<'static, Result<Bytes, CallError>>) -> Result<Self, RouteError> {
         let mut start = Vec::new();
         let mut len = 0;
@@ -103,7 +102,7 @@ impl Kept {
             let chunk = chunk.map_err(|_| RouteError::Aborted)?;
             len += chunk.len();
             start.push(chunk);
-            if len > KEPT {
+            if len > REPLAY_BYTES {
                 rest = Some(body);
                 break;
             }
@@ -111,16 +110,16 @@ impl Kept {
         let moved = Instant::now();
         let ended = rest.is_none().then_some(moved);
         let (consumed, broken, taken, on_client) = (false, false, false, false);
-        let source = Source { start, rest, consumed, broken, moved, taken, on_client, ended };
+        let source = ReplayBuffer { start, rest, consumed, broken, moved, taken, on_client, ended };
         Ok(Self { shared: Arc::new(Mutex::new(source)) })
     }
 
-    /// The whole body once more.
-    fn send(&self) -> Sending {
+    /// Streams the whole body from the beginning.
+    fn send(&self) -> BodyAttempt {
         let mut source = self.shared.lock();
         source.moved = Instant::now();
         source.taken = false;
-        Sending { start: source.start.iter().cloned().collect(), shared: self.shared.clone() }
+        BodyAttempt { start: source.start.iter().cloned().collect(), shared: self.shared.clone() }
     }
 
     fn again(&self) -> bool {
@@ -131,17 +130,17 @@ impl Kept {
         self.shared.lock().broken
     }
 
-    /// Until when the write that names it may be waited for: the client has waited since its last byte.
+    /// The deadline for the write that references the blob, counted from the client's last byte.
     fn name_by(&self, patience: Duration) -> Instant {
         let now = Instant::now();
         let since = self.shared.lock().ended.unwrap_or(now);
-        (since + patience).max(now + NAME_WITHIN)
+        (since + patience).max(now + COMMIT_TIMEOUT_MIN)
     }
 
-    /// Ends when the replica has stopped working on the upload.
+    /// Resolves when the replica has stopped making progress on the upload.
     async fn stalled(&self, attempt: Duration, deadline: Instant, at_work: impl Fn() -> bool) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if self.shared.lock().stalled(attempt, Instant::now() >= deadline, at_work()) {
                 return;
             }
@@ -149,13 +148,13 @@ impl Kept {
     }
 }
 
-/// One attempt's passage over the body.
-struct Sending {
+/// The body stream of one attempt.
+struct BodyAttempt {
     start: VecDeque<Bytes>,
-    shared: Arc<Mutex<Source>>,
+    shared: Arc<Mutex<ReplayBuffer>>,
 }
 
-impl Stream for Sending {
+impl Stream for BodyAttempt {
     type Item = Result<Bytes, CallError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -191,15 +190,15 @@ impl Stream for Sending {
     }
 }
 
-impl Core {
+impl RouterCore {
     async fn upload(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
         body: BoxStream<'static, Result<Bytes, CallError>>,
-    ) -> Result<Uploaded, RouteError> {
+    ) -> Result<UploadedBlob, RouteError> {
         metrics::count(&self.metrics.uploads);
-        let kept = Kept::collect(body).await?;
+        let kept = ReplayableBody::collect(body).await?;
         let point = point_of(bucket, key);
         let deadline = self.deadline();
         let mut backoff = Backoff::new();
@@ -214,14 +213,14 @@ impl Core {
             if Instant::now() >= deadline {
                 return Err(match last {
                     Some(error) => self.failed(&error),
-                    None => self.slow_down(Cause::NoLeader, "no leader is known"),
+                    None => self.slow_down(RetryCause::NoLeader, "no leader is known"),
                 });
             }
             let (Some(group), Some(link)) = (group, link) else {
                 self.leader_appears(&|view| view.shard_of(point), &mut backoff, deadline).await;
                 continue;
             };
-            // A new id for every attempt: what an earlier one left behind is nobody's.
+            // Every attempt uses a new id, so whatever an earlier attempt left behind stays unreferenced.
             let blob = BlobId(self.seams.random.next_u128());
             let request = Request::UploadBlob { group, blob };
             let body = Body::streamed(kept.send());
@@ -230,25 +229,25 @@ impl Core {
                 biased;
                 answer = self.call(link, request, body, NO_LIMIT) => answer,
                 () = kept.stalled(self.options.attempt, deadline, at_work) => {
-                    Err(CallError::Unknown { reason: "an upload stood still".to_owned() })
+                    Err(CallError::Unknown { reason: "the upload stalled".to_owned() })
                 }
             };
             let error = match answer {
                 Ok((Response::Uploaded { .. }, _, _)) => {
-                    return Ok(Uploaded { id: blob, name_by: kept.name_by(self.options.deadline) });
+                    return Ok(UploadedBlob { id: blob, name_by: kept.name_by(self.options.deadline) });
                 }
                 Ok((other, _, _)) => return Err(self.nonsense(&other)),
                 Err(_) if kept.broken() => return Err(RouteError::Aborted),
                 Err(error) => error,
             };
             tracing::debug!(%group, node = %link.node, %error, "an upload failed");
-            // Nothing names the blob yet, so an upload without an answer may be repeated like any other.
+            // Nothing references the blob yet, so an upload with an unknown outcome is safe to retry.
             let next = after_leader(&error);
-            if next == Next::GiveUp || !kept.again() {
+            if next == RetryAction::GiveUp || !kept.again() {
                 return Err(self.failed(&error));
             }
             metrics::count(&self.metrics.retries);
-            if let Next::Again(Some(node)) = next
+            if let RetryAction::Again(Some(node)) = next
                 && node != link.node
             {
                 hint = Some(node);
@@ -266,9 +265,9 @@ impl Core {
         let mut node = view.leader(group).map(|leader| leader.node);
         for _ in 0..2 {
             let Some(link) = node.and_then(|node| view.link(node)) else { return };
-            match self.call(link, Request::DropBlob { group, blob }, Body::empty(), DROP_WITHIN).await {
+            match self.call(link, Request::DropBlob { group, blob }, Body::empty(), DROP_TIMEOUT).await {
                 Err(CallError::NotLeader { leader }) => node = leader,
-                Err(error) => return tracing::debug!(%error, %blob, "a blob is left to the collector"),
+                Err(error) => return tracing::debug!(%error, %blob, "failed to drop a blob; leaving it to the GC"),
                 Ok(_) => return,
             }
         }
@@ -276,23 +275,23 @@ impl Core {
 }
 
 impl Router {
-    /// Streams a large body to a replica of the key's shard: on disk on a majority when it returns. A failure is
-    /// followed by another attempt while nothing beyond the body's first mebibyte was taken.
+    /// Streams a large body to a replica of the key's shard, and returns once a majority has it on disk. A failed
+    /// attempt is retried as long as nothing beyond the first mebibyte has been consumed.
     ///
     /// # Errors
-    /// [`RouteError::Aborted`]: the body itself failed. [`RouteError::SlowDown`]: everything else; nothing refers to
-    /// what was uploaded.
+    /// [`RouteError::Aborted`] if the body itself failed, and [`RouteError::SlowDown`] otherwise. Nothing references
+    /// the uploaded data in either case.
     pub async fn upload(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
         body: BoxStream<'static, Result<Bytes, CallError>>,
-    ) -> Result<Uploaded, RouteError> {
+    ) -> Result<UploadedBlob, RouteError> {
         self.core.upload(bucket, key, body).await
     }
 
-    /// Reclaims an uploaded blob that will not be committed. Best effort, and no client's business: it may take seconds
-    /// where nobody answers.
+    /// Deletes an uploaded blob that will not be committed. This is best effort, and clients should not wait for it: it
+    /// can take seconds if no node responds.
     pub fn drop_blob(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) -> impl Future<Output = ()> + Send + use<> {
         let (core, point) = (self.core.clone(), point_of(bucket, key));
         async move { core.drop_blob(point, blob).await }

@@ -1,4 +1,4 @@
-//! Writes of keys.
+//! Routes object writes and deletes to shard leaders.
 
 use std::sync::Arc;
 
@@ -10,41 +10,41 @@ use holdfast_wire::placement;
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Request, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
-use super::core::Core;
-use super::lead::{ATTEMPT_MIN, Lead};
-use super::metrics::Cause;
+use super::core::RouterCore;
+use super::leader::{ATTEMPT_MIN, LeaderRequest};
+use super::metrics::RetryCause;
 use super::retry::Backoff;
-use super::{Modes, RouteError, Router, Written};
+use super::{RequestModes, RouteError, Router, WriteResult};
 
-/// How often a bucket that a shard does not know is looked up again for one write.
+/// How often one write resolves its bucket again after a shard has rejected the bucket id.
 const RESOLVE_MAX: u32 = 3;
-/// Keys in one delete.
+/// The maximum number of keys in one delete request.
 const DELETE_MAX: usize = 1000;
 
-/// The point at which a key lives.
+/// The hash point that determines a key's shard.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
     placement::hash(bucket.id, bucket.placement, key)
 }
 
-/// What one request id came to.
-struct Outcome {
+/// The outcome of one request id.
+struct RequestOutcome {
     outcome: WriteOutcome,
     ack: AckMode,
     group: GroupId,
-    /// An earlier attempt under this id had no answer.
+    /// Whether an earlier attempt with this id had an unknown outcome.
     repeated: bool,
 }
 
-impl Core {
-    /// One request id, from the first attempt to an answer.
+impl RouterCore {
+    /// Sends a write under one request id, retrying until there is a response.
     async fn commit(
         &self,
         point: u64,
         ack: Option<AckMode>,
         (request, write): (RequestId, &Write),
         deadline: Instant,
-    ) -> Result<Outcome, RouteError> {
-        let lead = Lead { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
+    ) -> Result<RequestOutcome, RouteError> {
+        let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
         let request = |group, deadline_ms| {
             Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone() })
         };
@@ -57,22 +57,22 @@ impl Core {
                         *refusal = Refusal::WrongShard;
                     }
                 }
-                Ok(Outcome { outcome, ack, group: led.group, repeated: led.repeated })
+                Ok(RequestOutcome { outcome, ack, group: led.group, repeated: led.repeated })
             }
             other => Err(self.nonsense(&other)),
         }
     }
 
-    /// `once`: the identity that the client gave its request.
+    /// `once` is the client's idempotency id, if it supplied one.
     pub async fn write(
         self: &Arc<Self>,
         once: Option<RequestId>,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         mut write: Write,
         deadline: Instant,
-    ) -> Result<Written, RouteError> {
+    ) -> Result<WriteResult, RouteError> {
         let mut backoff = Backoff::new();
         let mut newer: Option<Arc<Bucket>> = None;
         let mut resolved = 0;
@@ -81,12 +81,12 @@ impl Core {
         loop {
             let bucket = newer.as_deref().unwrap_or(bucket);
             let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
-            // A delete is refused key by key, also where it has only one.
+            // A delete is rejected per key, even if it has only one.
             if matches!(&done.outcome, WriteOutcome::Deleted { keys, .. } if keys[..] == [Err(Refusal::WrongShard)]) {
                 done.outcome = WriteOutcome::Refused(Refusal::WrongShard);
             }
             match done.outcome {
-                // Whoever has the key now knows which requests the other one has carried out: the id stays.
+                // The key's new shard knows which requests the old one has applied, so keep the same id.
                 WriteOutcome::Refused(Refusal::WrongShard) => {
                     let view = self.view();
                     let owner = |key| view.shard_of(point_of(bucket, key));
@@ -96,17 +96,18 @@ impl Core {
                         {
                             return Err(RouteError::Refused(Refusal::WrongShard));
                         }
-                        // The split may have parted source and target: the caller decides anew whether bytes move.
+                        // The split may have separated source and target. The caller must decide again whether to copy
+                        // data.
                         Write::Copy(_) | Write::CopyPart(_) => return Err(RouteError::Refused(Refusal::SourceChanged)),
                         _ if owner(key) == Some(done.group) => self.wait_for_map(&mut backoff, deadline).await?,
                         _ => {}
                     }
                 }
                 WriteOutcome::Refused(Refusal::NoSuchBucket) if done.repeated => {
-                    return Err(self.unknown("the bucket went after an attempt without an answer"));
+                    return Err(self.unknown("the bucket was deleted after an unanswered write attempt"));
                 }
                 WriteOutcome::Refused(Refusal::NoSuchBucket) => {
-                    // What was refused stays refused under its id.
+                    // A rejection is remembered under its request id, so the retry needs a new one.
                     refusals += 1;
                     request = once.map_or_else(|| self.request_id(), |once| RequestId(once.0.wrapping_add(refusals)));
                     resolved += 1;
@@ -115,27 +116,27 @@ impl Core {
                         return Err(RouteError::NoSuchBucket);
                     }
                     if found.id == bucket.id {
-                        // Root knows it: the shard is about to.
+                        // Root knows the bucket, so the shard will learn of it shortly.
                         self.wait_for_map(&mut backoff, deadline).await?;
                     } else if !moved_to(&mut write, found.id, || {
                         self.view().shard_of(point_of(&found, key)) == Some(done.group)
                     }) {
-                        return Err(self.slow_down(Cause::Unavailable, "the bucket was made anew in between"));
+                        return Err(self.slow_down(RetryCause::Unavailable, "the bucket was just recreated"));
                     }
                     newer = Some(found);
                 }
                 WriteOutcome::Refused(refusal) => return Err(RouteError::Refused(refusal)),
-                outcome => return Ok(Written { outcome, ack: done.ack }),
+                outcome => return Ok(WriteResult { outcome, ack: done.ack }),
             }
         }
     }
 
-    /// Waits for a newer map, a moment at most.
+    /// Waits briefly for a newer shard map.
     async fn wait_for_map(&self, backoff: &mut Backoff, deadline: Instant) -> Result<(), RouteError> {
         let version = self.view().layout().version;
         let until = Instant::now() + backoff.pause(self.chance());
         if until + ATTEMPT_MIN > deadline {
-            return Err(self.slow_down(Cause::Unavailable, "the map did not settle in time"));
+            return Err(self.slow_down(RetryCause::Unavailable, "timed out waiting for a newer shard map"));
         }
         self.pause(until, |view| view.layout().version > version).await;
         Ok(())
@@ -144,7 +145,7 @@ impl Core {
     pub async fn delete_many(
         self: &Arc<Self>,
         bucket: &Bucket,
-        modes: Modes,
+        modes: RequestModes,
         keys: Vec<DeleteKey>,
         bypass_governance: bool,
     ) -> Vec<Result<Deleted, RouteError>> {
@@ -198,10 +199,10 @@ impl Core {
                         let error = match other {
                             Err(error) => error,
                             Ok(WriteOutcome::Refused(Refusal::NoSuchBucket)) => {
-                                self.unknown("the bucket went after an attempt without an answer")
+                                self.unknown("the bucket was deleted after an unanswered write attempt")
                             }
                             Ok(WriteOutcome::Refused(refusal)) => RouteError::Refused(refusal),
-                            Ok(_) => self.unknown("a replica gave an answer of another kind than was asked for"),
+                            Ok(_) => self.unknown("a replica returned an unexpected response type"),
                         };
                         batch.iter().for_each(|&at| answers[at] = Some(Err(error.clone())));
                     }
@@ -230,14 +231,14 @@ impl Core {
         answers.into_iter().map(|answer| answer.expect("every key leaves the loop with an answer")).collect()
     }
 
-    /// The open keys by shard, as indexes, each batch small enough for one request.
+    /// Groups the indexes of the remaining keys by shard, in batches small enough for one request.
     fn batches(&self, bucket: &Bucket, keys: &[DeleteKey], open: &[usize]) -> Vec<Vec<usize>> {
         let view = self.view();
         let mut by_shard = std::collections::BTreeMap::<Option<GroupId>, Vec<usize>>::new();
         for &at in open {
             by_shard.entry(view.shard_of(point_of(bucket, &keys[at].key))).or_default().push(at);
         }
-        // Without a map they go one by one, each to the shard that it turns out to have.
+        // Without a shard map, each key is sent on its own to whichever shard turns out to own it.
         by_shard
             .into_iter()
             .flat_map(|(shard, batch)| {
@@ -248,8 +249,8 @@ impl Core {
     }
 }
 
-/// Makes a write one for the bucket that now has the name. False when its bytes or its source stay behind in the old
-/// bucket's shard.
+/// Retargets a write at the bucket that now has the name. Returns `false` if its data or its source would remain in the
+/// old bucket's shard.
 fn moved_to(write: &mut Write, id: BucketId, same_shard: impl Fn() -> bool) -> bool {
     match write {
         Write::Put(put) => {
@@ -281,49 +282,49 @@ fn moved_to(write: &mut Write, id: BucketId, same_shard: impl Fn() -> bool) -> b
 }
 
 impl Router {
-    /// Carries out a write of one key. Retries what is certain not to have been applied, and repeats with the same
-    /// request id what may have been. A bucket that was made anew under its name in between is written to under its
-    /// new id.
+    /// Writes one key. An attempt that may have been applied is retried with the same request id. If the bucket was
+    /// recreated under the same name in the meantime, the write goes to the new bucket.
     pub async fn write(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         write: Write,
-    ) -> Result<Written, RouteError> {
+    ) -> Result<WriteResult, RouteError> {
         self.core.write(None, bucket, key, modes, write, self.core.deadline()).await
     }
 
-    /// The same for a write that names what was [uploaded](Self::upload), which has until then.
+    /// Like [`write`](Self::write), with the deadline `by`, for a write that references an [uploaded](Self::upload)
+    /// blob.
     pub async fn write_by(
         &self,
         by: Instant,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         write: Write,
-    ) -> Result<Written, RouteError> {
+    ) -> Result<WriteResult, RouteError> {
         self.core.write(None, bucket, key, modes, write, by).await
     }
 
-    /// The same under an identity that the client gave its request, if it gave one: what the shard remembers of it is
-    /// answered again.
+    /// Like [`write`](Self::write), with the client's idempotency id if it supplied one. A shard that remembers the id
+    /// returns the original response.
     pub async fn write_as(
         &self,
         once: Option<RequestId>,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         write: Write,
-    ) -> Result<Written, RouteError> {
+    ) -> Result<WriteResult, RouteError> {
         self.core.write(once, bucket, key, modes, write, self.core.deadline()).await
     }
 
-    /// Deletes many keys, shard by shard side by side; one answer per key in the order given.
+    /// Deletes many keys, with all shards working concurrently. Returns one result per key, in the order given.
     pub async fn delete_many(
         &self,
         bucket: &Bucket,
-        modes: Modes,
+        modes: RequestModes,
         keys: Vec<DeleteKey>,
         bypass_governance: bool,
     ) -> Vec<Result<Deleted, RouteError>> {

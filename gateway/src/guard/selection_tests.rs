@@ -157,7 +157,7 @@ fn every_selector_stands_once_and_every_mask_has_room() {
         .into_iter()
         .flat_map(|method| [PathKind::Service, PathKind::Bucket, PathKind::Object].map(|kind| (method, kind)))
     {
-        let Some(group) = Group::of(method, kind) else { continue };
+        let Some(group) = OperationGroup::of(method, kind) else { continue };
         assert!(group.modifiers.len() <= 64);
         let mut names = group.modifiers.to_vec();
         let mut above = None;

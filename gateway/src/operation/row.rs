@@ -76,7 +76,7 @@ macro_rules! row {
             fate: OperationSupport::$fate,
             needs: &[$($(Requirement {
                 action: concat!("s3:", stringify!($action)),
-                on: On::$on,
+                on: RequirementTarget::$on,
                 when: row!(@when $($when)?),
             }),+)?],
             counted: Operation::$counted,
@@ -84,8 +84,8 @@ macro_rules! row {
     };
     (@optional) => { None };
     (@optional $text:literal) => { Some($text) };
-    (@when) => { When::Always };
-    (@when $when:ident) => { When::$when };
+    (@when) => { RequirementCondition::Always };
+    (@when $when:ident) => { RequirementCondition::$when };
 }
 
 /// Defines the table. For each method and kind of path it lists the modifiers and then the rows; those after `as` are
@@ -131,9 +131,9 @@ macro_rules! operations {
 
         impl OperationGroup {
             /// The operations of a method on a kind of path; `None` if the method is not allowed there.
-            pub fn of(method: &str, kind: Kind) -> Option<Self> {
+            pub fn of(method: &str, kind: PathKind) -> Option<Self> {
                 match (method, kind) {
-                    $(($method, Kind::$kind) => Some(Self {
+                    $(($method, PathKind::$kind) => Some(Self {
                         operations: &[$(Operation::$name,)* $($(Operation::$member,)*)?],
                         modifiers: $modifiers,
                     }),)*

@@ -9,14 +9,14 @@ use crate::s3::document;
 use crate::xml::writing::finished;
 
 /// Key and version of an object.
-pub type Named = (String, Option<String>);
+pub type KeyVersion = (String, Option<String>);
 
 fn child<'a>(node: &Node<'a, '_>, name: &str) -> Option<&'a str> {
     let child = node.children().find(|child| child.has_tag_name(name))?;
     Some(child.text().unwrap_or_default())
 }
 
-fn named(node: &Node<'_, '_>) -> Named {
+fn named(node: &Node<'_, '_>) -> KeyVersion {
     let version = child(node, "VersionId").filter(|version| !version.is_empty());
     (child(node, "Key").unwrap_or_default().to_owned(), version.map(str::to_owned))
 }
@@ -49,7 +49,7 @@ pub fn merge(answer: Option<&str>, refused: &[Error]) -> String {
 }
 
 /// What an answer says was not deleted. What cannot be read says nothing.
-pub fn failed(answer: &str) -> Vec<Named> {
+pub fn failed(answer: &str) -> Vec<KeyVersion> {
     let Ok(parsed) = Document::parse(answer) else { return Vec::new() };
     let errors = parsed.root_element().children().filter(|child| child.has_tag_name("Error"));
     errors.map(|error| named(&error)).collect()

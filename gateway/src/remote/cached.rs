@@ -12,30 +12,30 @@ use http::response::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use s3s::dto::Range;
 
-use super::download::{self, Span};
-use super::request::Outgoing;
-use super::store::{Refused, Store};
-use super::trouble::Trouble;
-use crate::cache::{Body, Cache, Identity, Place};
+use super::download::{self, ResponseRange};
+use super::error::RemoteError;
+use super::request::OutgoingRequest;
+use super::store::{RemoteRequestError, RemoteStore};
+use crate::cache::{BodyCache, BodyIdentity, CacheKey, CacheableBody};
 use crate::s3::get::range_spec;
 
 const CUSTOMERS_KEY: &str = "x-amz-server-side-encryption-customer-algorithm";
 
 /// Bytes, or why there are no more.
-type Passing = BoxStream<'static, Result<Bytes, CallError>>;
+type RemoteChunkResult = BoxStream<'static, Result<Bytes, CallError>>;
 
 /// A GET whose bytes may be in the cache.
-pub struct Cached {
-    cache: Arc<Cache>,
-    store: Arc<Store>,
-    outgoing: Outgoing,
+pub struct CacheableGet {
+    cache: Arc<BodyCache>,
+    store: Arc<RemoteStore>,
+    outgoing: OutgoingRequest,
     range: RangeSpec,
-    place: Place,
+    place: CacheKey,
 }
 
-impl Cached {
+impl CacheableGet {
     /// `None`: there is no cache, a HEAD would not answer the same, or nobody else may have the bytes.
-    pub fn of(cache: Option<&Arc<Cache>>, store: &Arc<Store>, outgoing: &Outgoing) -> Option<Self> {
+    pub fn of(cache: Option<&Arc<BodyCache>>, store: &Arc<RemoteStore>, outgoing: &OutgoingRequest) -> Option<Self> {
         let cache = cache?.clone();
         let headers = &outgoing.headers;
         let other = |(name, _): &(String, String)| name != "versionId";
@@ -55,34 +55,34 @@ impl Cached {
     }
 
     /// The head of the store's answer, with bytes of the cache and how many they are, if it has any. `None`: the store must be asked for all of it.
-    pub async fn answer(&self) -> Result<Option<(Parts, Option<(Passing, u64)>)>, Trouble> {
+    pub async fn answer(&self) -> Result<Option<(Parts, Option<(RemoteChunkResult, u64)>)>, RemoteError> {
         let Some(found) = self.cache.look(self.place, self.range).await else { return Ok(None) };
-        let outgoing = Outgoing { method: Method::HEAD, ..self.outgoing.clone() };
+        let outgoing = OutgoingRequest { method: Method::HEAD, ..self.outgoing.clone() };
         let head = match self.store.read(&outgoing).await {
             Ok(answer) => answer.head,
-            Err(Refused::Trouble(trouble)) => return Err(trouble),
+            Err(RemoteRequestError::Trouble(trouble)) => return Err(trouble),
             // The error of a GET has words.
-            Err(Refused::Said(_)) => return Ok(None),
+            Err(RemoteRequestError::Said(_)) => return Ok(None),
         };
         if head.status == StatusCode::NOT_MODIFIED {
             return Ok(Some((head, None)));
         }
         let ranged = self.range != RangeSpec::All;
         // Whoever says little in answer to a HEAD, or ignores its range, may do better with a GET.
-        let Ok(span) = Span::of(&head, ranged) else { return Ok(None) };
+        let Ok(span) = ResponseRange::of(&head, ranged) else { return Ok(None) };
         let heeded = ranged == (head.status == StatusCode::PARTIAL_CONTENT);
         if !heeded || self.object(&head, span) != Some(found.body()) {
             return Ok(None);
         }
         let etag = head.headers.get(header::ETAG).cloned().unwrap_or(HeaderValue::from_static(""));
         let (store, outgoing) = (self.store.clone(), self.outgoing.clone());
-        let rest = move |first, len| download::part(store, outgoing, etag, Span { first, len }).boxed();
+        let rest = move |first, len| download::part(store, outgoing, etag, ResponseRange { first, len }).boxed();
         let bytes = self.cache.serve(found, (span.first, span.len), Box::new(rest));
         Ok(Some((head, Some((bytes, span.len)))))
     }
 
     /// The body of the object that an answer describes, if nothing else can be meant by that.
-    pub fn object(&self, head: &Parts, span: Span) -> Option<Body> {
+    pub fn object(&self, head: &Parts, span: ResponseRange) -> Option<CacheableBody> {
         let value = |name: header::HeaderName| head.headers.get(name).map(HeaderValue::as_bytes);
         let etag = value(header::ETAG).filter(|etag| !etag.starts_with(b"W/"))?;
         if head.headers.contains_key(CUSTOMERS_KEY) {
@@ -95,11 +95,14 @@ impl Cached {
         let endpoint = &self.store.endpoint().address;
         let version = value(header::HeaderName::from_static("x-amz-version-id"));
         let modified = value(header::LAST_MODIFIED);
-        Some(Body::new(&Identity::There { endpoint, path: &self.outgoing.path, version, etag, modified }, len))
+        Some(CacheableBody::new(
+            &BodyIdentity::There { endpoint, path: &self.outgoing.path, version, etag, modified },
+            len,
+        ))
     }
 
     /// Keeps the bytes of an answer as they pass.
-    pub fn keep(self, body: Body, span: Span, bytes: Passing) -> Passing {
+    pub fn keep(self, body: CacheableBody, span: ResponseRange, bytes: RemoteChunkResult) -> RemoteChunkResult {
         self.cache.keep((self.place, body.len), body, span.first, bytes)
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use holdfast_wire::seam::{Connection, Net, Turns};
+use holdfast_wire::seam::{Connection, Net, Scheduler};
 use http::Uri;
 use hyper::rt::Executor;
 use hyper_util::client::legacy::connect::{self, Connected};
@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
 /// How long a connection may take.
-const WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Connects to one address, whatever the request's URL says.
 #[derive(Clone)]
@@ -31,9 +31,9 @@ pub struct Connector {
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<Link>;
+    type Response = TokioIo<RemoteConnection>;
     type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<TokioIo<Link>>>;
+    type Future = BoxFuture<'static, io::Result<TokioIo<RemoteConnection>>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
@@ -42,9 +42,11 @@ impl Service<Uri> for Connector {
     fn call(&mut self, _: Uri) -> Self::Future {
         let Self { net, address } = self.clone();
         async move {
-            match timeout(WITHIN, net.connect(&address)).await {
-                Ok(connected) => Ok(TokioIo::new(Link(connected?))),
-                Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {WITHIN:?}"))),
+            match timeout(CONNECT_TIMEOUT, net.connect(&address)).await {
+                Ok(connected) => Ok(TokioIo::new(RemoteConnection(connected?))),
+                Err(_) => {
+                    Err(io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {CONNECT_TIMEOUT:?}")))
+                }
             }
         }
         .boxed()
@@ -52,21 +54,21 @@ impl Service<Uri> for Connector {
 }
 
 /// A connection, as hyper's client takes it.
-pub struct Link(Box<dyn Connection>);
+pub struct RemoteConnection(Box<dyn Connection>);
 
-impl connect::Connection for Link {
+impl connect::Connection for RemoteConnection {
     fn connected(&self) -> Connected {
         Connected::new()
     }
 }
 
-impl AsyncRead for Link {
+impl AsyncRead for RemoteConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Link {
+impl AsyncWrite for RemoteConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(cx, bytes)
     }
@@ -94,14 +96,14 @@ impl AsyncWrite for Link {
 
 /// Runs the client's own tasks, one for each connection, until the store is forgotten.
 #[derive(Clone)]
-pub struct Owner {
+pub struct ConnectionExecutor {
     /// Cancelled with the store.
     pub end: CancellationToken,
     /// With whom they take turns.
-    pub turns: Turns,
+    pub turns: Scheduler,
 }
 
-impl<F> Executor<F> for Owner
+impl<F> Executor<F> for ConnectionExecutor
 where
     F: Future<Output: Send> + Send + 'static,
 {

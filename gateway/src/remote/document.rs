@@ -8,12 +8,12 @@ use http::Method;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
-use super::trouble::Trouble;
+use super::error::RemoteError;
 use crate::guard::error_xml;
 use crate::operation::Operation;
 
 /// What stands in the place of theirs.
-pub struct Ours<'a> {
+pub struct LocalNames<'a> {
     /// The bucket.
     pub bucket: &'a str,
     /// Its owner, who owns what is in it.
@@ -24,7 +24,7 @@ pub struct Ours<'a> {
 
 /// A document that was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Read {
+pub enum RemoteDocument {
     /// What was asked for, as a client gets it.
     Document(String),
     /// An error, whatever the status said: its code.
@@ -55,7 +55,7 @@ pub fn is_owed(operation: Operation, method: &Method) -> bool {
 }
 
 /// What of ours stands in an element; `open`: those around it and itself, from the root on.
-fn replaced<'a>(open: &[Vec<u8>], ours: &Ours<'a>) -> Option<&'a str> {
+fn replaced<'a>(open: &[Vec<u8>], ours: &LocalNames<'a>) -> Option<&'a str> {
     let names: Vec<&[u8]> = open.iter().map(Vec::as_slice).collect();
     match names[..] {
         [b"ListBucketResult" | b"ListVersionsResult", b"Name"] => Some(ours.bucket),
@@ -73,8 +73,8 @@ fn replaced<'a>(open: &[Vec<u8>], ours: &Ours<'a>) -> Option<&'a str> {
 }
 
 /// Reads the answer of `operation`.
-pub fn read(operation: Operation, text: &str, ours: &Ours<'_>) -> Result<Read, Trouble> {
-    let not_whole = || Trouble::nonsense("its document is not whole");
+pub fn read(operation: Operation, text: &str, ours: &LocalNames<'_>) -> Result<RemoteDocument, RemoteError> {
+    let not_whole = || RemoteError::nonsense("its document is not whole");
     let mut reader = Reader::from_str(text);
     let mut open: Vec<Vec<u8>> = Vec::new();
     let mut written = String::with_capacity(text.len() + 64);
@@ -112,13 +112,13 @@ pub fn read(operation: Operation, text: &str, ours: &Ours<'_>) -> Result<Read, T
     let found = found.filter(|_| open.is_empty()).ok_or_else(not_whole)?;
     if found == "Error" {
         let code = error_xml::code(text.as_bytes()).unwrap_or("InternalError");
-        return Ok(Read::Error(code.to_owned()));
+        return Ok(RemoteDocument::Error(code.to_owned()));
     }
     if root(operation).map_or(found.eq_ignore_ascii_case("html"), |root| root != found) {
-        return Err(Trouble::nonsense(format!("a document {found:?} where another was asked for")));
+        return Err(RemoteError::nonsense(format!("a document {found:?} where another was asked for")));
     }
     written.push_str(&text[taken..]);
-    Ok(Read::Document(written))
+    Ok(RemoteDocument::Document(written))
 }
 
 /// A document to send, in the namespace of S3: what s3s reads has none.
@@ -133,11 +133,11 @@ pub fn named(document: &str) -> Cow<'_, str> {
 mod tests {
     use super::*;
 
-    const OURS: Ours<'_> = Ours { bucket: "ours", owner: "a&b", location: "http://here/ours/k" };
+    const OURS: LocalNames<'_> = LocalNames { bucket: "ours", owner: "a&b", location: "http://here/ours/k" };
 
     fn document(operation: Operation, text: &str) -> String {
         match read(operation, text, &OURS) {
-            Ok(Read::Document(document)) => document,
+            Ok(RemoteDocument::Document(document)) => document,
             other => panic!("{other:?}"),
         }
     }
@@ -180,7 +180,7 @@ mod tests {
     fn an_error_within_a_200_is_one() {
         let text = "<?xml version=\"1.0\"?><Error><Code>InternalError</Code><Message>m</Message></Error>";
         let error = read(Operation::CompleteMultipartUpload, text, &OURS).unwrap();
-        assert_eq!(error, Read::Error("InternalError".to_owned()));
+        assert_eq!(error, RemoteDocument::Error("InternalError".to_owned()));
     }
 
     #[test]

@@ -15,29 +15,29 @@ use http::{HeaderValue, StatusCode, header};
 use http_body::Body;
 use hyper::body::Incoming;
 
-use super::request::Outgoing;
-use super::store::{Answer, Places, Store};
-use super::trouble::Trouble;
-use crate::pace::Pace;
+use super::error::RemoteError;
+use super::request::OutgoingRequest;
+use super::store::{RemotePermits, RemoteResponse, RemoteStore};
+use crate::throughput::ThroughputMeter;
 
 /// Which bytes of an object an answer brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct ResponseRange {
     /// The first.
     pub first: u64,
     /// How many.
     pub len: u64,
 }
 
-impl Span {
+impl ResponseRange {
     /// What the head of a successful answer says, if it can be believed; `ranged`: whether a part was asked for.
-    pub fn of(head: &Parts, ranged: bool) -> Result<Self, Trouble> {
+    pub fn of(head: &Parts, ranged: bool) -> Result<Self, RemoteError> {
         let number = |text: &str| text.parse::<u64>().ok();
         let text = |name| head.headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
         let len = text(header::CONTENT_LENGTH).and_then(number);
-        let len = len.ok_or(Trouble::nonsense("an object without a length"))?;
+        let len = len.ok_or(RemoteError::nonsense("an object without a length"))?;
         if !head.headers.contains_key(header::ETAG) {
-            return Err(Trouble::nonsense("an object without an ETag"));
+            return Err(RemoteError::nonsense("an object without an ETag"));
         }
         if head.status != StatusCode::PARTIAL_CONTENT {
             return Ok(Self { first: 0, len });
@@ -46,44 +46,44 @@ impl Span {
         let range = range.and_then(|(range, _)| range.split_once('-'));
         match range.and_then(|(first, last)| Some((number(first)?, number(last)?))) {
             Some((first, last)) if ranged && last >= first && last - first + 1 == len => Ok(Self { first, len }),
-            _ => Err(Trouble::nonsense("a part that is not the one asked for")),
+            _ => Err(RemoteError::nonsense("a part that is not the one asked for")),
         }
     }
 }
 
 /// A body that is under way.
-struct Passing {
-    store: Arc<Store>,
-    outgoing: Outgoing,
+struct RemoteDownload {
+    store: Arc<RemoteStore>,
+    outgoing: OutgoingRequest,
     /// What the parts must have in common.
     etag: HeaderValue,
-    span: Span,
+    span: ResponseRange,
     body: Incoming,
-    pace: Pace,
-    places: Places,
+    pace: ThroughputMeter,
+    places: RemotePermits,
     resumed: bool,
 }
 
 /// The bytes of an answer to `outgoing`.
 pub fn stream(
-    store: Arc<Store>,
-    outgoing: Outgoing,
-    answer: Answer,
-    span: Span,
+    store: Arc<RemoteStore>,
+    outgoing: OutgoingRequest,
+    answer: RemoteResponse,
+    span: ResponseRange,
 ) -> BoxStream<'static, Result<Bytes, CallError>> {
     let etag = answer.head.headers.get(header::ETAG).cloned().unwrap_or(HeaderValue::from_static(""));
     let pace = pace(&store);
-    let Answer { body, places, .. } = answer;
-    let passing = Passing { store, outgoing, etag, span, body, pace, places, resumed: false };
+    let RemoteResponse { body, places, .. } = answer;
+    let passing = RemoteDownload { store, outgoing, etag, span, body, pace, places, resumed: false };
     stream::unfold(Some(passing), |passing| async { passing?.next().await }).boxed()
 }
 
-fn pace(store: &Store) -> Pace {
+fn pace(store: &RemoteStore) -> ThroughputMeter {
     let limits = store.common().limits();
-    Pace::new(limits.remote_timeout, limits.min_body_rate)
+    ThroughputMeter::new(limits.remote_timeout, limits.min_body_rate)
 }
 
-impl Passing {
+impl RemoteDownload {
     async fn next(mut self) -> Option<(Result<Bytes, CallError>, Option<Self>)> {
         loop {
             if self.span.len == 0 {
@@ -96,7 +96,7 @@ impl Passing {
                     return Some((Ok(piece), Some(self)));
                 }
                 Ok(_) => {
-                    self.store.complain(&Trouble::nonsense("an object longer than announced"));
+                    self.store.complain(&RemoteError::nonsense("an object longer than announced"));
                     return Some((Err(CallError::Aborted), None));
                 }
                 Err(trouble) => {
@@ -109,12 +109,12 @@ impl Passing {
         }
     }
 
-    async fn piece(&mut self) -> Result<Bytes, Trouble> {
+    async fn piece(&mut self) -> Result<Bytes, RemoteError> {
         let Self { body, pace, .. } = self;
         poll_fn(|cx| {
             loop {
                 return match Pin::new(&mut *body).poll_frame(cx) {
-                    Poll::Pending if pace.is_too_slow(cx) => Poll::Ready(Err(Trouble::Slow)),
+                    Poll::Pending if pace.is_too_slow(cx) => Poll::Ready(Err(RemoteError::Slow)),
                     Poll::Pending => Poll::Pending,
                     Poll::Ready(Some(Ok(frame))) => match frame.into_data() {
                         Ok(data) if data.is_empty() => continue,
@@ -124,8 +124,8 @@ impl Passing {
                         }
                         Err(_) => continue,
                     },
-                    Poll::Ready(Some(Err(error))) => Poll::Ready(Err(Trouble::Broken(error.to_string()))),
-                    Poll::Ready(None) => Poll::Ready(Err(Trouble::Broken("an object ended early".to_owned()))),
+                    Poll::Ready(Some(Err(error))) => Poll::Ready(Err(RemoteError::Broken(error.to_string()))),
+                    Poll::Ready(None) => Poll::Ready(Err(RemoteError::Broken("an object ended early".to_owned()))),
                 };
             }
         })
@@ -143,17 +143,22 @@ impl Passing {
 
 /// These bytes of what `outgoing` asks for, if it still has this ETag.
 pub async fn part(
-    store: Arc<Store>,
-    outgoing: Outgoing,
+    store: Arc<RemoteStore>,
+    outgoing: OutgoingRequest,
     etag: HeaderValue,
-    span: Span,
+    span: ResponseRange,
 ) -> Result<BoxStream<'static, Result<Bytes, CallError>>, CallError> {
     let answer = ask_part(&store, &outgoing, &etag, span).await.ok_or(CallError::Aborted)?;
     Ok(stream(store, outgoing, answer, span))
 }
 
-async fn ask_part(store: &Store, outgoing: &Outgoing, etag: &HeaderValue, span: Span) -> Option<Answer> {
-    let Span { first, len } = span;
+async fn ask_part(
+    store: &RemoteStore,
+    outgoing: &OutgoingRequest,
+    etag: &HeaderValue,
+    span: ResponseRange,
+) -> Option<RemoteResponse> {
+    let ResponseRange { first, len } = span;
     let mut outgoing = outgoing.clone();
     outgoing.query.retain(|(name, _)| name != "partNumber");
     let conditions = [header::IF_RANGE, header::IF_NONE_MATCH, header::IF_MODIFIED_SINCE, header::IF_UNMODIFIED_SINCE];
@@ -163,7 +168,7 @@ async fn ask_part(store: &Store, outgoing: &Outgoing, etag: &HeaderValue, span: 
     outgoing.headers.insert(header::IF_MATCH, etag.clone());
     let answer = store.read(&outgoing).await.ok()?;
     let same = answer.head.headers.get(header::ETAG) == Some(etag);
-    (same && Span::of(&answer.head, true).ok() == Some(span)).then_some(answer)
+    (same && ResponseRange::of(&answer.head, true).ok() == Some(span)).then_some(answer)
 }
 
 #[cfg(test)]
@@ -177,7 +182,9 @@ mod tests {
             for (name, value) in headers {
                 response = response.header(*name, *value);
             }
-            Span::of(&response.body(()).unwrap().into_parts().0, ranged).ok().map(|span| (span.first, span.len))
+            ResponseRange::of(&response.body(()).unwrap().into_parts().0, ranged)
+                .ok()
+                .map(|span| (span.first, span.len))
         };
         let (etag, five) = (("etag", "\"e\""), ("content-length", "5"));
         assert_eq!(of(200, false, &[etag, five]), Some((0, 5)));

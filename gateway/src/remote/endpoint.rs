@@ -19,26 +19,27 @@ pub struct Endpoint {
 /// Text that is no endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an endpoint is http://HOST:PORT or https://HOST:PORT, without a path")]
-pub struct NotAnEndpoint;
+pub struct ParseEndpointError;
 
 impl FromStr for Endpoint {
-    type Err = NotAnEndpoint;
+    type Err = ParseEndpointError;
 
-    fn from_str(text: &str) -> Result<Self, NotAnEndpoint> {
-        let uri: Uri = text.parse().map_err(|_| NotAnEndpoint)?;
+    fn from_str(text: &str) -> Result<Self, ParseEndpointError> {
+        let uri: Uri = text.parse().map_err(|_| ParseEndpointError)?;
         let (secure, implied) = match uri.scheme_str() {
             Some("http") => (false, 80),
             Some("https") => (true, 443),
-            _ => return Err(NotAnEndpoint),
+            _ => return Err(ParseEndpointError),
         };
-        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or(NotAnEndpoint)?;
+        let authority =
+            uri.authority().filter(|authority| !authority.as_str().contains('@')).ok_or(ParseEndpointError)?;
         if !matches!(uri.path(), "" | "/") || uri.query().is_some() || authority.host().is_empty() {
-            return Err(NotAnEndpoint);
+            return Err(ParseEndpointError);
         }
         // A colon without a number behind it says nothing either.
         let port = authority.port_u16().unwrap_or(implied);
         let shown = if port == implied { authority.host().to_owned() } else { format!("{}:{port}", authority.host()) };
-        let host = shown.parse().map_err(|_| NotAnEndpoint)?;
+        let host = shown.parse().map_err(|_| ParseEndpointError)?;
         Ok(Self { secure, host, address: format!("{}:{port}", authority.host()) })
     }
 }
@@ -73,7 +74,7 @@ mod tests {
         for bad in
             ["", "minio:9000", "ftp://minio", "http://minio/bucket", "http://u:p@minio", "http://minio?x", "http://"]
         {
-            assert_eq!(bad.parse::<Endpoint>(), Err(NotAnEndpoint), "{bad}");
+            assert_eq!(bad.parse::<Endpoint>(), Err(ParseEndpointError), "{bad}");
         }
     }
 }

@@ -6,7 +6,7 @@ use roxmltree::{Document, Node};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::trouble::Trouble;
+use super::error::RemoteError;
 
 /// The id of the version that was written without versioning.
 pub const NULL: &str = "null";
@@ -20,7 +20,7 @@ const MARKERS: [(&str, &str); 3] = [
 
 /// An object, a version or a delete marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct RemoteListEntry {
     /// Its key.
     pub key: String,
     /// Its version id there.
@@ -35,7 +35,7 @@ pub struct Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// In the document's order, which may have all versions before all delete markers.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<RemoteListEntry>,
     /// Keys of open uploads.
     pub uploads: Vec<String>,
     /// Common prefixes.
@@ -46,10 +46,10 @@ pub struct Listing {
 
 impl Listing {
     /// Reads a document whose root must have this name.
-    pub fn read(document: &str, root: &str) -> Result<Self, Trouble> {
+    pub fn read(document: &str, root: &str) -> Result<Self, RemoteError> {
         let parsed = Document::parse(document).ok();
         let root = parsed.as_ref().map(Document::root_element).filter(|found| found.tag_name().name() == root);
-        root.and_then(Self::of).ok_or(Trouble::nonsense("a listing that cannot be read"))
+        root.and_then(Self::of).ok_or(RemoteError::nonsense("a listing that cannot be read"))
     }
 
     fn of(root: Node<'_, '_>) -> Option<Self> {
@@ -80,7 +80,7 @@ impl Listing {
     }
 }
 
-fn entry(node: Node<'_, '_>, key: String) -> Option<Entry> {
+fn entry(node: Node<'_, '_>, key: String) -> Option<RemoteListEntry> {
     let id = child(node, "VersionId").unwrap_or(NULL).to_owned();
     let (marker, modified_ms) = (node.tag_name().name() == "DeleteMarker", unix_ms(child(node, "LastModified")?)?);
     let mut summary = Summary { versioned: id != NULL, marker, modified_ms, ..Summary::default() };
@@ -89,7 +89,7 @@ fn entry(node: Node<'_, '_>, key: String) -> Option<Entry> {
         summary.etag = child(node, "ETag")?.trim_matches('"').to_owned();
         summary.storage_class = child(node, "StorageClass").filter(|class| *class != "STANDARD").map(str::to_owned);
     }
-    Some(Entry { key, id, latest: child(node, "IsLatest") != Some("false"), summary })
+    Some(RemoteListEntry { key, id, latest: child(node, "IsLatest") != Some("false"), summary })
 }
 
 fn child<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
@@ -102,10 +102,10 @@ pub fn unix_ms(text: &str) -> Option<u64> {
 }
 
 /// The entries of one key, newest first; `None` if their times do not say how versions and delete markers alternate.
-pub fn newest_first(entries: Vec<Entry>) -> Option<Vec<Entry>> {
+pub fn newest_first(entries: Vec<RemoteListEntry>) -> Option<Vec<RemoteListEntry>> {
     let (markers, versions): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.summary.marker);
     let (mut markers, mut versions) = (markers.into_iter().peekable(), versions.into_iter().peekable());
-    let age = |entry: &Entry| (entry.latest, entry.summary.modified_ms);
+    let age = |entry: &RemoteListEntry| (entry.latest, entry.summary.modified_ms);
     let mut all = Vec::new();
     loop {
         all.extend(match (markers.peek().map(age), versions.peek().map(age)) {
@@ -121,7 +121,7 @@ pub fn newest_first(entries: Vec<Entry>) -> Option<Vec<Entry>> {
 mod tests {
     use super::*;
 
-    fn read(inside: &str) -> Result<Listing, Trouble> {
+    fn read(inside: &str) -> Result<Listing, RemoteError> {
         Listing::read(&format!("<L>{inside}</L>"), "L")
     }
 

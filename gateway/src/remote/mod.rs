@@ -8,40 +8,40 @@
 //!                          a handler of s3            answer, document, download ─▶ the client
 //! ```
 //!
-//! [`share`] says which operations go there. [`request`], [`answer`] and [`document`] are pure: what is said to whom. [`known`] keeps the copy of
+//! [`share`] says which operations go there. [`request`], [`response`] and [`document`] are pure: what is said to whom. [`registry`] keeps the copy of
 //! root's record, as [`auth::keyring`](crate::auth) does of its own.
 
-pub mod answer;
 pub mod bulk;
 pub mod cached;
 mod connector;
 pub mod document;
 pub mod download;
 pub mod endpoint;
+mod error;
 pub mod history;
-pub mod known;
 pub mod listing;
 pub mod object;
 mod progress;
 mod record;
+pub mod registry;
 pub mod request;
+pub mod response;
 pub mod share;
 mod sign;
 pub mod store;
-mod trouble;
 pub mod upload;
 
 use std::sync::Arc;
 
 use holdfast_wire::seam::Net;
 
-pub use self::known::Remotes;
-pub use self::record::Everywhere;
-pub use self::store::{Common, Store};
-pub use self::trouble::Trouble;
+pub use self::error::RemoteError;
+pub use self::record::AllBuckets;
+pub use self::registry::RemoteRegistry;
+pub use self::store::{RemoteShared, RemoteStore};
 
 /// How other stores are reached.
-pub trait Reach: Send + Sync + 'static {
+pub trait RemoteNets: Send + Sync + 'static {
     /// Where their URLs are http.
     fn plain(&self) -> Arc<dyn Net>;
 

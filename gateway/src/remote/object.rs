@@ -1,23 +1,23 @@
 //! What another store says of an object beside its bytes.
 
 use holdfast_wire::lock::{LockMode, ObjectLock, Retention};
-use holdfast_wire::object::{Checksum, ChecksumKind, Detail, Headers};
+use holdfast_wire::object::{Checksum, ChecksumKind, Detail, SystemHeaders};
 use http::{HeaderMap, Method};
 use s3s::S3ErrorCode;
 
+use super::error::RemoteError;
 use super::listing::unix_ms;
 use super::record;
-use super::request::Outgoing;
-use super::store::{Refused, Store};
-use super::trouble::Trouble;
+use super::request::OutgoingRequest;
+use super::store::{RemoteRequestError, RemoteStore};
 use crate::checksum;
-use crate::checksum::claim::Claim;
+use crate::checksum::claim::ChecksumClaim;
 
 /// The headers of an answer about a whole object.
 #[derive(Clone, Copy)]
-pub struct Described<'a>(pub &'a HeaderMap);
+pub struct ObjectDescription<'a>(pub &'a HeaderMap);
 
-impl Described<'_> {
+impl ObjectDescription<'_> {
     /// One of them.
     pub fn text(self, name: &str) -> Option<String> {
         self.0.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -64,17 +64,17 @@ impl Described<'_> {
     }
 
     /// What must hold of its bytes in one piece.
-    pub fn claim(self) -> Result<Claim, Trouble> {
+    pub fn claim(self) -> Result<ChecksumClaim, RemoteError> {
         let md5 = hex::decode(self.etag()).ok().filter(|_| self.has_md5()).map(|md5| checksum::encode(&md5));
         let whole = self.checksum().filter(|told| told.kind == ChecksumKind::FullObject);
         let value = whole.as_ref().map(|told| (told.algorithm, told.value.as_str()));
-        Claim::new(md5.as_deref(), value.as_slice(), &HeaderMap::new())
-            .map_err(|_| Trouble::nonsense("a checksum that is none"))
+        ChecksumClaim::new(md5.as_deref(), value.as_slice(), &HeaderMap::new())
+            .map_err(|_| RemoteError::nonsense("a checksum that is none"))
     }
 
     /// System headers, metadata and locks.
-    pub fn detail(self) -> Result<Detail, Trouble> {
-        let headers = Headers {
+    pub fn detail(self) -> Result<Detail, RemoteError> {
+        let headers = SystemHeaders {
             content_type: self.text("content-type"),
             content_encoding: self.text("content-encoding"),
             content_language: self.text("content-language"),
@@ -91,35 +91,35 @@ impl Described<'_> {
             (None | Some(""), None) => None,
             (Some("GOVERNANCE"), Some(until_ms)) => Some(Retention { mode: LockMode::Governance, until_ms }),
             (Some("COMPLIANCE"), Some(until_ms)) => Some(Retention { mode: LockMode::Compliance, until_ms }),
-            _ => return Err(Trouble::nonsense("a retention that cannot be read")),
+            _ => return Err(RemoteError::nonsense("a retention that cannot be read")),
         };
         let legal_hold = self.text("x-amz-object-lock-legal-hold").map(|hold| hold == "ON");
         Ok(Detail { headers, metadata, lock: ObjectLock { retention, legal_hold }, ..Detail::default() })
     }
 }
 
-impl Store {
+impl RemoteStore {
     /// Asks for a document.
-    pub async fn text(&self, outgoing: &Outgoing) -> Result<String, Refused> {
+    pub async fn text(&self, outgoing: &OutgoingRequest) -> Result<String, RemoteRequestError> {
         let (_, body) = self.read(outgoing).await?.document().await?;
-        Ok(String::from_utf8(body.into()).map_err(|_| Trouble::nonsense("a document that is no UTF-8"))?)
+        Ok(String::from_utf8(body.into()).map_err(|_| RemoteError::nonsense("a document that is no UTF-8"))?)
     }
 
     /// The tags of the version that `object` asks for. Its head would tell their number only to some keys.
-    pub async fn tags(&self, object: &Outgoing) -> Result<Vec<(String, String)>, Refused> {
+    pub async fn tags(&self, object: &OutgoingRequest) -> Result<Vec<(String, String)>, RemoteRequestError> {
         match self.text(&beside(object, "tagging")).await {
-            Err(Refused::Said(error)) if *error.code() == S3ErrorCode::NotImplemented => Ok(Vec::new()),
-            document => Ok(record::tags(&document?).ok_or(Trouble::nonsense("tags that cannot be read"))?),
+            Err(RemoteRequestError::Said(error)) if *error.code() == S3ErrorCode::NotImplemented => Ok(Vec::new()),
+            document => Ok(record::tags(&document?).ok_or(RemoteError::nonsense("tags that cannot be read"))?),
         }
     }
 
     /// Fails if the head of `object` has shown no more than `shown` because our key may not see its locks.
-    pub async fn shows_locks(&self, object: &Outgoing, shown: ObjectLock) -> Result<(), Refused> {
+    pub async fn shows_locks(&self, object: &OutgoingRequest, shown: ObjectLock) -> Result<(), RemoteRequestError> {
         let unshown =
             [shown.retention.is_none().then_some("retention"), shown.legal_hold.is_none().then_some("legal-hold")];
         for what in unshown.into_iter().flatten() {
             match self.read(&beside(object, what)).await {
-                Err(Refused::Said(error)) if *error.code() != S3ErrorCode::AccessDenied => {}
+                Err(RemoteRequestError::Said(error)) if *error.code() != S3ErrorCode::AccessDenied => {}
                 answer => drop(answer?),
             }
         }
@@ -127,6 +127,6 @@ impl Store {
     }
 }
 
-fn beside(object: &Outgoing, what: &str) -> Outgoing {
-    Outgoing { method: Method::GET, headers: HeaderMap::new(), ..object.clone() }.with(what, "")
+fn beside(object: &OutgoingRequest, what: &str) -> OutgoingRequest {
+    OutgoingRequest { method: Method::GET, headers: HeaderMap::new(), ..object.clone() }.with(what, "")
 }

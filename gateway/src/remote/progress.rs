@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// Since when the store has owed a sign of life; `None`: it is the client's turn.
 #[derive(Clone, Debug, Default)]
-pub struct Progress(Arc<Mutex<Option<Instant>>>);
+pub struct StallTimer(Arc<Mutex<Option<Instant>>>);
 
-impl Progress {
+impl StallTimer {
     /// It is the store's turn: everything so far was handed to its connection.
     pub fn store(&self) {
         *self.0.lock() = Some(Instant::now());
@@ -40,7 +40,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_store_runs_out_of_time() {
-        let (progress, start) = (Progress::default(), Instant::now());
+        let (progress, start) = (StallTimer::default(), Instant::now());
         let turns = async {
             sleep(Duration::from_secs(100)).await;
             for _ in 0..5 {

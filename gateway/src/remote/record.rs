@@ -4,60 +4,70 @@ use std::sync::Arc;
 
 use holdfast_cluster::router::Router;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::object::Upload;
 use http::{Method, header};
 use roxmltree::{Document, Node};
 
-use super::known::Remotes;
-use super::request::{Outgoing, leads_out};
-use super::store::Refused;
-use crate::auth::{Buckets, Lookup, Record, Unreadable};
-use crate::call::Basis;
+use super::registry::RemoteRegistry;
+use super::request::{OutgoingRequest, leads_out};
+use super::store::RemoteRequestError;
+use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
+use crate::call::ObjectFingerprint;
 
 /// Buckets here, and those in other stores.
-pub struct Everywhere {
+pub struct AllBuckets {
     /// Knows all buckets, and the objects that are here.
     pub router: Router,
     /// Where the others are.
-    pub remotes: Arc<Remotes>,
+    pub remotes: Arc<RemoteRegistry>,
 }
 
 #[async_trait::async_trait]
-impl Buckets for Everywhere {
-    async fn find(&self, name: &str) -> Lookup {
+impl BucketSource for AllBuckets {
+    async fn find(&self, name: &str) -> BucketLookup {
         self.router.find(name).await
     }
 
-    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, Unreadable> {
-        Buckets::upload(&self.router, bucket, key, id).await
+    async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {
+        BucketSource::upload(&self.router, bucket, key, id).await
     }
 
-    async fn record(&self, bucket: &Bucket, key: &str, version: Option<&str>) -> Result<Option<Record>, Unreadable> {
-        let Some(at) = Elsewhere::of(bucket) else { return self.router.record(bucket, key, version).await };
+    async fn record(
+        &self,
+        bucket: &Bucket,
+        key: &str,
+        version: Option<&str>,
+    ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable> {
+        let Some(at) = RemoteBucket::of(bucket) else { return self.router.record(bucket, key, version).await };
         if leads_out(key) {
-            return Err(Unreadable);
+            return Err(RecordUnavailable);
         }
-        let store = self.remotes.store(&at.remote).await.map_err(|_| Unreadable)?;
+        let store = self.remotes.store(&at.remote).await.map_err(|_| RecordUnavailable)?;
         let of = |method| {
-            let outgoing = Outgoing::new(method, &at.bucket, key);
+            let outgoing = OutgoingRequest::new(method, &at.bucket, key);
             version.into_iter().fold(outgoing, |outgoing, version| outgoing.with("versionId", version))
         };
         // The tag first: if the object is replaced before its tags are read, what is answered will not be the one that was judged.
         let head = match store.read(&of(Method::HEAD)).await {
             Ok(answer) => answer.head,
-            Err(Refused::Said(error))
+            Err(RemoteRequestError::Said(error))
                 if matches!(error.status_code().map_or(0, |status| status.as_u16()), 404 | 405) =>
             {
                 return Ok(None);
             }
-            Err(_) => return Err(Unreadable),
+            Err(_) => return Err(RecordUnavailable),
         };
-        let etag = head.headers.get(header::ETAG).and_then(|etag| etag.to_str().ok()).ok_or(Unreadable)?;
-        let answer = store.read(&of(Method::GET).with("tagging", "")).await.map_err(|_| Unreadable)?;
-        let (_, document) = answer.document().await.map_err(|_| Unreadable)?;
-        let tags = std::str::from_utf8(&document).ok().and_then(tags).ok_or(Unreadable)?;
-        Ok(Some(Record { basis: Basis::Etag(etag.to_owned()), owner: bucket.owner.clone(), acl: None, tags }))
+        let etag = head.headers.get(header::ETAG).and_then(|etag| etag.to_str().ok()).ok_or(RecordUnavailable)?;
+        let answer = store.read(&of(Method::GET).with("tagging", "")).await.map_err(|_| RecordUnavailable)?;
+        let (_, document) = answer.document().await.map_err(|_| RecordUnavailable)?;
+        let tags = std::str::from_utf8(&document).ok().and_then(tags).ok_or(RecordUnavailable)?;
+        Ok(Some(ObjectAccessRecord {
+            basis: ObjectFingerprint::Etag(etag.to_owned()),
+            owner: bucket.owner.clone(),
+            acl: None,
+            tags,
+        }))
     }
 }
 

@@ -1,14 +1,14 @@
 //! A request as it goes to the other store: made anew from what is known of it, so that nothing travels along that means something else there.
 //! Pure.
 
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::{S3Result, s3_error};
 
-use crate::call::{BasedOn, Basis, Call, Fields, Intent};
+use crate::call::{Call, DecisionSubject, FormFields, Intent, ObjectFingerprint};
 use crate::guard::query;
-use crate::operation::{Group, Kind, Operation};
+use crate::operation::{Operation, OperationGroup, PathKind};
 use crate::policy::keys::ActionKey;
 use crate::s3::request::content_encoding;
 use crate::s3::tags;
@@ -18,7 +18,7 @@ const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 
 /// A request that is to be signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outgoing {
+pub struct OutgoingRequest {
     /// The method.
     pub method: Method,
     /// The path, percent-encoded.
@@ -29,7 +29,7 @@ pub struct Outgoing {
     pub headers: HeaderMap,
 }
 
-impl Outgoing {
+impl OutgoingRequest {
     /// For a bucket, or an object in it, there.
     pub fn new(method: Method, bucket: &str, key: &str) -> Self {
         let path = if key.is_empty() { format!("/{bucket}") } else { format!("/{bucket}/{key}") };
@@ -81,7 +81,7 @@ const PLAIN: [&str; 13] = [
 
 /// The others: what describes objects, and how they are read and written. Who asks, whose something is and how the request was signed or cut up is
 /// between the client and us.
-const AMAZONS: [&str; 19] = [
+const FORWARDED_AMZ_HEADERS: [&str; 19] = [
     "x-amz-checksum-algorithm",
     "x-amz-checksum-mode",
     "x-amz-checksum-type",
@@ -142,10 +142,10 @@ fn goes_along(operation: Operation, name: &HeaderName) -> bool {
         return true;
     }
     // Of a document, which is written anew; of Complete it is the object's.
-    if text.starts_with("x-amz-checksum-") && !AMAZONS.contains(&text) || text == "content-md5" {
+    if text.starts_with("x-amz-checksum-") && !FORWARDED_AMZ_HEADERS.contains(&text) || text == "content-md5" {
         return operation.streams() || operation == Operation::CompleteMultipartUpload && text != "content-md5";
     }
-    text.starts_with("x-amz-meta-") || AMAZONS.contains(&text) || PLAIN.contains(&text)
+    text.starts_with("x-amz-meta-") || FORWARDED_AMZ_HEADERS.contains(&text) || PLAIN.contains(&text)
 }
 
 /// Whether something between here and there may resolve a key into another bucket, which our key opens.
@@ -162,11 +162,11 @@ pub fn check_key(key: &str) -> S3Result<()> {
 }
 
 /// The request that carries out `intent` where the bucket is; `secure`: whether that store speaks TLS.
-pub fn of(call: &Call, intent: &Intent, at: &Elsewhere, secure: bool) -> S3Result<Outgoing> {
+pub fn of(call: &Call, intent: &Intent, at: &RemoteBucket, secure: bool) -> S3Result<OutgoingRequest> {
     let key = intent.target.key.as_str();
     check_key(key)?;
     let (operation, head) = (call.operation, &call.head);
-    let mut outgoing = Outgoing::new(head.method.clone(), &at.bucket, key);
+    let mut outgoing = OutgoingRequest::new(head.method.clone(), &at.bucket, key);
     outgoing.query = parameters(operation, head.method.as_str(), head.uri.query().unwrap_or_default(), key);
     outgoing.query.extend(intent.target.version.clone().map(|version| ("versionId".to_owned(), version)));
     let listing =
@@ -204,7 +204,7 @@ pub fn of(call: &Call, intent: &Intent, at: &Elsewhere, secure: bool) -> S3Resul
     Ok(outgoing)
 }
 
-fn headers_of(fields: &Fields) -> HeaderMap {
+fn headers_of(fields: &FormFields) -> HeaderMap {
     let header = |(name, value): (&str, &str)| {
         Some((HeaderName::from_bytes(name.as_bytes()).ok()?, HeaderValue::try_from(value).ok()?))
     };
@@ -213,17 +213,17 @@ fn headers_of(fields: &Fields) -> HeaderMap {
 
 /// The parameters that the operation has. A signature and headers in the query are none of them, and the version comes from the intent.
 fn parameters(operation: Operation, method: &str, query: &str, key: &str) -> Vec<(String, String)> {
-    let kind = if key.is_empty() { Kind::Bucket } else { Kind::Object };
+    let kind = if key.is_empty() { PathKind::Bucket } else { PathKind::Object };
     let row = operation.row();
-    let modifiers = Group::of(method, kind).map_or(&[][..], |group| group.modifiers);
+    let modifiers = OperationGroup::of(method, kind).map_or(&[][..], |group| group.modifiers);
     let has = |name: &str| row.selector == Some(name) || row.with == Some(name) || modifiers.contains(&name);
     let pairs = query::pairs(query).filter(|pair| has(&pair.name) && !matches!(&*pair.name, "x-id" | "versionId"));
     pairs.map(|pair| (pair.name.into_owned(), pair.value.into_owned())).collect()
 }
 
 /// Asks for the object that a decision was made about, and no other. Says whether only that is why it could fail.
-pub fn as_authorized(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<bool> {
-    let BasedOn(Some(Basis::Etag(etag))) = judged else { return Ok(false) };
+pub fn as_authorized(judged: &DecisionSubject, outgoing: &mut OutgoingRequest) -> S3Result<bool> {
+    let DecisionSubject(Some(ObjectFingerprint::Etag(etag))) = judged else { return Ok(false) };
     let etag = HeaderValue::from_str(etag).map_err(|_| s3_error!(PreconditionFailed))?;
     let asked = outgoing.headers.insert(header::IF_MATCH, etag.clone());
     let asked = asked.as_ref().map(|asked| String::from_utf8_lossy(asked.as_bytes()).into_owned());
@@ -236,9 +236,9 @@ pub fn as_authorized(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<bool
 }
 
 /// The same for the source of a copy.
-pub fn copied_as_authorized(judged: &BasedOn, outgoing: &mut Outgoing) -> S3Result<()> {
+pub fn copied_as_authorized(judged: &DecisionSubject, outgoing: &mut OutgoingRequest) -> S3Result<()> {
     const IF_MATCH: HeaderName = HeaderName::from_static("x-amz-copy-source-if-match");
-    let mut source = Outgoing::new(Method::GET, "", "");
+    let mut source = OutgoingRequest::new(Method::GET, "", "");
     source.headers.extend(outgoing.headers.remove(IF_MATCH).map(|asked| (header::IF_MATCH, asked)));
     as_authorized(judged, &mut source)?;
     outgoing.headers.extend(source.headers.remove(header::IF_MATCH).map(|asked| (IF_MATCH, asked)));
@@ -260,7 +260,7 @@ mod tests {
     use std::net::{IpAddr, Ipv4Addr};
 
     use super::*;
-    use crate::call::{Head, ObjectName, Origin};
+    use crate::call::{ClientOrigin, ObjectName, SignedHead};
     use crate::guard::request_id::RequestIds;
 
     fn call(operation: Operation, method: &str, uri: &str, headers: &[(&'static str, &str)]) -> Call {
@@ -269,13 +269,13 @@ mod tests {
             request = request.header(*name, *value);
         }
         let parts = request.body(()).unwrap().into_parts().0;
-        let origin = Origin { address: IpAddr::V4(Ipv4Addr::LOCALHOST), secure: false };
+        let origin = ClientOrigin { address: IpAddr::V4(Ipv4Addr::LOCALHOST), secure: false };
         let id = RequestIds::new(&holdfast_wire::seam::OsRandom).next();
-        Call::new(id, operation, origin, Head::of(&parts))
+        Call::new(id, operation, origin, SignedHead::of(&parts))
     }
 
     /// For an intent that names `key` and nothing else.
-    fn of(call: &Call, at: &Elsewhere, key: &str, secure: bool) -> S3Result<Outgoing> {
+    fn of(call: &Call, at: &RemoteBucket, key: &str, secure: bool) -> S3Result<OutgoingRequest> {
         super::of(call, &Intent { target: ObjectName::new("ours", key), ..Intent::default() }, at, secure)
     }
 
@@ -296,8 +296,8 @@ mod tests {
         assert_eq!(outgoing.headers, HeaderMap::from_iter([tags]));
     }
 
-    fn there() -> Elsewhere {
-        Elsewhere { remote: "old".to_owned(), bucket: "theirs".to_owned() }
+    fn there() -> RemoteBucket {
+        RemoteBucket { remote: "old".to_owned(), bucket: "theirs".to_owned() }
     }
 
     #[test]
@@ -364,9 +364,9 @@ mod tests {
 
     #[test]
     fn what_is_read_is_what_was_judged() {
-        let judged = BasedOn(Some(Basis::Etag("\"e\"".to_owned())));
+        let judged = DecisionSubject(Some(ObjectFingerprint::Etag("\"e\"".to_owned())));
         let asked = |value: Option<&str>| {
-            let mut outgoing = Outgoing::new(Method::GET, "b", "k");
+            let mut outgoing = OutgoingRequest::new(Method::GET, "b", "k");
             outgoing.headers.extend(value.map(|value| (header::IF_MATCH, HeaderValue::from_str(value).unwrap())));
             as_authorized(&judged, &mut outgoing).map(|ours| (ours, outgoing.headers[header::IF_MATCH].clone())).ok()
         };
@@ -374,7 +374,7 @@ mod tests {
             assert_eq!(asked(value), Some((true, HeaderValue::from_static("\"e\""))), "{value:?}");
         }
         assert_eq!(asked(Some("\"d\"")), None);
-        let mut copy = Outgoing::new(Method::PUT, "b", "k");
+        let mut copy = OutgoingRequest::new(Method::PUT, "b", "k");
         copied_as_authorized(&judged, &mut copy).unwrap();
         assert_eq!(copy.headers["x-amz-copy-source-if-match"], "\"e\"");
     }

@@ -5,7 +5,7 @@ use crate::operation::Operation;
 
 /// Who carries an operation out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Share {
+pub enum OperationSite {
     /// This cluster.
     Here,
     /// The store that has the bucket.
@@ -14,7 +14,7 @@ pub enum Share {
     Nobody,
 }
 
-impl Share {
+impl OperationSite {
     /// Of an operation on a bucket elsewhere.
     pub fn of(operation: Operation) -> Self {
         use Operation as Op;
@@ -65,14 +65,14 @@ impl Share {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::{Fate, Group, Kind};
+    use crate::operation::{OperationGroup, OperationSupport, PathKind};
 
     #[test]
     fn nothing_of_an_object_is_looked_for_here() {
         for method in ["GET", "HEAD", "PUT", "POST", "DELETE"] {
-            let operations = Group::of(method, Kind::Object).unwrap().operations.iter();
-            for operation in operations.filter(|operation| operation.row().fate == Fate::Served) {
-                assert_ne!(Share::of(*operation), Share::Here, "{}", operation.name());
+            let operations = OperationGroup::of(method, PathKind::Object).unwrap().operations.iter();
+            for operation in operations.filter(|operation| operation.row().fate == OperationSupport::Served) {
+                assert_ne!(OperationSite::of(*operation), OperationSite::Here, "{}", operation.name());
             }
         }
     }

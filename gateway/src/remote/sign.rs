@@ -6,7 +6,7 @@ use s3s_sigv4::{AmzDate, Payload};
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-use crate::auth::Secret;
+use crate::auth::SigningSecret;
 
 const SERVICE: &str = "s3";
 const DATE: HeaderName = HeaderName::from_static("x-amz-date");
@@ -14,7 +14,7 @@ const HASH: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 
 /// How a body is covered by its request's signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Covered {
+pub enum PayloadSigning {
     /// By its SHA-256 in hexadecimal digits.
     Hash(String),
     /// Not at all: it is a stream.
@@ -23,7 +23,7 @@ pub enum Covered {
     UnsignedTrailer,
 }
 
-impl Covered {
+impl PayloadSigning {
     fn payload(&self) -> (Payload<'_>, &str) {
         match self {
             Self::Hash(hash) => (Payload::SingleChunk(hash), hash),
@@ -34,7 +34,7 @@ impl Covered {
 }
 
 /// What a request says that its signature covers.
-pub struct Said<'a> {
+pub struct SignableRequest<'a> {
     /// The method.
     pub method: &'a str,
     /// The path, percent-encoded.
@@ -42,31 +42,31 @@ pub struct Said<'a> {
     /// Parameters, not encoded.
     pub query: &'a [(String, String)],
     /// How the body is covered.
-    pub covered: &'a Covered,
+    pub covered: &'a PayloadSigning,
 }
 
 /// A value that no signature can cover.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the header {0} is not UTF-8")]
-pub struct NotText(pub HeaderName);
+pub struct NonTextHeader(pub HeaderName);
 
 /// Our key there.
-pub struct Signer {
+pub struct RemoteSigner {
     access_key: String,
-    secret: Secret,
+    secret: SigningSecret,
     region: String,
     /// The key that is derived for a day, and the day.
     derived: Mutex<(String, [u8; 32])>,
 }
 
-impl Signer {
+impl RemoteSigner {
     /// Signs with this key for `region`.
-    pub fn new(access_key: String, secret: Secret, region: String) -> Self {
+    pub fn new(access_key: String, secret: SigningSecret, region: String) -> Self {
         Self { access_key, secret, region, derived: Mutex::new((String::new(), [0; 32])) }
     }
 
     /// Adds the date, the hash of the body and the signature. It covers the host and whatever changes what a request means.
-    pub fn sign(&self, said: &Said<'_>, headers: &mut HeaderMap, now_ms: u64) -> Result<(), NotText> {
+    pub fn sign(&self, said: &SignableRequest<'_>, headers: &mut HeaderMap, now_ms: u64) -> Result<(), NonTextHeader> {
         let format = format_description!("[year][month][day]T[hour][minute][second]Z");
         let now = i64::try_from(now_ms / 1000).ok().and_then(|now| OffsetDateTime::from_unix_timestamp(now).ok());
         let text = now.and_then(|now| now.format(format).ok()).unwrap_or_default();
@@ -80,7 +80,7 @@ impl Signer {
         };
         let mut signed = Vec::with_capacity(headers.len());
         for (name, value) in headers.iter().filter(|(name, _)| covers(name)) {
-            let text = std::str::from_utf8(value.as_bytes()).map_err(|_| NotText(name.clone()))?;
+            let text = std::str::from_utf8(value.as_bytes()).map_err(|_| NonTextHeader(name.clone()))?;
             signed.push((name.as_str(), text));
         }
         signed.sort_unstable();
@@ -121,11 +121,11 @@ mod tests {
     /// "GET Bucket Lifecycle" of the S3 API reference, "Signature Calculations: Examples".
     #[test]
     fn a_request_is_signed_as_the_reference_has_it() {
-        let secret = Secret::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY");
-        let signer = Signer::new("AKIAIOSFODNN7EXAMPLE".to_owned(), secret, "us-east-1".to_owned());
-        let empty = Covered::Hash("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855".to_owned());
+        let secret = SigningSecret::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY");
+        let signer = RemoteSigner::new("AKIAIOSFODNN7EXAMPLE".to_owned(), secret, "us-east-1".to_owned());
+        let empty = PayloadSigning::Hash("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855".to_owned());
         let query = [("lifecycle".to_owned(), String::new())];
-        let said = Said { method: "GET", path: "/", query: &query, covered: &empty };
+        let said = SignableRequest { method: "GET", path: "/", query: &query, covered: &empty };
         let host = HeaderValue::from_static("examplebucket.s3.amazonaws.com");
         let mut headers = HeaderMap::from_iter([(header::HOST, host)]);
         // 20130524T000000Z

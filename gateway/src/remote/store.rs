@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_wire::elsewhere::{Remote, Setting};
+use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::error::CallError;
-use holdfast_wire::seam::{Clock, Turns};
+use holdfast_wire::seam::{Clock, Scheduler};
 use http::response::Parts;
 use http::{HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -21,22 +21,22 @@ use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::Reach;
-use super::answer::{self, Failure};
-use super::connector::{Connector, Owner};
+use super::RemoteNets;
+use super::connector::{ConnectionExecutor, Connector};
 use super::endpoint::Endpoint;
-use super::progress::Progress;
-use super::request::Outgoing;
-use super::sign::{Covered, Said, Signer};
-use super::trouble::Trouble;
-use crate::auth::Secret;
-use crate::breaker::Breaker;
-use crate::limits::{Gate, Limits, Permit};
+use super::error::RemoteError;
+use super::progress::StallTimer;
+use super::request::OutgoingRequest;
+use super::response::{self, RemoteErrorResponse};
+use super::sign::{PayloadSigning, RemoteSigner, SignableRequest};
+use crate::auth::SigningSecret;
+use crate::breaker::CircuitBreaker;
+use crate::limits::{AdmissionGate, AdmissionPermit, Limits};
 
 /// How long an answer's head may take.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same where the store may have to copy gigabytes before it answers.
-pub const LONG_PATIENCE: Duration = Duration::from_secs(600);
+pub const LONG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often a read is tried within its time.
 const READS: u32 = 3;
 /// Before a read is tried again; twice as long before the next time.
@@ -46,39 +46,39 @@ const ERROR_MAX: usize = 64 << 10;
 /// The longest other document.
 pub const DOCUMENT_MAX: usize = 8 << 20;
 /// A 404 without a word is believed if the bucket has answered so recently.
-const CERTAIN_FOR: Duration = Duration::from_secs(10);
+const BUCKET_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
 /// How long a connection is kept that nobody uses.
 const IDLE: Duration = Duration::from_secs(20);
 /// What a connection reads at once.
 const PIECE: usize = 256 << 10;
 
 /// What goes out.
-pub type Upstream = UnsyncBoxBody<Bytes, CallError>;
+pub type UpstreamBody = UnsyncBoxBody<Bytes, CallError>;
 
 /// What all stores of a process have in common.
-pub struct Common {
-    reach: Arc<dyn Reach>,
+pub struct RemoteShared {
+    reach: Arc<dyn RemoteNets>,
     clock: Arc<dyn Clock>,
-    turns: Turns,
+    turns: Scheduler,
     limits: Limits,
     /// Requests under way, to all of them together.
-    all: Arc<Gate>,
+    all: Arc<AdmissionGate>,
     /// Bytes that their answers may pin.
-    held: Arc<Gate>,
+    held: Arc<AdmissionGate>,
     patience: Duration,
 }
 
-impl Common {
+impl RemoteShared {
     /// Together they may take half of what `limits` says.
-    pub fn new(reach: Arc<dyn Reach>, clock: Arc<dyn Clock>, turns: Turns, limits: Limits) -> Self {
+    pub fn new(reach: Arc<dyn RemoteNets>, clock: Arc<dyn Clock>, turns: Scheduler, limits: Limits) -> Self {
         let half = Limits { max_in_flight: (limits.max_in_flight / 2).max(1), ..limits.clone() };
         let held = Limits {
             max_in_flight: u64::MAX,
             max_in_flight_bytes: (limits.max_in_flight_bytes / 2).max(limits.body_window * 4),
             ..limits.clone()
         };
-        let (all, held) = (Arc::new(Gate::new(&half)), Arc::new(Gate::new(&held)));
-        Self { reach, clock, turns, all, held, limits, patience: PATIENCE }
+        let (all, held) = (Arc::new(AdmissionGate::new(&half)), Arc::new(AdmissionGate::new(&held)));
+        Self { reach, clock, turns, all, held, limits, patience: RESPONSE_TIMEOUT }
     }
 
     /// That waits no longer than this for the head of an answer.
@@ -87,7 +87,7 @@ impl Common {
     }
 
     /// How other stores are reached.
-    pub fn reach(&self) -> &dyn Reach {
+    pub fn reach(&self) -> &dyn RemoteNets {
         &*self.reach
     }
 
@@ -103,92 +103,99 @@ impl Common {
 }
 
 /// What is sent with a request.
-pub enum Payload {
+pub enum RequestPayload {
     /// All of it is at hand.
     Whole(Bytes),
     /// It comes while it is sent.
     Streamed {
         /// The bytes, as they stand on the connection.
-        body: Upstream,
+        body: UpstreamBody,
         /// How many.
         len: u64,
         /// How the signature covers them.
-        covered: Covered,
+        covered: PayloadSigning,
         /// Whose turn it is.
-        progress: Progress,
+        progress: StallTimer,
     },
 }
 
 /// An answer of success.
-pub struct Answer {
+pub struct RemoteResponse {
     /// Its head.
     pub head: Parts,
     /// Its body.
     pub body: Incoming,
     /// What it takes up, until it is dropped.
-    pub places: Places,
+    pub places: RemotePermits,
 }
 
 /// What a request takes up: places among the others, and memory for its answer.
-pub struct Places {
-    _requests: [Permit; 2],
-    _bytes: Permit,
+pub struct RemotePermits {
+    _requests: [AdmissionPermit; 2],
+    _bytes: AdmissionPermit,
 }
 
 /// Why there is no answer of success.
 #[derive(Debug)]
-pub enum Refused {
+pub enum RemoteRequestError {
     /// The store says so.
     Said(Box<S3Error>),
     /// The store could not be asked, or is not believed.
-    Trouble(Trouble),
+    Trouble(RemoteError),
 }
 
-impl From<Trouble> for Refused {
-    fn from(trouble: Trouble) -> Self {
+impl From<RemoteError> for RemoteRequestError {
+    fn from(trouble: RemoteError) -> Self {
         Self::Trouble(trouble)
     }
 }
 
-impl From<Refused> for S3Error {
-    fn from(refused: Refused) -> Self {
+impl From<RemoteRequestError> for S3Error {
+    fn from(refused: RemoteRequestError) -> Self {
         match refused {
-            Refused::Said(error) => *error,
-            Refused::Trouble(trouble) => trouble.into(),
+            RemoteRequestError::Said(error) => *error,
+            RemoteRequestError::Trouble(trouble) => trouble.into(),
         }
     }
 }
 
 /// Another store.
-pub struct Store {
+pub struct RemoteStore {
     name: String,
     endpoint: Endpoint,
-    signer: Signer,
-    client: Client<Connector, Upstream>,
-    breaker: Breaker,
-    own: Arc<Gate>,
-    common: Arc<Common>,
+    signer: RemoteSigner,
+    client: Client<Connector, UpstreamBody>,
+    breaker: CircuitBreaker,
+    own: Arc<AdmissionGate>,
+    common: Arc<RemoteShared>,
     /// When buckets there last answered as buckets do.
     certain: Mutex<HashMap<String, Instant>>,
-    trouble: Mutex<Option<Trouble>>,
+    trouble: Mutex<Option<RemoteError>>,
     _end: DropGuard,
 }
 
-impl Store {
+impl RemoteStore {
     /// The store that `remote` describes; `secret`: the opened half of our key.
     ///
     /// # Errors
-    /// [`Trouble::Unusable`].
-    pub fn new(name: &str, remote: &Remote, secret: Secret, common: Arc<Common>) -> Result<Self, Trouble> {
-        let unusable = |reason: String| Trouble::Unusable(reason);
+    /// [`RemoteError::Unusable`].
+    pub fn new(
+        name: &str,
+        remote: &Remote,
+        secret: SigningSecret,
+        common: Arc<RemoteShared>,
+    ) -> Result<Self, RemoteError> {
+        let unusable = |reason: String| RemoteError::Unusable(reason);
         let endpoint: Endpoint = remote.endpoint.parse().map_err(|error| unusable(format!("{error}")))?;
         let net = match endpoint.secure {
             false => common.reach.plain(),
-            true => common.reach.secure(remote.settings.get(&Setting::Ca).map(String::as_str)).map_err(unusable)?,
+            true => {
+                common.reach.secure(remote.settings.get(&RemoteSetting::Ca).map(String::as_str)).map_err(unusable)?
+            }
         };
         let end = CancellationToken::new();
         let connector = Connector { net, address: endpoint.address.as_str().into() };
-        let client = Client::builder(Owner { end: end.clone(), turns: common.turns.clone() })
+        let client = Client::builder(ConnectionExecutor { end: end.clone(), turns: common.turns.clone() })
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE)
             .http1_max_buf_size(PIECE)
@@ -197,10 +204,10 @@ impl Store {
         Ok(Self {
             name: name.to_owned(),
             endpoint,
-            signer: Signer::new(remote.access_key.clone(), secret, remote.region.clone()),
+            signer: RemoteSigner::new(remote.access_key.clone(), secret, remote.region.clone()),
             client,
-            breaker: Breaker::default(),
-            own: Arc::new(Gate::new(&quarter)),
+            breaker: CircuitBreaker::default(),
+            own: Arc::new(AdmissionGate::new(&quarter)),
             common,
             certain: Mutex::default(),
             trouble: Mutex::default(),
@@ -219,23 +226,25 @@ impl Store {
     }
 
     /// What it shares with the others.
-    pub fn common(&self) -> &Common {
+    pub fn common(&self) -> &RemoteShared {
         &self.common
     }
 
     /// What is wrong with it, since it last worked.
-    pub fn trouble(&self) -> Option<Trouble> {
+    pub fn trouble(&self) -> Option<RemoteError> {
         self.trouble.lock().clone()
     }
 
     /// Asks something that may be asked again, several times if need be.
-    pub async fn read(&self, outgoing: &Outgoing) -> Result<Answer, Refused> {
+    pub async fn read(&self, outgoing: &OutgoingRequest) -> Result<RemoteResponse, RemoteRequestError> {
         let deadline = Instant::now() + self.common.patience;
         let mut pause = PAUSE;
         for _ in 1..READS {
             let left = deadline.saturating_duration_since(Instant::now());
-            match self.ask(outgoing, Payload::Whole(Bytes::new()), left).await {
-                Err(Refused::Trouble(trouble)) if trouble.may_pass() && Instant::now() + pause < deadline => {
+            match self.ask(outgoing, RequestPayload::Whole(Bytes::new()), left).await {
+                Err(RemoteRequestError::Trouble(trouble))
+                    if trouble.may_pass() && Instant::now() + pause < deadline =>
+                {
                     sleep(pause).await;
                     pause *= 2;
                 }
@@ -243,35 +252,40 @@ impl Store {
             }
         }
         let left = deadline.saturating_duration_since(Instant::now());
-        self.ask(outgoing, Payload::Whole(Bytes::new()), left).await
+        self.ask(outgoing, RequestPayload::Whole(Bytes::new()), left).await
     }
 
     /// Asks once. What is said in vain was perhaps done.
-    pub async fn ask(&self, outgoing: &Outgoing, payload: Payload, patience: Duration) -> Result<Answer, Refused> {
+    pub async fn ask(
+        &self,
+        outgoing: &OutgoingRequest,
+        payload: RequestPayload,
+        patience: Duration,
+    ) -> Result<RemoteResponse, RemoteRequestError> {
         match self.once(outgoing, payload, patience).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err((head, Failure::Unclear))) => Err(self.clear_up(outgoing, &head).await),
-            Ok(Err((_, Failure::Said(error)))) => Err(Refused::Said(error)),
-            Ok(Err((_, Failure::Trouble(trouble)))) | Err(trouble) => Err(trouble.into()),
+            Ok(Err((head, RemoteErrorResponse::Unclear))) => Err(self.clear_up(outgoing, &head).await),
+            Ok(Err((_, RemoteErrorResponse::Said(error)))) => Err(RemoteRequestError::Said(error)),
+            Ok(Err((_, RemoteErrorResponse::Trouble(trouble)))) | Err(trouble) => Err(trouble.into()),
         }
     }
 
     async fn once(
         &self,
-        outgoing: &Outgoing,
-        payload: Payload,
+        outgoing: &OutgoingRequest,
+        payload: RequestPayload,
         patience: Duration,
-    ) -> Result<Result<Answer, (Parts, Failure)>, Trouble> {
-        let busy = |_| Trouble::Busy;
+    ) -> Result<Result<RemoteResponse, (Parts, RemoteErrorResponse)>, RemoteError> {
+        let busy = |_| RemoteError::Busy;
         let places = [self.common.all.admit(Some(0)).map_err(busy)?, self.own.admit(Some(0)).map_err(busy)?];
-        let attempt = self.breaker.attempt(Instant::now()).ok_or(Trouble::Resting)?;
+        let attempt = self.breaker.attempt(Instant::now()).ok_or(RemoteError::Resting)?;
         let answered = self.exchange(outgoing, payload, patience).await;
         let judged = match answered {
             Ok(response) => self.judge(outgoing, response, places).await,
             Err(trouble) => Err(trouble),
         };
         let trouble = match &judged {
-            Err(trouble) | Ok(Err((_, Failure::Trouble(trouble)))) => Some(trouble),
+            Err(trouble) | Ok(Err((_, RemoteErrorResponse::Trouble(trouble)))) => Some(trouble),
             Ok(_) => None,
         };
         match trouble {
@@ -288,13 +302,17 @@ impl Store {
         judged
     }
 
-    fn settle(&self, outgoing: &Outgoing, judged: &Result<Result<Answer, (Parts, Failure)>, Trouble>) {
+    fn settle(
+        &self,
+        outgoing: &OutgoingRequest,
+        judged: &Result<Result<RemoteResponse, (Parts, RemoteErrorResponse)>, RemoteError>,
+    ) {
         if self.trouble.lock().take().is_some() {
             tracing::info!(remote = self.name, "works again");
         }
         let speaks = match judged {
             Ok(Ok(_)) => true,
-            Ok(Err((_, Failure::Said(error)))) => *error.code() != s3s::S3ErrorCode::NoSuchBucket,
+            Ok(Err((_, RemoteErrorResponse::Said(error)))) => *error.code() != s3s::S3ErrorCode::NoSuchBucket,
             Ok(Err(_)) | Err(_) => false,
         };
         if speaks {
@@ -308,7 +326,7 @@ impl Store {
     }
 
     /// Notes what is wrong, and logs what is new.
-    pub fn complain(&self, trouble: &Trouble) {
+    pub fn complain(&self, trouble: &RemoteError) {
         let before = self.trouble.lock().replace(trouble.clone());
         if before.as_ref() != Some(trouble) {
             tracing::warn!(remote = self.name, "{trouble}");
@@ -317,35 +335,39 @@ impl Store {
 
     async fn exchange(
         &self,
-        outgoing: &Outgoing,
-        payload: Payload,
+        outgoing: &OutgoingRequest,
+        payload: RequestPayload,
         patience: Duration,
-    ) -> Result<http::Response<Incoming>, Trouble> {
+    ) -> Result<http::Response<Incoming>, RemoteError> {
         let mut headers = outgoing.headers.clone();
         let host = HeaderValue::from_str(self.endpoint.host.as_str());
-        headers.insert(header::HOST, host.map_err(|error| Trouble::Unusable(error.to_string()))?);
+        headers.insert(header::HOST, host.map_err(|error| RemoteError::Unusable(error.to_string()))?);
         let (body, len, covered, progress) = match payload {
-            Payload::Whole(bytes) => {
-                let covered = Covered::Hash(hex::encode(Sha256::digest(&bytes)));
-                let (len, progress) = (bytes.len() as u64, Progress::default());
+            RequestPayload::Whole(bytes) => {
+                let covered = PayloadSigning::Hash(hex::encode(Sha256::digest(&bytes)));
+                let (len, progress) = (bytes.len() as u64, StallTimer::default());
                 progress.store();
                 (Full::new(bytes).map_err(|never| match never {}).boxed_unsync(), len, covered, progress)
             }
-            Payload::Streamed { body, len, covered, progress } => (body, len, covered, progress),
+            RequestPayload::Streamed { body, len, covered, progress } => (body, len, covered, progress),
         };
         if len > 0 || matches!(outgoing.method, Method::PUT | Method::POST) {
             headers.insert(header::CONTENT_LENGTH, len.into());
         }
-        let said =
-            Said { method: outgoing.method.as_str(), path: &outgoing.path, query: &outgoing.query, covered: &covered };
+        let said = SignableRequest {
+            method: outgoing.method.as_str(),
+            path: &outgoing.path,
+            query: &outgoing.query,
+            covered: &covered,
+        };
         let signed = self.signer.sign(&said, &mut headers, self.common.clock.unix_millis());
-        signed.map_err(|error| Trouble::Unusable(error.to_string()))?;
+        signed.map_err(|error| RemoteError::Unusable(error.to_string()))?;
         let uri = Uri::builder()
             .scheme(self.endpoint.scheme())
             .authority(self.endpoint.host.clone())
             .path_and_query(outgoing.target())
             .build()
-            .map_err(|error| Trouble::Unusable(error.to_string()))?;
+            .map_err(|error| RemoteError::Unusable(error.to_string()))?;
         let mut request = Request::new(body);
         (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (outgoing.method.clone(), uri, headers);
         tokio::select! {
@@ -354,57 +376,58 @@ impl Store {
                 let cause = innermost(&error);
                 match (error.is_connect(), cause.is::<CallError>()) {
                     // Our own body ended, because the client's did or was not what it said.
-                    (_, true) => Trouble::GivenUp,
-                    (true, false) => Trouble::Unreachable(cause.to_string()),
-                    (false, false) => Trouble::Broken(cause.to_string()),
+                    (_, true) => RemoteError::GivenUp,
+                    (true, false) => RemoteError::Unreachable(cause.to_string()),
+                    (false, false) => RemoteError::Broken(cause.to_string()),
                 }
             }),
-            () = progress.stalled(patience) => Err(Trouble::Slow),
+            () = progress.stalled(patience) => Err(RemoteError::Slow),
         }
     }
 
     /// Sorts an answer that came; the body of one without success is read here.
     async fn judge(
         &self,
-        outgoing: &Outgoing,
+        outgoing: &OutgoingRequest,
         response: http::Response<Incoming>,
-        places: [Permit; 2],
-    ) -> Result<Result<Answer, (Parts, Failure)>, Trouble> {
+        places: [AdmissionPermit; 2],
+    ) -> Result<Result<RemoteResponse, (Parts, RemoteErrorResponse)>, RemoteError> {
         let (head, body) = response.into_parts();
         if matches!(
             head.status,
             StatusCode::OK | StatusCode::NO_CONTENT | StatusCode::PARTIAL_CONTENT | StatusCode::NOT_MODIFIED
         ) {
             let len = http_body::Body::size_hint(&body).exact();
-            let held = self.common.held.admit(len).map_err(|_| Trouble::Busy)?;
-            return Ok(Ok(Answer { head, body, places: Places { _requests: places, _bytes: held } }));
+            let held = self.common.held.admit(len).map_err(|_| RemoteError::Busy)?;
+            return Ok(Ok(RemoteResponse { head, body, places: RemotePermits { _requests: places, _bytes: held } }));
         }
-        let read = timeout(PATIENCE, Limited::new(body, ERROR_MAX).collect()).await;
+        let read = timeout(RESPONSE_TIMEOUT, Limited::new(body, ERROR_MAX).collect()).await;
         let document = read.ok().and_then(Result::ok).map(|body| body.to_bytes()).unwrap_or_default();
-        let verdict = answer::judge(&outgoing.method, &head, &document);
+        let verdict = response::judge(&outgoing.method, &head, &document);
         Ok(Err((head, verdict)))
     }
 
     /// What the answer to a HEAD means, which has no document. A proxy's 404 looks like the store's.
-    async fn clear_up(&self, outgoing: &Outgoing, head: &Parts) -> Refused {
-        let certain =
-            || self.certain.lock().get(bucket_of(&outgoing.path)).is_some_and(|at| at.elapsed() < CERTAIN_FOR);
-        if let Some(error) = answer::of_head(head).filter(|_| certain()) {
-            return Refused::Said(Box::new(error));
+    async fn clear_up(&self, outgoing: &OutgoingRequest, head: &Parts) -> RemoteRequestError {
+        let certain = || {
+            self.certain.lock().get(bucket_of(&outgoing.path)).is_some_and(|at| at.elapsed() < BUCKET_CONFIRMATION_TTL)
+        };
+        if let Some(error) = response::of_head(head).filter(|_| certain()) {
+            return RemoteRequestError::Said(Box::new(error));
         }
         // The same as a GET, whose error says what it is.
-        let mut again = Outgoing { method: Method::GET, ..outgoing.clone() };
+        let mut again = OutgoingRequest { method: Method::GET, ..outgoing.clone() };
         again.headers.entry(header::RANGE).or_insert(HeaderValue::from_static("bytes=0-0"));
-        match self.once(&again, Payload::Whole(Bytes::new()), PATIENCE).await {
-            Ok(Err((_, Failure::Said(error)))) => Refused::Said(error),
-            Ok(Err((_, Failure::Trouble(trouble)))) | Err(trouble) => trouble.into(),
+        match self.once(&again, RequestPayload::Whole(Bytes::new()), RESPONSE_TIMEOUT).await {
+            Ok(Err((_, RemoteErrorResponse::Said(error)))) => RemoteRequestError::Said(error),
+            Ok(Err((_, RemoteErrorResponse::Trouble(trouble)))) | Err(trouble) => trouble.into(),
             // It may have come to be meanwhile.
-            Ok(Ok(_) | Err((_, Failure::Unclear))) => Trouble::Status(head.status).into(),
+            Ok(Ok(_) | Err((_, RemoteErrorResponse::Unclear))) => RemoteError::Status(head.status).into(),
         }
     }
 }
 
-/// The bucket in a path that [`Outgoing`] has made.
+/// The bucket in a path that [`OutgoingRequest`] has made.
 fn bucket_of(path: &str) -> &str {
     path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }
@@ -418,12 +441,12 @@ fn innermost<'a>(error: &'a (dyn std::error::Error + 'static)) -> &'a (dyn std::
     error
 }
 
-impl Answer {
+impl RemoteResponse {
     /// The whole body, which is a document.
-    pub async fn document(self) -> Result<(Parts, Bytes), Trouble> {
-        let read = timeout(PATIENCE, Limited::new(self.body, DOCUMENT_MAX).collect()).await;
-        let read = read.map_err(|_| Trouble::Slow)?;
-        let body = read.map_err(|error| Trouble::Broken(error.to_string()))?;
+    pub async fn document(self) -> Result<(Parts, Bytes), RemoteError> {
+        let read = timeout(RESPONSE_TIMEOUT, Limited::new(self.body, DOCUMENT_MAX).collect()).await;
+        let read = read.map_err(|_| RemoteError::Slow)?;
+        let body = read.map_err(|error| RemoteError::Broken(error.to_string()))?;
         Ok((self.head, body.to_bytes()))
     }
 }

@@ -10,13 +10,13 @@ use http_body_util::{BodyExt, StreamBody};
 use s3s::S3Result;
 use s3s::dto::StreamingBlob;
 
-use super::progress::Progress;
-use super::request::Outgoing;
-use super::sign::Covered;
-use super::store::Payload;
-use crate::body::{BodyError, Intake, Received, Verification};
+use super::progress::StallTimer;
+use super::request::OutgoingRequest;
+use super::sign::PayloadSigning;
+use super::store::RequestPayload;
+use crate::body::{Intake, IntakeError, ReceivedBody, Verification};
 use crate::checksum;
-use crate::checksum::claim::Claim;
+use crate::checksum::claim::ChecksumClaim;
 use crate::s3::put::client_body;
 
 /// Bodies up to this length are taken in before anything is sent: then their checksum can stand in a header, which every store understands.
@@ -27,16 +27,16 @@ const CHUNK: u64 = 1 << 20;
 const LAST: &str = "0\r\n";
 
 /// What is known of the body when it has been sent.
-pub enum Sent {
+pub enum SentBody {
     /// It was taken in before.
-    Before(Received),
+    Before(ReceivedBody),
     /// It is judged as it passes.
     Passing(Verification),
 }
 
-impl Sent {
+impl SentBody {
     /// The verdict. `None`: the store did not wait for the end.
-    pub fn verdict(&self) -> Option<Result<Received, BodyError>> {
+    pub fn verdict(&self) -> Option<Result<ReceivedBody, IntakeError>> {
         match self {
             Self::Before(received) => Some(Ok(received.clone())),
             Self::Passing(verdict) => verdict.take(),
@@ -45,7 +45,7 @@ impl Sent {
 }
 
 /// A client's body.
-pub struct Arriving {
+pub struct ClientBody {
     /// Its bytes.
     pub body: Option<StreamingBlob>,
     /// How many are announced.
@@ -55,8 +55,12 @@ pub struct Arriving {
 }
 
 /// What is to be sent with `outgoing`, whose headers say what belongs to the body.
-pub async fn payload(arriving: Arriving, said: &HeaderMap, outgoing: &mut Outgoing) -> S3Result<(Payload, Sent)> {
-    let claim = Claim::of_headers(said)?;
+pub async fn payload(
+    arriving: ClientBody,
+    said: &HeaderMap,
+    outgoing: &mut OutgoingRequest,
+) -> S3Result<(RequestPayload, SentBody)> {
+    let claim = ChecksumClaim::of_headers(said)?;
     let behind = said.contains_key("x-amz-trailer");
     let intake = client_body(arriving.body, arriving.len, claim, arriving.trailers)?;
     if intake.len <= SMALL {
@@ -65,14 +69,14 @@ pub async fn payload(arriving: Arriving, said: &HeaderMap, outgoing: &mut Outgoi
             let (name, value) = told(&received);
             outgoing.headers.insert(name, value);
         }
-        return Ok((Payload::Whole(bytes), Sent::Before(received)));
+        return Ok((RequestPayload::Whole(bytes), SentBody::Before(received)));
     }
-    let progress = Progress::default();
+    let progress = StallTimer::default();
     let algorithm = intake.claim.algorithm();
     let plain = intake.len;
     let (stream, verdict) = stream_of(intake);
     let (stream, len, covered) = match behind {
-        false => (stream, plain, Covered::Unsigned),
+        false => (stream, plain, PayloadSigning::Unsigned),
         true => {
             let name = checksum::header(algorithm);
             outgoing.headers.insert("x-amz-trailer", HeaderValue::from_static(name));
@@ -82,17 +86,17 @@ pub async fn payload(arriving: Arriving, said: &HeaderMap, outgoing: &mut Outgoi
             let encoding = HeaderValue::try_from(encoding).expect("it was a header before");
             outgoing.headers.insert("content-encoding", encoding);
             let trailer = name.len() as u64 + 1 + checksum_len(algorithm) + 4;
-            (chunked(stream, plain, verdict.clone()), encoded_len(plain) + trailer, Covered::UnsignedTrailer)
+            (chunked(stream, plain, verdict.clone()), encoded_len(plain) + trailer, PayloadSigning::UnsignedTrailer)
         }
     };
     let turns = progress.clone();
     let watched = watched(stream, turns).map_ok(Frame::data);
     let body = StreamBody::new(watched).boxed_unsync();
-    Ok((Payload::Streamed { body, len, covered, progress }, Sent::Passing(verdict)))
+    Ok((RequestPayload::Streamed { body, len, covered, progress }, SentBody::Passing(verdict)))
 }
 
 /// The header, or trailer, that tells a checksum.
-fn told(received: &Received) -> (HeaderName, HeaderValue) {
+fn told(received: &ReceivedBody) -> (HeaderName, HeaderValue) {
     let name = HeaderName::from_static(checksum::header(received.checksum.algorithm));
     let value = HeaderValue::try_from(&received.checksum.value);
     (name, value.expect("base64 makes a header"))
@@ -166,7 +170,7 @@ fn chunked(
 /// The stream, telling whose turn it is.
 fn watched(
     stream: BoxStream<'static, Result<Bytes, CallError>>,
-    progress: Progress,
+    progress: StallTimer,
 ) -> impl Stream<Item = Result<Bytes, CallError>> + Send + 'static {
     stream::unfold((stream, progress), |(mut stream, progress)| async move {
         progress.client();
@@ -187,7 +191,7 @@ mod tests {
         let headers = claimed.map(|value| (HeaderName::from_static("x-amz-checksum-crc32"), value.parse().unwrap()));
         let body = Bytes::from(vec![7; len]);
         let pieces: Vec<_> = body.chunks(300_000).map(|piece| Ok::<_, std::io::Error>(body.slice_ref(piece))).collect();
-        let claim = Claim::of_headers(&headers.into_iter().collect()).unwrap();
+        let claim = ChecksumClaim::of_headers(&headers.into_iter().collect()).unwrap();
         Intake::of_client(stream::iter(pieces), len as u64, claim, None)
     }
 
@@ -198,7 +202,7 @@ mod tests {
         let sent: usize = pieces.iter().flatten().map(Bytes::len).sum();
         assert_eq!(sent, 900_000, "the last piece stays here");
         assert_eq!(pieces.last(), Some(&Err(CallError::Aborted)));
-        assert!(matches!(verdict.take(), Some(Err(BodyError::Mismatch(_)))));
+        assert!(matches!(verdict.take(), Some(Err(IntakeError::Mismatch(_)))));
     }
 
     #[tokio::test]

@@ -12,8 +12,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
 use super::answer::owner;
-use super::grants::{self, Parties, acl_request, shown};
-use super::lock::Subject;
+use super::grants::{self, AclOwners, acl_request, shown};
+use super::lock::LockTarget;
 use super::read::as_authorized;
 use super::request::version;
 use crate::error::of_route;
@@ -52,7 +52,7 @@ pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3
         said.changes_nothing(&bucket.owner)?;
         return Ok(S3Response::new(PutBucketAclOutput {}));
     }
-    let parties = Parties { owner: &bucket.owner, bucket: &bucket.owner, object: false };
+    let parties = AclOwners { owner: &bucket.owner, bucket: &bucket.owner, object: false };
     let list = said.list(&parties)?.ok_or_else(|| s3_error!(MissingSecurityHeader))?;
     grants::allowed(&bucket, &list)?;
     let list = s3.resolve(list, &parties).await?;
@@ -81,13 +81,13 @@ pub async fn put_object(
         said.changes_nothing(&bucket.owner)?;
         return Ok(S3Response::new(PutObjectAclOutput::default()));
     }
-    let parties = Parties { owner: &object.summary.owner, bucket: &bucket.owner, object: true };
+    let parties = AclOwners { owner: &object.summary.owner, bucket: &bucket.owner, object: true };
     let list = said.list(&parties)?.ok_or_else(|| s3_error!(MissingSecurityHeader))?;
     grants::allowed(&bucket, &list)?;
     let list = s3.resolve(list, &parties).await?;
     // Set the ACL on the version that was read and authorized, never on a newer one.
     let seen = object.summary.version().to_string();
-    let subject = Subject { bucket: &input.bucket, owner: expected, key: name, version: Some(&seen) };
+    let subject = LockTarget { bucket: &input.bucket, owner: expected, key: name, version: Some(&seen) };
     let kept = Some(list).filter(|list| *list != Acl::private(parties.owner));
     s3.amend(&req.headers, subject, Amendment::Acl(kept), |_| PutObjectAclOutput::default()).await
 }

@@ -17,7 +17,7 @@ use crate::error::of_route;
 
 /// The attributes that the client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Wanted {
+struct RequestedAttributes {
     etag: bool,
     checksum: bool,
     parts: bool,
@@ -26,8 +26,8 @@ struct Wanted {
 }
 
 /// Each header may carry several names, separated by commas.
-fn wanted(attributes: &[ObjectAttributes]) -> S3Result<Wanted> {
-    let mut wanted = Wanted::default();
+fn wanted(attributes: &[ObjectAttributes]) -> S3Result<RequestedAttributes> {
+    let mut wanted = RequestedAttributes::default();
     for name in attributes.iter().flat_map(|names| names.as_str().split(',')).map(str::trim) {
         match name {
             ObjectAttributes::ETAG => wanted.etag = true,
@@ -38,7 +38,7 @@ fn wanted(attributes: &[ObjectAttributes]) -> S3Result<Wanted> {
             _ => return Err(s3_error!(InvalidArgument, "Invalid attribute name specified.")),
         }
     }
-    if wanted == Wanted::default() {
+    if wanted == RequestedAttributes::default() {
         return Err(s3_error!(InvalidArgument, "Invalid attribute name specified."));
     }
     Ok(wanted)
@@ -123,7 +123,7 @@ mod tests {
         let of = |names: &[&'static str]| {
             wanted(&names.iter().map(|name| ObjectAttributes::from_static(name)).collect::<Vec<_>>())
         };
-        let both = Wanted { etag: true, size: true, ..Default::default() };
+        let both = RequestedAttributes { etag: true, size: true, ..Default::default() };
         assert_eq!(of(&["ETag,ObjectSize"]).unwrap(), both);
         assert_eq!(of(&["ETag", " ObjectSize "]).unwrap(), both);
         assert!(of(&["ETag,Colour"]).is_err());

@@ -20,7 +20,7 @@ use s3s::dto::{
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::{listing, owner, timestamp};
-use super::grants::{Parties, acl_request};
+use super::grants::{AclOwners, acl_request};
 use super::request::{not_implemented, requester};
 use super::{ResponseStatus, S3Service, tags};
 use crate::call::Call;
@@ -63,7 +63,7 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
     }
     let tags = tags::of_bucket(configuration.tags.unwrap_or_default())?;
     let Some(owner) = requester(&req.extensions) else { return Err(s3_error!(AccessDenied)) };
-    let parties = Parties { owner: &owner, bucket: &owner, object: false };
+    let parties = AclOwners { owner: &owner, bucket: &owner, object: false };
     let said = acl_request!(bucket input);
     let list = match controls.unwrap_or(s3.config.default_ownership).lists_count() {
         true => said.list(&parties)?,

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use holdfast_cluster::router::{Got, Modes};
+use holdfast_cluster::router::{FetchedObject, RequestModes};
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::Object;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{GetObject, RangeSpec};
 use holdfast_wire::sealed;
 use http::HeaderMap;
 
 use super::S3Service;
-use super::read::Unread;
-use crate::cache::{Body, Identity, Rest};
+use super::read::ObjectReadError;
+use crate::cache::{BodyIdentity, CacheableBody, FetchRemainder};
 
 impl S3Service {
     /// Like [`read`](Self::read). If the cache holds bytes of the last object seen under this key, only the metadata is
@@ -23,15 +23,15 @@ impl S3Service {
         &self,
         headers: &HeaderMap,
         bucket: &Arc<Bucket>,
-        modes: Modes,
+        modes: RequestModes,
         get: GetObject,
-    ) -> Result<(RangeSpec, Got), Unread> {
+    ) -> Result<(RangeSpec, FetchedObject), ObjectReadError> {
         let Some(cache) = &self.cache else { return self.read(headers, bucket, modes, get).await };
         let place = cache.place(&(bucket.id, &get.key, get.version));
         if let Some(found) = cache.look(place, get.range).await {
             let record = GetObject { head: true, ..get.clone() };
             let (range, mut got) = self.read(headers, bucket, modes, record).await?;
-            if self.body_of(&got.object) == Some(found.body()) || Fault::StaleBlock.is_planted() {
+            if self.body_of(&got.object) == Some(found.body()) || PlantedBug::StaleBlock.is_planted() {
                 let stored = sealed::stored_range(&got.object, got.range);
                 got.body = cache.serve(found, stored, self.rest_of(bucket, &get, &got.object));
                 return Ok((range, got));
@@ -48,20 +48,20 @@ impl S3Service {
     }
 
     /// Identifies the object's body if it is worth caching. Small bodies arrive with their metadata anyway.
-    fn body_of(&self, object: &Object) -> Option<Body> {
+    fn body_of(&self, object: &Object) -> Option<CacheableBody> {
         let cluster = self.router.cluster().filter(|_| object.summary.size > self.config.inline_max)?;
         let (seq, etag, pieces) = (object.summary.seq, object.summary.etag.as_str(), object.detail.pieces.as_slice());
         let len = pieces.iter().map(|piece| piece.len).sum();
-        Some(Body::new(&Identity::Here { cluster, seq, etag, pieces }, len))
+        Some(CacheableBody::new(&BodyIdentity::Here { cluster, seq, etag, pieces }, len))
     }
 
     /// Builds the fallback that reads from the shard when cached blocks are lost. The conditions were already
     /// evaluated, and any replica that has applied the version's write has the version, unless it was deleted
     /// everywhere.
-    fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object) -> Rest {
+    fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object) -> FetchRemainder {
         let (router, bucket, seq) = (self.router.clone(), bucket.clone(), object.summary.seq);
         let get = GetObject { condition: Default::default(), seq: Some(seq), ..get.clone() };
-        let modes = Modes { ack: None, read: Some(ReadMode::Session), seq: Some(seq) };
+        let modes = RequestModes { ack: None, read: Some(ReadMode::Session), seq: Some(seq) };
         Box::new(move |first, count| {
             let get = GetObject { range: RangeSpec::Stored { first, count }, ..get };
             async move {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use holdfast_cluster::router::{Modes, RouteError, Router, Written};
+use holdfast_cluster::router::{RequestModes, RouteError, Router, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
@@ -16,13 +16,13 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::{claimed_checksums, etag, set_checksum_and_kind, writable, written};
 use super::encryption::aes256;
-use super::lifecycle::Expires;
+use super::lifecycle::ExpiryInputs;
 use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
 use super::put::unexpected;
 use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
-use crate::checksum::claim::Mismatch;
+use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 
@@ -30,17 +30,17 @@ use crate::error::of_route;
 const PARTS_MAX: usize = 10_000;
 
 /// A part as listed in the request.
-struct AskedPart {
+struct RequestedPart {
     number: u16,
     etag: String,
     checksum: Option<(ChecksumAlgorithm, String)>,
 }
 
 /// A parsed CompleteMultipartUpload request.
-struct Asked {
+struct CompleteRequest {
     upload: UploadId,
     condition: WriteCondition,
-    parts: Vec<AskedPart>,
+    parts: Vec<RequestedPart>,
     /// The checksum of the whole object.
     checksum: Option<(ChecksumAlgorithm, String)>,
     kind: Option<ChecksumKind>,
@@ -51,11 +51,11 @@ fn at_most_one(claimed: &[(ChecksumAlgorithm, &str)]) -> S3Result<Option<(Checks
     match claimed {
         [] => Ok(None),
         [(algorithm, value)] => Ok(Some((*algorithm, (*value).to_owned()))),
-        _ => Err(checksum::claim::BadClaim::Several.into()),
+        _ => Err(checksum::claim::ChecksumClaimError::Several.into()),
     }
 }
 
-fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<AskedPart>> {
+fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<RequestedPart>> {
     if parts.is_empty() || parts.len() > PARTS_MAX {
         return Err(s3_error!(MalformedXML));
     }
@@ -63,7 +63,7 @@ fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<AskedPart>> {
         let number = part_number(part.part_number.ok_or_else(|| s3_error!(MalformedXML))?)?;
         let checksum = at_most_one(&claimed_checksums!(part))?;
         let etag = part.e_tag.ok_or_else(|| s3_error!(MalformedXML))?;
-        Ok(AskedPart { number, etag: etag.value().trim_matches('"').to_owned(), checksum })
+        Ok(RequestedPart { number, etag: etag.value().trim_matches('"').to_owned(), checksum })
     });
     let mut parts = parts.collect::<S3Result<Vec<_>>>()?;
     if !parts.is_sorted_by_key(|part| part.number) {
@@ -77,7 +77,7 @@ fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<AskedPart>> {
 }
 
 /// Validates the requested parts against the stored ones and returns the ETag and checksum to commit.
-fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Option<Checksum>)> {
+fn plan(upload: &Upload, stored: &[Part], asked: &CompleteRequest) -> S3Result<(String, Option<Checksum>)> {
     let mut parts = Vec::with_capacity(asked.parts.len());
     for part in &asked.parts {
         let found = stored.binary_search_by_key(&part.number, |part| part.number).ok().map(|at| &stored[at]);
@@ -127,7 +127,7 @@ fn plan(upload: &Upload, stored: &[Part], asked: &Asked) -> S3Result<(String, Op
         }
         let bare = computed.value.split_once('-').map_or(computed.value.as_str(), |(bare, _)| bare);
         if *value != computed.value && value != bare {
-            let mismatch = Mismatch::Checksum(*algorithm).to_string();
+            let mismatch = ChecksumMismatch::Checksum(*algorithm).to_string();
             return Err(S3Error::with_message(S3ErrorCode::BadDigest, mismatch));
         }
     }
@@ -160,9 +160,9 @@ async fn finish(
     router: Router,
     bucket: Arc<Bucket>,
     key: ObjectKey,
-    modes: Modes,
-    asked: Asked,
-) -> S3Result<(Written, Option<Encryption>, Option<Expires>)> {
+    modes: RequestModes,
+    asked: CompleteRequest,
+) -> S3Result<(WriteResult, Option<Encryption>, Option<ExpiryInputs>)> {
     let (mut seal, mut expires) = (None, None);
     let (etag, checksum) = match all_parts(&router, &bucket, &key, asked.upload).await {
         Ok((upload, stored)) => {
@@ -170,7 +170,7 @@ async fn finish(
             // `asked_parts` has verified that the parts are in ascending order.
             let chosen = |part: &&Part| asked.parts.binary_search_by_key(&part.number, |asked| asked.number).is_ok();
             let size = stored.iter().filter(chosen).map(|part| part.size).sum();
-            expires = Expires::of(&bucket, size, &upload.attributes.tags);
+            expires = ExpiryInputs::of(&bucket, size, &upload.attributes.tags);
             seal = upload.attributes.seal;
             planned
         }
@@ -200,7 +200,7 @@ pub async fn upload(
     let modes = modes(&req.headers)?;
     let key = key(std::mem::take(&mut input.key))?;
     let parts = input.multipart_upload.take().and_then(|upload| upload.parts).unwrap_or_default();
-    let asked = Asked {
+    let asked = CompleteRequest {
         upload: upload_id(&input.upload_id)?,
         condition: condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref()),
         parts: asked_parts(parts)?,
@@ -284,9 +284,10 @@ mod tests {
         }
     }
 
-    fn asked(parts: &[&Part]) -> Asked {
-        let parts = parts.iter().map(|part| AskedPart { number: part.number, etag: part.etag.clone(), checksum: None });
-        Asked {
+    fn asked(parts: &[&Part]) -> CompleteRequest {
+        let parts =
+            parts.iter().map(|part| RequestedPart { number: part.number, etag: part.etag.clone(), checksum: None });
+        CompleteRequest {
             upload: UploadId(1),
             condition: WriteCondition::default(),
             parts: parts.collect(),

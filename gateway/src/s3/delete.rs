@@ -9,9 +9,9 @@ use s3s::dto::{
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::written;
-use super::moving::Moving;
+use super::moving::MigratingBucket;
 use super::put::unexpected;
-use super::request::{Named, key, modes, named_version, no_such_version};
+use super::request::{RequestedVersion, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
 use crate::call::{Call, ObjectName};
 use crate::error::of_route;
@@ -29,10 +29,10 @@ pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3
         condition::of_delete(input.if_match.as_ref(), input.if_match_last_modified_time.as_ref(), input.if_match_size)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let version = match named {
-        Named::Current => None,
-        Named::Version(version) => Some(version),
+        RequestedVersion::Current => None,
+        RequestedVersion::Version(version) => Some(version),
         // No such version can exist, so it counts as already deleted.
-        Named::Foreign => {
+        RequestedVersion::Foreign => {
             let version_id = input.version_id.take();
             return Ok(S3Response::new(DeleteObjectOutput { version_id, ..Default::default() }));
         }
@@ -102,7 +102,7 @@ pub async fn objects(
     }
     let mut results: Vec<Option<S3Result<Deleted>>> = Vec::with_capacity(named.len());
     let mut asked = Vec::with_capacity(named.len());
-    let moving = Moving::of(s3, &bucket);
+    let moving = MigratingBucket::of(s3, &bucket);
     for object in &named {
         let planned = match &moving {
             Some(moving) => Box::pin(plan_moving(moving, object)).await,
@@ -159,14 +159,14 @@ fn plan(object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     // In a batch, S3 reports an invalid version ID as `NoSuchVersion`.
     let named = named_version(object.version_id.as_deref().filter(|version| !version.is_empty()));
     Ok(match named.map_err(|_| no_such_version())? {
-        Named::Current => Some(DeleteKey::current(key, condition)),
-        Named::Version(version) => Some(DeleteKey { key, version: Some(version), condition }),
-        Named::Foreign => None,
+        RequestedVersion::Current => Some(DeleteKey::current(key, condition)),
+        RequestedVersion::Version(version) => Some(DeleteKey { key, version: Some(version), condition }),
+        RequestedVersion::Foreign => None,
     })
 }
 
 /// Like [`plan`], for a bucket that is being migrated: first ingests the versions that the delete depends on.
-async fn plan_moving(moving: &Moving, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
+async fn plan_moving(moving: &MigratingBucket, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     let Some(mut one) = plan(&ObjectIdentifier { version_id: None, ..object.clone() })? else { return Ok(None) };
     one.version = match object.version_id.as_deref().filter(|id| !id.is_empty()) {
         Some(id) => moving.need_all(&one.key, id).await?,

@@ -17,7 +17,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use super::encryption;
 use super::request::not_implemented;
-use super::unconfigured::Absent;
+use super::unconfigured::MissingConfiguration;
 use crate::error::of_route;
 
 /// Maximum number of rules in a CORS configuration.
@@ -62,7 +62,7 @@ impl S3Service {
         &self,
         (name, expected_owner): (&str, Option<&str>),
         kind: Document,
-        absent: Absent,
+        absent: MissingConfiguration,
     ) -> S3Result<T> {
         let bucket = self.bucket_now(name, expected_owner).await?;
         bucket.document(kind).map(read).transpose()?.ok_or_else(|| absent.error())
@@ -121,7 +121,7 @@ fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
 }
 
 pub async fn cors(s3: &S3Service, req: S3Request<GetBucketCorsInput>) -> S3Result<S3Response<GetBucketCorsOutput>> {
-    let configuration: CORSConfiguration = s3.document(of!(req), Document::Cors, Absent::Cors).await?;
+    let configuration: CORSConfiguration = s3.document(of!(req), Document::Cors, MissingConfiguration::Cors).await?;
     Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(configuration.cors_rules) }))
 }
 
@@ -174,7 +174,7 @@ pub async fn encryption(
     req: S3Request<GetBucketEncryptionInput>,
 ) -> S3Result<S3Response<GetBucketEncryptionOutput>> {
     let configuration: ServerSideEncryptionConfiguration =
-        s3.document(of!(req), Document::Encryption, Absent::Encryption).await?;
+        s3.document(of!(req), Document::Encryption, MissingConfiguration::Encryption).await?;
     Ok(S3Response::new(GetBucketEncryptionOutput { server_side_encryption_configuration: Some(configuration) }))
 }
 
@@ -226,7 +226,7 @@ pub async fn website(
     s3: &S3Service,
     req: S3Request<GetBucketWebsiteInput>,
 ) -> S3Result<S3Response<GetBucketWebsiteOutput>> {
-    let website: WebsiteConfiguration = s3.document(of!(req), Document::Website, Absent::Website).await?;
+    let website: WebsiteConfiguration = s3.document(of!(req), Document::Website, MissingConfiguration::Website).await?;
     let WebsiteConfiguration { error_document, index_document, redirect_all_requests_to, routing_rules } = website;
     let output = GetBucketWebsiteOutput { error_document, index_document, redirect_all_requests_to, routing_rules };
     Ok(S3Response::new(output))

@@ -7,53 +7,53 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
 use holdfast_wire::object::ChecksumAlgorithm;
-use holdfast_wire::seam::turns;
+use holdfast_wire::seam::scheduler;
 use http::response::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::complete::location;
-use super::fork::{Purpose, There};
+use super::fork::{RemotePurpose, RemoteTarget};
 use super::read::ObjectBody;
 use super::{S3Service, delete};
-use crate::body::Received;
-use crate::call::{BasedOn, Call, ObjectName};
+use crate::body::ReceivedBody;
+use crate::call::{Call, DecisionSubject, ObjectName};
 use crate::checksum;
 use crate::error::{of_route, slow_down};
 use crate::operation::Operation;
-use crate::remote::cached::Cached;
-use crate::remote::document::{self, Ours, Read};
-use crate::remote::download::{self, Span};
-use crate::remote::request::{self, Outgoing};
-use crate::remote::store::{LONG_PATIENCE, PATIENCE, Payload, Refused};
-use crate::remote::upload::{self, Arriving};
-use crate::remote::{Store, Trouble, answer, bulk};
+use crate::remote::cached::CacheableGet;
+use crate::remote::document::{self, LocalNames, RemoteDocument};
+use crate::remote::download::{self, ResponseRange};
+use crate::remote::request::{self, OutgoingRequest};
+use crate::remote::store::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteRequestError, RequestPayload};
+use crate::remote::upload::{self, ClientBody};
+use crate::remote::{RemoteError, RemoteStore, bulk, response};
 
 impl S3Service {
     /// Sends a request there, and makes its answer.
     pub(super) async fn carried_out(
         &self,
         call: &Call,
-        there: &There,
-        arriving: Arriving,
+        there: &RemoteTarget,
+        arriving: ClientBody,
     ) -> S3Result<Response<s3s::Body>> {
         let headers = &call.head.headers;
         let expected = headers.get("x-amz-expected-bucket-owner").and_then(|value| value.to_str().ok());
         self.known(Ok(there.bucket.clone()), expected)?;
-        let remotes = self.remotes.as_ref().ok_or(Trouble::Unknown)?;
+        let remotes = self.remotes.as_ref().ok_or(RemoteError::Unknown)?;
         let store = remotes.store(&there.at.remote).await?;
         let intent = call.permit()?.intent();
         let mut outgoing = request::of(call, intent, &there.at, store.is_secure())?;
         match &there.purpose {
-            Purpose::ReadThrough { theirs, .. } => {
+            RemotePurpose::ReadThrough { theirs, .. } => {
                 outgoing.query.retain(|(name, _)| name != "versionId");
                 outgoing.query.extend(theirs.clone().map(|id| ("versionId".to_owned(), id)));
             }
             // Its conditions are about the object here.
-            Purpose::Complete(_) => {
+            RemotePurpose::Complete(_) => {
                 drop([header::IF_MATCH, header::IF_NONE_MATCH].map(|name| outgoing.headers.remove(name)))
             }
-            Purpose::Plain | Purpose::Write(_) => {}
+            RemotePurpose::Plain | RemotePurpose::Write(_) => {}
         }
         if let Some(across) = &there.across {
             return across.copy(self, call, &store, outgoing).boxed().await;
@@ -65,14 +65,14 @@ impl S3Service {
                 let answer = match call.operation {
                     Operation::GetObject => {
                         let (cached, large) =
-                            (Cached::of(self.cache.as_ref(), &store, &outgoing), self.config.inline_max);
+                            (CacheableGet::of(self.cache.as_ref(), &store, &outgoing), self.config.inline_max);
                         get(store, outgoing, cached, large).await
                     }
                     _ => store.read(&outgoing).await.map(|answer| bare(&answer.head)).map_err(S3Error::from),
                 };
                 match (answer, judged) {
                     // Replaced meanwhile, or made: the client is to ask again.
-                    (Ok(_), Some(BasedOn(None))) => Err(slow_down()),
+                    (Ok(_), Some(DecisionSubject(None))) => Err(slow_down()),
                     (Err(error), _) if ours && *error.code() == S3ErrorCode::PreconditionFailed => Err(slow_down()),
                     (answer, _) => answer,
                 }
@@ -83,8 +83,8 @@ impl S3Service {
             }
             Operation::DeleteObjects => self.delete_many(call, there, &store, outgoing).await,
             Operation::DeleteBucket => {
-                let gone = |refused: &Refused| matches!(refused, Refused::Said(error) if *error.code() == S3ErrorCode::NoSuchBucket);
-                match store.ask(&outgoing, Payload::Whole(Bytes::new()), PATIENCE).await {
+                let gone = |refused: &RemoteRequestError| matches!(refused, RemoteRequestError::Said(error) if *error.code() == S3ErrorCode::NoSuchBucket);
+                match store.ask(&outgoing, RequestPayload::Whole(Bytes::new()), RESPONSE_TIMEOUT).await {
                     Err(refused) if !gone(&refused) => return Err(refused.into()),
                     Ok(_) | Err(_) => {}
                 }
@@ -127,9 +127,9 @@ impl S3Service {
     async fn ask_document(
         &self,
         call: &Call,
-        there: &There,
-        store: &Store,
-        mut outgoing: Outgoing,
+        there: &RemoteTarget,
+        store: &RemoteStore,
+        mut outgoing: OutgoingRequest,
         document: Option<&str>,
     ) -> S3Result<Response<s3s::Body>> {
         let answer = match (&outgoing.method, document) {
@@ -137,40 +137,40 @@ impl S3Service {
             (_, document) => {
                 let patience = match call.operation {
                     Operation::CompleteMultipartUpload | Operation::CopyObject | Operation::UploadPartCopy => {
-                        LONG_PATIENCE
+                        LONG_RESPONSE_TIMEOUT
                     }
-                    _ => PATIENCE,
+                    _ => RESPONSE_TIMEOUT,
                 };
                 let body = document.map(|document| Bytes::from(document::named(document).into_owned()));
                 if let Some(body) = &body {
                     let md5 = STANDARD.encode(checksum::of(ChecksumAlgorithm::Md5, body));
                     outgoing.headers.insert("content-md5", HeaderValue::try_from(md5).expect("base64 makes a header"));
                 }
-                store.ask(&outgoing, Payload::Whole(body.unwrap_or_default()), patience).await?
+                store.ask(&outgoing, RequestPayload::Whole(body.unwrap_or_default()), patience).await?
             }
         };
         if outgoing.method == Method::HEAD || answer.head.status == StatusCode::NOT_MODIFIED {
             return Ok(bare(&answer.head));
         }
         let (head, body) = answer.document().await?;
-        let text = std::str::from_utf8(&body).map_err(|_| Trouble::nonsense("a document that is no UTF-8"))?;
+        let text = std::str::from_utf8(&body).map_err(|_| RemoteError::nonsense("a document that is no UTF-8"))?;
         if text.trim().is_empty() {
             return match document::is_owed(call.operation, &outgoing.method) {
-                true => Err(Trouble::nonsense("nothing where a document was asked for").into()),
+                true => Err(RemoteError::nonsense("nothing where a document was asked for").into()),
                 false => Ok(bare(&head)),
             };
         }
         let bucket = there.bucket.name.as_str();
         let location = location(&call.head.headers, bucket, &there.key);
-        let ours = Ours { bucket, owner: &there.bucket.owner, location: &location };
+        let ours = LocalNames { bucket, owner: &there.bucket.owner, location: &location };
         match document::read(call.operation, text, &ours) {
-            Ok(Read::Document(document)) => {
+            Ok(RemoteDocument::Document(document)) => {
                 let mut response = bare(&head);
                 response.headers_mut().remove(header::CONTENT_LENGTH);
                 *response.body_mut() = document.into();
                 Ok(response)
             }
-            Ok(Read::Error(code)) => Err(answer::within(&code).into()),
+            Ok(RemoteDocument::Error(code)) => Err(response::within(&code).into()),
             Err(trouble) => {
                 store.complain(&trouble);
                 Err(trouble.into())
@@ -181,9 +181,9 @@ impl S3Service {
     async fn delete_many(
         &self,
         call: &Call,
-        there: &There,
-        store: &Store,
-        outgoing: Outgoing,
+        there: &RemoteTarget,
+        store: &RemoteStore,
+        outgoing: OutgoingRequest,
     ) -> S3Result<Response<s3s::Body>> {
         let refused = delete::refusals(call)?;
         let delete = there.delete.as_ref().ok_or_else(|| s3_error!(MalformedXML))?;
@@ -212,22 +212,22 @@ impl S3Service {
 
 /// Sends a body, of which the headers `said` must hold.
 pub(super) async fn put(
-    store: &Store,
-    mut outgoing: Outgoing,
-    arriving: Arriving,
+    store: &RemoteStore,
+    mut outgoing: OutgoingRequest,
+    arriving: ClientBody,
     said: &HeaderMap,
 ) -> S3Result<Response<s3s::Body>> {
     let (payload, sent) = upload::payload(arriving, said, &mut outgoing).await?;
-    if matches!(payload, Payload::Streamed { .. }) {
-        turns::heavy();
+    if matches!(payload, RequestPayload::Streamed { .. }) {
+        scheduler::heavy();
     }
-    let answered = store.ask(&outgoing, payload, PATIENCE).await;
+    let answered = store.ask(&outgoing, payload, RESPONSE_TIMEOUT).await;
     match (answered, sent.verdict()) {
         // What the client did to its body explains more than what came of it.
         (_, Some(Err(error))) => Err(error.into()),
         (Err(refused), _) => Err(refused.into()),
         (Ok(_), None) => {
-            let early = Trouble::nonsense("a success before the end of a body");
+            let early = RemoteError::nonsense("a success before the end of a body");
             store.complain(&early);
             Err(early.into())
         }
@@ -242,15 +242,15 @@ pub(super) async fn put(
 /// A head without a body: that of a HEAD, and of what has nothing to tell.
 fn bare(head: &Parts) -> Response<s3s::Body> {
     let mut response = Response::new(s3s::Body::empty());
-    (*response.status_mut(), *response.headers_mut()) = (head.status, answer::headers(&head.headers));
+    (*response.status_mut(), *response.headers_mut()) = (head.status, response::headers(&head.headers));
     response
 }
 
 /// An object; bodies that are longer than `large` perhaps out of the cache.
 async fn get(
-    store: Arc<Store>,
-    outgoing: Outgoing,
-    cached: Option<Cached>,
+    store: Arc<RemoteStore>,
+    outgoing: OutgoingRequest,
+    cached: Option<CacheableGet>,
     large: u64,
 ) -> S3Result<Response<s3s::Body>> {
     if let Some(cached) = &cached
@@ -258,7 +258,7 @@ async fn get(
     {
         let mut response = bare(&head);
         if let Some((bytes, left)) = body {
-            turns::heavy();
+            scheduler::heavy();
             *response.body_mut() = s3s::Body::http_body_unsync(ObjectBody { bytes, left });
         }
         return Ok(response);
@@ -270,9 +270,9 @@ async fn get(
     }
     let ranged =
         outgoing.headers.contains_key(header::RANGE) || outgoing.query.iter().any(|(name, _)| name == "partNumber");
-    let span = Span::of(&answer.head, ranged).inspect_err(|trouble| store.complain(trouble))?;
+    let span = ResponseRange::of(&answer.head, ranged).inspect_err(|trouble| store.complain(trouble))?;
     if span.len > large {
-        turns::heavy();
+        scheduler::heavy();
     }
     let object = cached.as_ref().and_then(|cached| cached.object(&answer.head, span)).filter(|body| body.len > large);
     let mut bytes = download::stream(store, outgoing, answer, span);
@@ -284,14 +284,14 @@ async fn get(
 }
 
 /// Whether what is there is what was sent: an ETag that is an MD5 says it.
-fn as_sent(store: &Store, headers: &HeaderMap, received: &Received) -> Result<(), Trouble> {
+fn as_sent(store: &RemoteStore, headers: &HeaderMap, received: &ReceivedBody) -> Result<(), RemoteError> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let etag = text("etag").trim_matches('"');
     let md5 = etag.len() == 32 && etag.bytes().all(|byte| byte.is_ascii_hexdigit());
     let sealed = text("x-amz-server-side-encryption").starts_with("aws:kms")
         || headers.contains_key("x-amz-server-side-encryption-customer-algorithm");
     if md5 && !sealed && !etag.eq_ignore_ascii_case(&received.etag) {
-        let other = Trouble::nonsense("it has stored other bytes than were sent");
+        let other = RemoteError::nonsense("it has stored other bytes than were sent");
         store.complain(&other);
         return Err(other);
     }

@@ -15,13 +15,13 @@ use super::S3Service;
 use super::request::not_implemented;
 use crate::call::Call;
 use crate::error::custom;
-use crate::seal::{BadCustomerKey, CustomerKey, DataKey, SegmentKey, Unsealable};
+use crate::seal::{CustomerKey, CustomerKeyError, DataKey, DecryptError, SegmentKey};
 
 /// The name of the only algorithm.
 const AES256: &str = "AES256";
 
 /// The encryption headers of a request that creates an object.
-pub struct Headers<'a> {
+pub struct EncryptionHeaders<'a> {
     pub method: Option<&'a str>,
     pub kms: bool,
     pub algorithm: Option<&'a str>,
@@ -29,10 +29,10 @@ pub struct Headers<'a> {
     pub md5: Option<&'a str>,
 }
 
-/// Takes [`Headers`] out of an input of PutObject, CopyObject or CreateMultipartUpload.
+/// Takes [`EncryptionHeaders`] out of an input of PutObject, CopyObject or CreateMultipartUpload.
 macro_rules! new_object {
     ($input:expr) => {
-        $crate::s3::encryption::Headers {
+        $crate::s3::encryption::EncryptionHeaders {
             method: $input.server_side_encryption.as_ref().map(s3s::dto::ServerSideEncryption::as_str),
             kms: $input.ssekms_key_id.is_some() || $input.ssekms_encryption_context.is_some(),
             algorithm: $input.sse_customer_algorithm.as_deref(),
@@ -95,7 +95,7 @@ pub fn aes256() -> ServerSideEncryption {
 }
 
 /// The encryption that a request specifies for a new object.
-pub enum Wanted {
+pub enum RequestedEncryption {
     /// Not specified: the bucket's default applies.
     AsBucketSays,
     /// SSE-S3, with the cluster's key ring.
@@ -104,7 +104,7 @@ pub enum Wanted {
     Customer(Box<CustomerKey>),
 }
 
-impl Wanted {
+impl RequestedEncryption {
     pub fn customer(&self) -> Option<&CustomerKey> {
         match self {
             Self::Customer(key) => Some(key),
@@ -132,12 +132,12 @@ impl Wrapping<'_> {
 }
 
 /// A new object's key.
-pub struct NewKey {
+pub struct NewObjectKey {
     key: DataKey,
     pub seal: Encryption,
 }
 
-impl NewKey {
+impl NewObjectKey {
     /// The key of a simple object's bytes.
     pub fn segment(&self) -> SegmentKey {
         self.key.segment(self.seal.salt)
@@ -178,12 +178,12 @@ pub fn etag(key: &DataKey, by: &SealedBy, md5: String) -> String {
     }
 }
 
-impl From<BadCustomerKey> for S3Error {
-    fn from(error: BadCustomerKey) -> Self {
+impl From<CustomerKeyError> for S3Error {
+    fn from(error: CustomerKeyError) -> Self {
         let message = error.to_string();
         match error {
-            BadCustomerKey::Algorithm => custom("InvalidEncryptionAlgorithmError", StatusCode::BAD_REQUEST, message),
-            BadCustomerKey::Incomplete | BadCustomerKey::Key | BadCustomerKey::NoMd5 | BadCustomerKey::Md5 => {
+            CustomerKeyError::Algorithm => custom("InvalidEncryptionAlgorithmError", StatusCode::BAD_REQUEST, message),
+            CustomerKeyError::Incomplete | CustomerKeyError::Key | CustomerKeyError::NoMd5 | CustomerKeyError::Md5 => {
                 s3_error!(InvalidArgument, "{message}")
             }
         }
@@ -191,12 +191,12 @@ impl From<BadCustomerKey> for S3Error {
 }
 
 /// The settings in a bucket's encryption configuration.
-pub struct BucketRules {
+pub struct BucketEncryptionRules {
     pub by_default: bool,
     pub customer_keys_blocked: bool,
 }
 
-impl BucketRules {
+impl BucketEncryptionRules {
     pub fn of(bucket: &Bucket) -> S3Result<Self> {
         let none = Self { by_default: false, customer_keys_blocked: false };
         let Some(text) = bucket.document(Document::Encryption) else { return Ok(none) };
@@ -234,7 +234,11 @@ impl S3Service {
     }
 
     /// Validates the encryption headers of a request that creates an object.
-    pub(super) fn wanted(&self, headers: &Headers<'_>, extensions: &Extensions) -> S3Result<Wanted> {
+    pub(super) fn wanted(
+        &self,
+        headers: &EncryptionHeaders<'_>,
+        extensions: &Extensions,
+    ) -> S3Result<RequestedEncryption> {
         let customer = self.customer([headers.algorithm, headers.key, headers.md5], extensions)?;
         match (headers.method, customer) {
             (Some(_), Some(_)) => Err(s3_error!(
@@ -246,30 +250,34 @@ impl S3Service {
                 "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : \
                  aws:kms"
             )),
-            (Some(AES256), None) => Ok(Wanted::Cluster),
+            (Some(AES256), None) => Ok(RequestedEncryption::Cluster),
             (Some("aws:kms" | "aws:kms:dsse" | "aws:fsx"), None) => Err(not_implemented("Encryption with KMS keys")),
             (Some(_), None) => Err(s3_error!(InvalidArgument, "The encryption method specified is not supported")),
-            (None, Some(key)) => Ok(Wanted::Customer(Box::new(key))),
+            (None, Some(key)) => Ok(RequestedEncryption::Customer(Box::new(key))),
             (None, None) if headers.kms => Err(s3_error!(
                 InvalidArgument,
                 "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : \
                  aws:kms"
             )),
-            (None, None) => Ok(Wanted::AsBucketSays),
+            (None, None) => Ok(RequestedEncryption::AsBucketSays),
         }
     }
 
     /// Decides how a new object in this bucket is encrypted; `None` means unencrypted.
-    pub(super) fn wrapping<'a>(&self, bucket: &Bucket, wanted: &'a Wanted) -> S3Result<Option<Wrapping<'a>>> {
-        let rules = BucketRules::of(bucket)?;
+    pub(super) fn wrapping<'a>(
+        &self,
+        bucket: &Bucket,
+        wanted: &'a RequestedEncryption,
+    ) -> S3Result<Option<Wrapping<'a>>> {
+        let rules = BucketEncryptionRules::of(bucket)?;
         match wanted {
-            Wanted::Customer(_) if rules.customer_keys_blocked => {
+            RequestedEncryption::Customer(_) if rules.customer_keys_blocked => {
                 Err(s3_error!(AccessDenied, "The bucket blocks encryption with customer-provided keys (SSE-C)"))
             }
-            Wanted::Customer(key) => Ok(Some(Wrapping::Customer(key))),
-            Wanted::Cluster => Ok(Some(Wrapping::Cluster)),
-            Wanted::AsBucketSays if rules.by_default => Ok(Some(Wrapping::Cluster)),
-            Wanted::AsBucketSays => Ok(None),
+            RequestedEncryption::Customer(key) => Ok(Some(Wrapping::Customer(key))),
+            RequestedEncryption::Cluster => Ok(Some(Wrapping::Cluster)),
+            RequestedEncryption::AsBucketSays if rules.by_default => Ok(Some(Wrapping::Cluster)),
+            RequestedEncryption::AsBucketSays => Ok(None),
         }
     }
 
@@ -284,11 +292,11 @@ impl S3Service {
     }
 
     /// Generates a data key for a new object, if it is to be encrypted.
-    pub(super) fn new_key(&self, bucket: &Bucket, wanted: &Wanted) -> S3Result<Option<NewKey>> {
+    pub(super) fn new_key(&self, bucket: &Bucket, wanted: &RequestedEncryption) -> S3Result<Option<NewObjectKey>> {
         let Some(wrapping) = self.wrapping(bucket, wanted)? else { return Ok(None) };
         let key = DataKey::draw(self.random.as_ref());
         let seal = self.wrap(&wrapping, &key, self.draw_salt())?;
-        Ok(Some(NewKey { key, seal }))
+        Ok(Some(NewObjectKey { key, seal }))
     }
 
     /// Returns the key for a new part of an upload, if the upload is encrypted.
@@ -309,7 +317,7 @@ impl S3Service {
     /// Unwraps a data key. Fails if the request's encryption parameters do not match.
     pub(super) fn unwrap(&self, seal: &Encryption, customer: Option<&CustomerKey>) -> S3Result<DataKey> {
         match (&seal.by, customer) {
-            (SealedBy::Customer, Some(customer)) => customer.open(seal).map_err(|Unsealable| {
+            (SealedBy::Customer, Some(customer)) => customer.open(seal).map_err(|DecryptError| {
                 s3_error!(InvalidRequest, "The provided encryption parameters did not match the ones used originally.")
             }),
             (SealedBy::Customer, None) => Err(s3_error!(
@@ -370,8 +378,8 @@ mod tests {
 
     #[test]
     fn errors_are_those_of_s3() {
-        assert_eq!(S3Error::from(BadCustomerKey::Md5).code().as_str(), "InvalidArgument");
-        let algorithm = S3Error::from(BadCustomerKey::Algorithm);
+        assert_eq!(S3Error::from(CustomerKeyError::Md5).code().as_str(), "InvalidArgument");
+        let algorithm = S3Error::from(CustomerKeyError::Algorithm);
         assert_eq!(algorithm.status_code(), Some(StatusCode::BAD_REQUEST));
         assert_eq!(algorithm.code().as_str(), "InvalidEncryptionAlgorithmError");
     }

@@ -3,7 +3,7 @@
 use holdfast_wire::object::{ChecksumKind, Object};
 use holdfast_wire::request::{GetObject, RangeSpec};
 use holdfast_wire::sealed::spans;
-use holdfast_wire::seam::turns;
+use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{
     ChecksumMode, ChecksumType, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput, Range,
@@ -16,7 +16,7 @@ use super::encryption::{customer, encryption_headers};
 use super::read::{ObjectBody, as_authorized};
 use super::request::{key, modes, part_number, version};
 use super::{ResponseStatus, S3Service, condition, lifecycle, lock};
-use crate::call::{Call, Who};
+use crate::call::{Call, CallerIdentity};
 use crate::header::http_date;
 use crate::seal;
 
@@ -151,7 +151,7 @@ fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>);
             .insert(name, value.map_err(|_| s3_error!(InvalidArgument, "Invalid value for a response-* parameter"))?);
     }
     match Call::of(extensions).and_then(|call| call.who()) {
-        Some(Who::Anonymous) if !headers.is_empty() => Err(s3_error!(
+        Some(CallerIdentity::Anonymous) if !headers.is_empty() => Err(s3_error!(
             InvalidRequest,
             "Request specific response headers cannot be used for anonymous GET requests."
         )),
@@ -180,7 +180,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     let got = s3.read_cached(&req.headers, &bucket, modes, get).await;
     let (range, got) = got.map_err(|error| error.told(&overrides))?;
     if got.range.1 > s3.config.inline_max {
-        turns::heavy();
+        scheduler::heavy();
     }
     as_authorized(&req.extensions, &got.object)?;
     let opened = s3.key_of(&got.object, customer.as_ref())?;

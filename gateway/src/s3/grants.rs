@@ -64,7 +64,7 @@ pub(super) use acl_request;
 
 /// The owners that an ACL refers to.
 #[derive(Clone, Copy, Debug)]
-pub struct Parties<'a> {
+pub struct AclOwners<'a> {
     /// The owner of the bucket or object that the ACL applies to.
     pub owner: &'a str,
     /// The bucket owner.
@@ -96,7 +96,7 @@ impl AclRequest<'_> {
     }
 
     /// Returns the requested ACL; `None` if the request does not specify one.
-    pub fn list(&self, parties: &Parties<'_>) -> S3Result<Option<Acl>> {
+    pub fn list(&self, parties: &AclOwners<'_>) -> S3Result<Option<Acl>> {
         match (self.canned, self.grants(), self.policy) {
             (None, false, None) => Ok(None),
             (Some(name), false, None) => canned(name, parties).map(Some),
@@ -124,7 +124,7 @@ impl AclRequest<'_> {
 }
 
 /// Expands a canned ACL. The `bucket-owner-*` ACLs have no effect on a bucket.
-pub fn canned(name: &str, parties: &Parties<'_>) -> S3Result<Acl> {
+pub fn canned(name: &str, parties: &AclOwners<'_>) -> S3Result<Acl> {
     let own = Acl::private(parties.owner);
     let given = |permission| match parties.object && parties.owner != parties.bucket {
         true => own.clone().and(Grantee::Owner(parties.bucket.to_owned()), permission),
@@ -266,7 +266,7 @@ pub fn allowed(bucket: &Bucket, list: &Acl) -> S3Result<()> {
 
 impl S3Service {
     /// Fails unless each id in the list is the canonical id of a user or role that exists.
-    pub(super) async fn resolve(&self, list: Acl, parties: &Parties<'_>) -> S3Result<Acl> {
+    pub(super) async fn resolve(&self, list: Acl, parties: &AclOwners<'_>) -> S3Result<Acl> {
         let known = [parties.owner, parties.bucket, ANONYMOUS, &self.config.root_access_key];
         let named = list.0.iter().filter_map(|grant| match &grant.grantee {
             Grantee::Owner(named) if !known.contains(&named.as_str()) => Some(named),
@@ -312,7 +312,7 @@ impl S3Service {
         }
         let given = ownership == Ownership::Preferred && said.canned == Some("bucket-owner-full-control");
         let owner = if given { &bucket.owner } else { requester.unwrap_or(ANONYMOUS) };
-        let parties = Parties { owner, bucket: &bucket.owner, object: true };
+        let parties = AclOwners { owner, bucket: &bucket.owner, object: true };
         let Some(list) = said.list(&parties)? else { return Ok((owner.to_owned(), None)) };
         allowed(bucket, &list)?;
         let list = self.resolve(list, &parties).await?;
@@ -326,7 +326,7 @@ mod tests {
 
     use super::*;
 
-    const OURS: Parties<'_> = Parties { owner: "bob", bucket: "ann", object: true };
+    const OURS: AclOwners<'_> = AclOwners { owner: "bob", bucket: "ann", object: true };
 
     fn code(result: S3Result<Option<Acl>>) -> String {
         result.unwrap_err().code().as_str().to_owned()
@@ -339,7 +339,7 @@ mod tests {
         assert_eq!(list("private"), own());
         assert_eq!(list("authenticated-read"), own().and(Grantee::Authenticated, Permission::Read));
         assert_eq!(list("bucket-owner-read"), own().and(Grantee::Owner("ann".into()), Permission::Read));
-        assert_eq!(canned("bucket-owner-read", &Parties { object: false, ..OURS }).unwrap(), own());
+        assert_eq!(canned("bucket-owner-read", &AclOwners { object: false, ..OURS }).unwrap(), own());
         assert!(list("public-read-write").grants(None, Permission::Write, true));
         assert_eq!(code(canned("public", &OURS).map(Some)), "InvalidArgument");
         assert_eq!(code(canned("log-delivery-write", &OURS).map(Some)), "NotImplemented");

@@ -15,7 +15,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, timestamp};
-use super::moving::Moving;
+use super::moving::MigratingBucket;
 use super::request::modes;
 use crate::checksum;
 use crate::error::of_route;
@@ -24,7 +24,8 @@ use crate::error::of_route;
 pub const PAGE_MAX: i32 = 1000;
 
 /// The characters that `encoding-type=url` encodes: all but alphanumerics and `/-_.~*`.
-const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*');
+const URL_ENCODE_SET: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*');
 
 /// How names are written into XML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl Encoding {
 
     pub fn name(self, name: &str) -> String {
         match self {
-            Self::Url => utf8_percent_encode(name, KEPT).to_string(),
+            Self::Url => utf8_percent_encode(name, URL_ENCODE_SET).to_string(),
             Self::Plain => name.to_owned(),
         }
     }
@@ -170,7 +171,7 @@ fn contents(encoding: Encoding, page: &ListPage, with_owner: bool) -> Vec<dto::O
 }
 
 /// The parameters that ListObjects and ListObjectsV2 share.
-struct Query<'a> {
+struct ListQuery<'a> {
     bucket: &'a str,
     expected_owner: Option<&'a str>,
     prefix: &'a str,
@@ -180,7 +181,7 @@ struct Query<'a> {
 }
 
 impl S3Service {
-    async fn page(&self, headers: &http::HeaderMap, query: Query<'_>) -> S3Result<ListPage> {
+    async fn page(&self, headers: &http::HeaderMap, query: ListQuery<'_>) -> S3Result<ListPage> {
         let modes = modes(headers)?;
         let Some(limit) = u32::try_from(query.limit).ok().filter(|&limit| limit > 0) else {
             // No shard is queried, so check with the root group that the bucket still exists.
@@ -195,7 +196,7 @@ impl S3Service {
             after: query.after,
             limit,
         };
-        match Moving::of(self, &bucket) {
+        match MigratingBucket::of(self, &bucket) {
             Some(moving) => Ok(Box::pin(moving.list(modes, list)).await?),
             None => self.router.list(&bucket, modes, list).await.map_err(of_route),
         }
@@ -208,7 +209,7 @@ pub async fn v1(s3: &S3Service, req: S3Request<ListObjectsInput>) -> S3Result<S3
     let limit = page_size(input.max_keys, "max-keys")?;
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let delimiter = input.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
-    let query = Query {
+    let query = ListQuery {
         bucket: &input.bucket,
         expected_owner: input.expected_bucket_owner.as_deref(),
         prefix,
@@ -246,14 +247,14 @@ pub async fn v2(s3: &S3Service, req: S3Request<ListObjectsV2Input>) -> S3Result<
             let mut after = untoken(token);
             if after.is_none()
                 && let Ok(bucket) = s3.bucket(&input.bucket, None).await
-                && let Some(moving) = Moving::of(s3, &bucket)
+                && let Some(moving) = MigratingBucket::of(s3, &bucket)
             {
                 after = Box::pin(moving.continued(prefix, delimiter, token)).await?;
             }
             after.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token provided is incorrect"))?
         }
     };
-    let query = Query {
+    let query = ListQuery {
         bucket: &input.bucket,
         expected_owner: input.expected_bucket_owner.as_deref(),
         prefix,

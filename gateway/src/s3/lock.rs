@@ -178,7 +178,7 @@ pub async fn configuration(
 }
 
 /// The object version that a request targets.
-pub struct Subject<'a> {
+pub struct LockTarget<'a> {
     pub bucket: &'a str,
     /// The expected bucket owner.
     pub owner: Option<&'a str>,
@@ -186,10 +186,10 @@ pub struct Subject<'a> {
     pub version: Option<&'a str>,
 }
 
-/// The [`Subject`] of an input.
+/// The [`LockTarget`] of an input.
 macro_rules! subject {
     ($input:expr) => {
-        $crate::s3::lock::Subject {
+        $crate::s3::lock::LockTarget {
             bucket: &$input.bucket,
             owner: $input.expected_bucket_owner.as_deref(),
             key: std::mem::take(&mut $input.key),
@@ -205,7 +205,7 @@ impl S3Service {
     async fn lockable(
         &self,
         headers: &http::HeaderMap,
-        Subject { bucket, owner: expected_owner, key: name, version: version_id }: Subject<'_>,
+        LockTarget { bucket, owner: expected_owner, key: name, version: version_id }: LockTarget<'_>,
     ) -> S3Result<Object> {
         let version = version(version_id)?;
         if self.bucket(bucket, expected_owner).await?.configuration.lock.is_none() {
@@ -218,7 +218,7 @@ impl S3Service {
     pub(super) async fn amend<T>(
         &self,
         headers: &http::HeaderMap,
-        subject: Subject<'_>,
+        subject: LockTarget<'_>,
         change: Amendment,
         output: impl FnOnce(Option<String>) -> T,
     ) -> S3Result<S3Response<T>> {

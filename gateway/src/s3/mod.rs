@@ -18,7 +18,6 @@ mod encryption;
 pub(crate) mod fork;
 pub(crate) mod get;
 pub(crate) mod grants;
-pub(crate) mod inert;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod lock;
@@ -33,6 +32,7 @@ pub(crate) mod rename;
 #[path = "tests/replica.rs"]
 pub mod replica;
 pub(crate) mod request;
+pub(crate) mod stubs;
 pub(crate) mod tagging;
 pub(crate) mod tags;
 #[cfg(test)]
@@ -53,10 +53,10 @@ use tokio_util::task::TaskTracker;
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
 
-pub(crate) use self::moving::request::Parsed;
-use crate::cache::Cache;
+pub(crate) use self::moving::request::ParsedRequest;
+use crate::cache::BodyCache;
 use crate::ownership::Ownership;
-use crate::remote::Remotes;
+use crate::remote::RemoteRegistry;
 use crate::seal::KeyRing;
 
 /// The settings that S3 operations need.
@@ -108,12 +108,12 @@ pub struct S3Service {
     random: Arc<dyn Random>,
     config: Arc<S3Config>,
     /// The remote stores that can back a bucket.
-    remotes: Option<Arc<Remotes>>,
+    remotes: Option<Arc<RemoteRegistry>>,
     /// Caches large bodies.
-    cache: Option<Arc<Cache>>,
+    cache: Option<Arc<BodyCache>>,
     /// Tasks that continue after the client disconnects.
     tasks: TaskTracker,
-    moves: Arc<moving::Memory>,
+    moves: Arc<moving::MigrationCache>,
 }
 
 impl S3Service {
@@ -131,12 +131,12 @@ impl S3Service {
     }
 
     /// Adds the remote stores. Remote buckets cannot be used without them.
-    pub fn with_remotes(self, remotes: Arc<Remotes>) -> Self {
+    pub fn with_remotes(self, remotes: Arc<RemoteRegistry>) -> Self {
         Self { remotes: Some(remotes), ..self }
     }
 
     /// Adds a cache for large bodies, including those from remote stores.
-    pub fn with_cache(self, cache: Option<Arc<Cache>>) -> Self {
+    pub fn with_cache(self, cache: Option<Arc<BodyCache>>) -> Self {
         Self { cache, ..self }
     }
 

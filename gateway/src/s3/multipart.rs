@@ -1,6 +1,6 @@
 //! Multipart uploads: create, upload a part, abort.
 
-use holdfast_cluster::router::{Modes, RouteError, Written};
+use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
@@ -16,9 +16,9 @@ use super::S3Service;
 use super::answer::{claimed_checksums, etag, kind, set_checksum, writable, written};
 use super::encryption::{PartKey, customer, encryption_headers, new_object};
 use super::grants::acl_request;
-use super::put::{Taken, client_body, unexpected};
+use super::put::{IngestedBody, client_body, unexpected};
 use super::request::{key, modes, not_implemented, part_number, raw_attributes, requester, upload_id};
-use crate::checksum::claim::Claim;
+use crate::checksum::claim::ChecksumClaim;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 use crate::ownership::Ownership;
@@ -102,7 +102,7 @@ pub async fn create(
 
 /// Determines which checksum to compute for a part: the upload's algorithm, unless the client names one. Any algorithm
 /// is accepted if the upload has none; otherwise the two must match.
-pub fn claim_of_part(claim: Claim, upload: &Upload) -> S3Result<Claim> {
+pub fn claim_of_part(claim: ChecksumClaim, upload: &Upload) -> S3Result<ChecksumClaim> {
     match (claim.named(), upload.checksum) {
         (_, None) => Ok(claim),
         (None, Some((algorithm, _))) => Ok(claim.or(algorithm)),
@@ -132,10 +132,10 @@ impl S3Service {
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
-        modes: Modes,
+        modes: RequestModes,
         part: PutPart,
         name_by: Option<Instant>,
-    ) -> S3Result<Written> {
+    ) -> S3Result<WriteResult> {
         let body = part.body.clone();
         self.commit(bucket, key, modes, Write::PutPart(part), (&body, name_by)).await
     }
@@ -152,7 +152,7 @@ pub async fn upload_part(
     let id = upload_id(&input.upload_id)?;
     let customer = customer!(s3, req)?;
     let input = &mut req.input;
-    let claim = Claim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
+    let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let upload = s3.open_upload(&bucket, &key, id).await?;
     let claim = claim_of_part(claim, &upload)?;
@@ -160,7 +160,7 @@ pub async fn upload_part(
     let seal = upload.attributes.seal.as_ref();
     let part_key = s3.part_key(seal, customer.as_ref())?;
     let segment = part_key.as_ref().map(PartKey::segment);
-    let Taken { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
+    let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
     let part = PutPart {
         bucket: bucket.id,
         key: key.clone(),
@@ -254,9 +254,12 @@ mod tests {
     #[test]
     fn a_part_may_bring_a_checksum_that_create_did_not_name() {
         let crc = full(CRC, &of(CRC, b"x")).value;
-        let claim = || Claim::new(None, &[(CRC, &crc)], &http::HeaderMap::new()).unwrap();
+        let claim = || ChecksumClaim::new(None, &[(CRC, &crc)], &http::HeaderMap::new()).unwrap();
         assert_eq!(claim_of_part(claim(), &upload(None)).unwrap().algorithm(), CRC);
-        assert_eq!(claim_of_part(Claim::NONE, &upload(Some((SHA, ChecksumKind::Composite)))).unwrap().algorithm(), SHA);
+        assert_eq!(
+            claim_of_part(ChecksumClaim::NONE, &upload(Some((SHA, ChecksumKind::Composite)))).unwrap().algorithm(),
+            SHA
+        );
         assert_eq!(code(claim_of_part(claim(), &upload(Some((SHA, ChecksumKind::Composite))))), "InvalidRequest");
     }
 }

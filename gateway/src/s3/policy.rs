@@ -3,7 +3,7 @@
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use http::StatusCode;
 use s3s::dto::{
     DeleteBucketOwnershipControlsInput, DeleteBucketOwnershipControlsOutput, DeleteBucketPolicyInput,
@@ -16,11 +16,11 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::unconfigured::Absent;
+use super::unconfigured::MissingConfiguration;
 use super::{ResponseStatus, S3Service};
 use crate::error::{custom, of_route};
 use crate::ownership::{self, Ownership};
-use crate::policy::{Kind, Policy, public};
+use crate::policy::{Policy, PolicyKind, public};
 use crate::public_access::PublicAccess;
 
 async fn set(s3: &S3Service, bucket: &Bucket, kind: Document, text: Option<String>) -> S3Result<()> {
@@ -40,9 +40,13 @@ fn done<T: Default>() -> S3Response<T> {
 pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Result<S3Response<PutBucketPolicyOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let policy =
-        Policy::parse_replacing(&input.policy, Kind::Bucket, bucket.name.as_str(), bucket.document(Document::Policy))
-            .map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
+    let policy = Policy::parse_replacing(
+        &input.policy,
+        PolicyKind::Bucket,
+        bucket.name.as_str(),
+        bucket.document(Document::Policy),
+    )
+    .map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
     if public::is_public(&policy) && PublicAccess::of(&bucket).block_public_policy {
         return Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public policies"));
     }
@@ -53,7 +57,7 @@ pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Resu
 /// Returns the policy exactly as it was uploaded.
 pub async fn get(s3: &S3Service, req: S3Request<GetBucketPolicyInput>) -> S3Result<S3Response<GetBucketPolicyOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let policy = bucket.document(Document::Policy).ok_or_else(|| Absent::Policy.error())?.to_owned();
+    let policy = bucket.document(Document::Policy).ok_or_else(|| MissingConfiguration::Policy.error())?.to_owned();
     Ok(S3Response::new(GetBucketPolicyOutput { policy: Some(policy) }))
 }
 
@@ -72,7 +76,7 @@ pub async fn status(
     req: S3Request<GetBucketPolicyStatusInput>,
 ) -> S3Result<S3Response<GetBucketPolicyStatusOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let text = bucket.document(Document::Policy).ok_or_else(|| Absent::Policy.error())?;
+    let text = bucket.document(Document::Policy).ok_or_else(|| MissingConfiguration::Policy.error())?;
     // A policy that cannot be parsed grants no access.
     let is_public = Policy::bucket(text, bucket.name.as_str()).is_ok_and(|policy| public::is_public(&policy));
     let policy_status = Some(PolicyStatus { is_public: Some(is_public) });
@@ -101,7 +105,7 @@ pub async fn public_access(
     req: S3Request<GetPublicAccessBlockInput>,
 ) -> S3Result<S3Response<GetPublicAccessBlockOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let found = PublicAccess::set(&bucket).ok_or_else(|| Absent::PublicAccessBlock.error())?;
+    let found = PublicAccess::set(&bucket).ok_or_else(|| MissingConfiguration::PublicAccessBlock.error())?;
     let configuration = PublicAccessBlockConfiguration {
         block_public_acls: Some(found.block_public_acls),
         ignore_public_acls: Some(found.ignore_public_acls),
@@ -128,7 +132,7 @@ pub async fn put_ownership(
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let [rule] = &input.ownership_controls.rules[..] else { return Err(s3_error!(MalformedXML)) };
     let asked: Ownership = rule.object_ownership.as_str().parse().map_err(|_| s3_error!(MalformedXML))?;
-    if asked.lists_count() && Elsewhere::needed_by(&bucket).is_some() {
+    if asked.lists_count() && RemoteBucket::needed_by(&bucket).is_some() {
         return Err(s3_error!(InvalidRequest, "ACLs cannot be enabled on a remote bucket"));
     }
     // Disabling ACLs must not silently revoke existing grants.
@@ -146,7 +150,7 @@ pub async fn ownership(
     req: S3Request<GetBucketOwnershipControlsInput>,
 ) -> S3Result<S3Response<GetBucketOwnershipControlsOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    bucket.document(Document::OwnershipControls).ok_or_else(|| Absent::Ownership.error())?;
+    bucket.document(Document::OwnershipControls).ok_or_else(|| MissingConfiguration::Ownership.error())?;
     let rule =
         OwnershipControlsRule { object_ownership: ObjectOwnership::from_static(Ownership::of(&bucket).as_str()) };
     let controls = OwnershipControls { rules: vec![rule] };

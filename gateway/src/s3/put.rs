@@ -1,26 +1,26 @@
 //! PutObject, and receiving the body of any write that carries data.
 
 use futures::future::BoxFuture;
-use holdfast_cluster::router::{RouteError, Uploaded, Written};
+use holdfast_cluster::router::{RouteError, UploadedBlob, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BlobId, ObjectKey};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::request::{PutObject, Write, WriteOutcome};
 use holdfast_wire::sealed::stored_len;
-use holdfast_wire::seam::turns;
+use holdfast_wire::seam::scheduler;
 use s3s::dto::{PutObjectInput, PutObjectOutput, StreamingBlob};
 use s3s::stream::ByteStream;
 use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 use tokio::time::Instant;
 
 use super::answer::{claimed_checksums, etag, set_checksum_and_kind, written};
-use super::encryption::{NewKey, encryption_headers, new_object};
+use super::encryption::{NewObjectKey, encryption_headers, new_object};
 use super::grants::acl_request;
-use super::lifecycle::Expires;
+use super::lifecycle::ExpiryInputs;
 use super::request::{key, modes, not_implemented, raw_attributes, requester};
 use super::{S3Service, condition};
-use crate::body::{BodyError, Intake, Received};
-use crate::checksum::claim::Claim;
+use crate::body::{Intake, IntakeError, ReceivedBody};
+use crate::checksum::claim::ChecksumClaim;
 use crate::error::of_route;
 use crate::seal::{self, SegmentKey};
 
@@ -42,17 +42,17 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
     attributes.acl = acl;
 
-    let claim = Claim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
+    let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
     let new = s3.new_key(&bucket, &wanted)?;
-    let segment = new.as_ref().map(NewKey::segment);
-    let Taken { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
+    let segment = new.as_ref().map(NewObjectKey::segment);
+    let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
     let (etag_of_bytes, seal) = match new {
         Some(new) => (new.etag(received.etag), Some(new.seal)),
         None => (received.etag, None),
     };
     attributes.seal.clone_from(&seal);
-    let expires = Expires::of(&bucket, received.len, &attributes.tags);
+    let expires = ExpiryInputs::of(&bucket, received.len, &attributes.tags);
     let put = PutObject {
         bucket: bucket.id,
         key: key.clone(),
@@ -82,7 +82,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
 pub fn client_body(
     body: Option<StreamingBlob>,
     content_length: Option<i64>,
-    claim: Claim,
+    claim: ChecksumClaim,
     trailers: Option<TrailingHeaders>,
 ) -> S3Result<Intake> {
     let body = body.unwrap_or_else(|| StreamingBlob::from_bytes(bytes::Bytes::new()));
@@ -94,20 +94,20 @@ pub fn client_body(
         },
     };
     if len > BYTES_MAX {
-        return Err(BodyError::TooLarge.into());
+        return Err(IntakeError::TooLarge.into());
     }
     Ok(Intake::of_client(body, len, claim, trailers))
 }
 
 /// The error for a write outcome of the wrong kind, which a replica of this version never returns.
-pub fn unexpected(answer: &Written) -> s3s::S3Error {
+pub fn unexpected(answer: &WriteResult) -> s3s::S3Error {
     of_route(RouteError::Unknown(format!("unexpected write outcome: {:?}", answer.outcome)))
 }
 
 /// A body that was received and verified.
-pub(super) struct Taken {
+pub(super) struct IngestedBody {
     pub body: NewBody,
-    pub received: Received,
+    pub received: ReceivedBody,
     /// For a blob, the deadline for the write that references it.
     pub name_by: Option<Instant>,
 }
@@ -121,16 +121,16 @@ impl S3Service {
         key: &ObjectKey,
         intake: Intake,
         key_of_bytes: Option<SegmentKey>,
-    ) -> S3Result<Taken> {
+    ) -> S3Result<IngestedBody> {
         if intake.len <= self.config.inline_max {
             let (bytes, received) = intake.collect().await?;
             let bytes = match &key_of_bytes {
                 Some(key) => seal::seal(key, &bytes),
                 None => bytes,
             };
-            return Ok(Taken { body: NewBody::Inline(bytes), received, name_by: None });
+            return Ok(IngestedBody { body: NewBody::Inline(bytes), received, name_by: None });
         }
-        turns::heavy();
+        scheduler::heavy();
         let plain = intake.len;
         let (mut stream, verification) = intake.stream();
         let sealed = key_of_bytes.is_some();
@@ -139,16 +139,16 @@ impl S3Service {
         }
         let uploaded = self.router.upload(bucket, key, stream).await;
         match (uploaded, verification.take()) {
-            (Ok(Uploaded { id, name_by }), Some(Ok(received))) => {
+            (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => {
                 let len = if sealed { stored_len(received.len) } else { received.len };
-                Ok(Taken { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
+                Ok(IngestedBody { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
             }
-            (Ok(Uploaded { id, .. }), Some(Err(error))) => {
+            (Ok(UploadedBlob { id, .. }), Some(Err(error))) => {
                 self.reclaim(bucket, key, id);
                 Err(error.into())
             }
             // The response came before the end of the body, so the blob cannot be complete.
-            (Ok(Uploaded { id, .. }), None) => {
+            (Ok(UploadedBlob { id, .. }), None) => {
                 self.reclaim(bucket, key, id);
                 Err(of_route(RouteError::SlowDown("a node responded before the upload was complete".to_owned())))
             }
@@ -167,10 +167,10 @@ impl S3Service {
         &'a self,
         bucket: &'a Bucket,
         key: &'a ObjectKey,
-        modes: holdfast_cluster::router::Modes,
+        modes: holdfast_cluster::router::RequestModes,
         write: Write,
         (body, name_by): (&'a NewBody, Option<Instant>),
-    ) -> BoxFuture<'a, S3Result<Written>> {
+    ) -> BoxFuture<'a, S3Result<WriteResult>> {
         Box::pin(async move {
             let written = match name_by {
                 Some(by) => self.router.write_by(by, bucket, key, modes, write).await,

@@ -7,12 +7,12 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_cluster::router::{Got, Modes, RouteError};
+use holdfast_cluster::router::{FetchedObject, RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{Seq, VersionId};
-use holdfast_wire::object::{Headers, Object};
+use holdfast_wire::object::{Object, SystemHeaders};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use http::{HeaderMap, HeaderValue, header};
 use http_body::{Frame, SizeHint};
@@ -21,7 +21,7 @@ use s3s::{S3Error, S3Result};
 use super::S3Service;
 use super::condition::IfRange;
 use super::request::{key, modes};
-use crate::call::{BasedOn, Basis, Call};
+use crate::call::{Call, DecisionSubject, ObjectFingerprint};
 use crate::error::{of_route, slow_down};
 
 /// Checks that this is the object whose ACL authorized the request. If it was replaced in the meantime, the client is
@@ -34,33 +34,33 @@ pub fn as_authorized(extensions: &http::Extensions, object: &Object) -> S3Result
 /// ETag is compared.
 pub fn authorized_for(call: &Call, object: &Object) -> S3Result<()> {
     match call.based_on() {
-        Some(BasedOn(Some(Basis::Etag(etag))))
+        Some(DecisionSubject(Some(ObjectFingerprint::Etag(etag))))
             if object.summary.seq == Seq::default() && etag.trim_matches('"') == object.summary.etag =>
         {
             Ok(())
         }
-        Some(BasedOn(basis)) if basis != Some(Basis::Write(object.summary.seq)) => Err(slow_down()),
+        Some(DecisionSubject(basis)) if basis != Some(ObjectFingerprint::Write(object.summary.seq)) => Err(slow_down()),
         _ => Ok(()),
     }
 }
 
 /// The reason why an object was not read.
-pub struct Unread {
+pub struct ObjectReadError {
     error: RouteError,
     /// For 304 Not Modified: the caching headers that a 200 response would carry. RFC 9110 §15.4.5.
-    caches: Box<Headers>,
+    caches: Box<SystemHeaders>,
 }
 
-impl From<RouteError> for Unread {
+impl From<RouteError> for ObjectReadError {
     fn from(error: RouteError) -> Self {
         Self { error, caches: Box::default() }
     }
 }
 
-impl Unread {
+impl ObjectReadError {
     /// Builds the S3 error, applying the client's overrides to the caching headers.
     pub fn told(self, overrides: &HeaderMap) -> S3Error {
-        let Headers { cache_control, expires, .. } = *self.caches;
+        let SystemHeaders { cache_control, expires, .. } = *self.caches;
         let mut error = of_route(self.error);
         let mut headers = error.headers().cloned().unwrap_or_default();
         for (name, value) in [(header::CACHE_CONTROL, cache_control), (header::EXPIRES, expires)] {
@@ -80,9 +80,9 @@ impl S3Service {
         &self,
         headers: &HeaderMap,
         bucket: &Bucket,
-        modes: Modes,
+        modes: RequestModes,
         get: GetObject,
-    ) -> Result<(RangeSpec, Got), Unread> {
+    ) -> Result<(RangeSpec, FetchedObject), ObjectReadError> {
         let record =
             GetObject { head: true, range: RangeSpec::All, condition: ReadCondition::default(), ..get.clone() };
         let ranged = matches!(get.range, RangeSpec::FromTo { .. } | RangeSpec::From(_) | RangeSpec::Suffix(_));
@@ -108,7 +108,7 @@ impl S3Service {
         match got {
             Ok(got) => Ok((range, got)),
             Err(error) => {
-                let mut unread = Unread::from(error);
+                let mut unread = ObjectReadError::from(error);
                 if let RouteError::NotRead(NotRead::Condition { refusal: ReadRefusal::NotModified, summary }) =
                     &unread.error
                 {

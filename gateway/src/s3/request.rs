@@ -3,17 +3,17 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use holdfast_cluster::router::{Modes, RouteError};
+use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState, ReadMode};
-use holdfast_wire::id::{BucketName, NotAKey, NotAVersionId, ObjectKey, Seq, UploadId, VersionId};
-use holdfast_wire::object::{Attributes, Headers};
+use holdfast_wire::id::{BucketName, ObjectKey, ObjectKeyError, ParseVersionIdError, Seq, UploadId, VersionId};
+use holdfast_wire::object::{Attributes, SystemHeaders};
 use http::HeaderMap;
 use s3s::dto::{self, StorageClass};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::lock::RawLock;
 use super::{S3Service, tags};
-use crate::call::{BadArgument, Call, Who};
+use crate::call::{BadArgument, Call, CallerIdentity};
 use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
@@ -35,7 +35,7 @@ const STORAGE_CLASSES: [&str; 10] = [
 ];
 
 /// Parses the acknowledgement mode, read mode and sequence number from the request headers.
-pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
+pub fn modes(headers: &HeaderMap) -> S3Result<RequestModes> {
     fn parsed<T>(
         headers: &HeaderMap,
         name: &'static str,
@@ -47,7 +47,7 @@ pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
             None => Err(s3_error!(InvalidArgument, "Invalid value for the {name} header")),
         }
     }
-    Ok(Modes {
+    Ok(RequestModes {
         ack: parsed(headers, ACK, AckMode::parse)?,
         read: parsed(headers, READ, ReadMode::parse)?,
         seq: parsed(headers, SEQ, |text| Seq::from_str(text).ok())?,
@@ -56,8 +56,8 @@ pub fn modes(headers: &HeaderMap) -> S3Result<Modes> {
 
 pub fn key(text: String) -> S3Result<ObjectKey> {
     ObjectKey::try_from(text).map_err(|error| match error {
-        NotAKey::Empty => s3_error!(InvalidRequest, "An object key must not be empty"),
-        NotAKey::TooLong => s3_error!(KeyTooLongError),
+        ObjectKeyError::Empty => s3_error!(InvalidRequest, "An object key must not be empty"),
+        ObjectKeyError::TooLong => s3_error!(KeyTooLongError),
     })
 }
 
@@ -75,7 +75,7 @@ pub fn part_number(number: i32) -> S3Result<u16> {
 
 /// The version that a request specifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Named {
+pub enum RequestedVersion {
     /// No version ID was given, which means the current version.
     Current,
     /// A well-formed version ID. The version may not exist.
@@ -85,13 +85,13 @@ pub enum Named {
 }
 
 /// Parses the `versionId` parameter.
-pub fn named_version(id: Option<&str>) -> S3Result<Named> {
+pub fn named_version(id: Option<&str>) -> S3Result<RequestedVersion> {
     match id {
-        None => Ok(Named::Current),
+        None => Ok(RequestedVersion::Current),
         Some(text) => match text.parse() {
-            Ok(id) => Ok(Named::Version(id)),
-            Err(NotAVersionId) if is_of_amazon(text) => Ok(Named::Foreign),
-            Err(NotAVersionId) => Err(BadArgument::Version.into()),
+            Ok(id) => Ok(RequestedVersion::Version(id)),
+            Err(ParseVersionIdError) if is_of_amazon(text) => Ok(RequestedVersion::Foreign),
+            Err(ParseVersionIdError) => Err(BadArgument::Version.into()),
         },
     }
 }
@@ -99,9 +99,9 @@ pub fn named_version(id: Option<&str>) -> S3Result<Named> {
 /// Returns the version to read or change; `None` means the current version.
 pub fn version(id: Option<&str>) -> S3Result<Option<VersionId>> {
     match named_version(id)? {
-        Named::Current => Ok(None),
-        Named::Version(id) => Ok(Some(id)),
-        Named::Foreign => Err(no_such_version()),
+        RequestedVersion::Current => Ok(None),
+        RequestedVersion::Version(id) => Ok(Some(id)),
+        RequestedVersion::Foreign => Err(no_such_version()),
     }
 }
 
@@ -116,7 +116,7 @@ pub fn no_such_version() -> S3Error {
 
 /// Returns the owner ID for the caller's buckets and uploads; `None` for anonymous requests.
 pub fn requester(extensions: &http::Extensions) -> Option<String> {
-    Call::of(extensions).and_then(|call| call.who()).and_then(Who::owner)
+    Call::of(extensions).and_then(|call| call.who()).and_then(CallerIdentity::owner)
 }
 
 impl S3Service {
@@ -181,7 +181,7 @@ pub fn content_encoding(encoding: Option<String>) -> Option<String> {
 
 /// What a request sets on an object, before it is checked.
 pub struct RawAttributes {
-    pub headers: Headers,
+    pub headers: SystemHeaders,
     pub metadata: Option<dto::Metadata>,
     pub tagging: Option<String>,
     pub storage_class: Option<StorageClass>,
@@ -194,7 +194,7 @@ impl RawAttributes {
         let content_encoding = content_encoding(self.headers.content_encoding);
         let content_type = self.headers.content_type.map(|kind| kind.trim().to_owned());
         Ok(Attributes {
-            headers: Headers { content_encoding, content_type, ..self.headers },
+            headers: SystemHeaders { content_encoding, content_type, ..self.headers },
             metadata: metadata(self.metadata)?,
             tags: self.tagging.as_deref().map(tags::of_header).transpose()?.unwrap_or_default(),
             storage_class: storage_class(self.storage_class.as_ref())?,
@@ -209,7 +209,7 @@ impl RawAttributes {
 macro_rules! raw_attributes {
     ($input:expr) => {
         $crate::s3::request::RawAttributes {
-            headers: holdfast_wire::object::Headers {
+            headers: holdfast_wire::object::SystemHeaders {
                 content_type: $input.content_type.take(),
                 content_encoding: $input.content_encoding.take(),
                 content_language: $input.content_language.take(),
@@ -276,7 +276,7 @@ mod tests {
         assert_eq!(of.to_string(), "0000000200000000000000ff");
         assert_eq!(version(Some("0000000200000000000000ff")).unwrap(), Some(of));
         let amazons = "3sL4kqtJlcpXroDTDmJ.rmSpXd3_IbrH";
-        assert_eq!(named_version(Some(amazons)).unwrap(), Named::Foreign);
+        assert_eq!(named_version(Some(amazons)).unwrap(), RequestedVersion::Foreign);
         assert_eq!(version(Some(amazons)).unwrap_err().code(), &S3ErrorCode::NoSuchVersion);
         for malformed in ["", "nope", "a b", "0000000200000000000000FF", "0000000200000000000000ff0", "/"] {
             let error = version(Some(malformed)).unwrap_err();

@@ -17,7 +17,7 @@ use crate::error::custom;
 
 /// A kind of bucket configuration that is not set. Each has its own S3 error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Absent {
+pub enum MissingConfiguration {
     Policy,
     Lifecycle,
     Cors,
@@ -30,7 +30,7 @@ pub enum Absent {
     Configuration,
 }
 
-impl Absent {
+impl MissingConfiguration {
     /// Returns the 404 error for the missing configuration.
     pub fn error(self) -> S3Error {
         let mut error = match self {
@@ -60,7 +60,7 @@ pub async fn absent<T>(
     s3: &S3Service,
     bucket: &str,
     expected_owner: Option<&str>,
-    what: Absent,
+    what: MissingConfiguration,
 ) -> S3Result<S3Response<T>> {
     s3.bucket_now(bucket, expected_owner).await?;
     Err(what.error())
@@ -142,15 +142,15 @@ mod tests {
     #[test]
     fn what_is_not_configured_is_a_404_of_s3s_own_code() {
         for (what, code) in [
-            (Absent::Policy, "NoSuchBucketPolicy"),
-            (Absent::Lifecycle, "NoSuchLifecycleConfiguration"),
-            (Absent::Cors, "NoSuchCORSConfiguration"),
-            (Absent::Website, "NoSuchWebsiteConfiguration"),
-            (Absent::Replication, "ReplicationConfigurationNotFoundError"),
-            (Absent::Encryption, "ServerSideEncryptionConfigurationNotFoundError"),
-            (Absent::PublicAccessBlock, "NoSuchPublicAccessBlockConfiguration"),
-            (Absent::Ownership, "OwnershipControlsNotFoundError"),
-            (Absent::Configuration, "NoSuchConfiguration"),
+            (MissingConfiguration::Policy, "NoSuchBucketPolicy"),
+            (MissingConfiguration::Lifecycle, "NoSuchLifecycleConfiguration"),
+            (MissingConfiguration::Cors, "NoSuchCORSConfiguration"),
+            (MissingConfiguration::Website, "NoSuchWebsiteConfiguration"),
+            (MissingConfiguration::Replication, "ReplicationConfigurationNotFoundError"),
+            (MissingConfiguration::Encryption, "ServerSideEncryptionConfigurationNotFoundError"),
+            (MissingConfiguration::PublicAccessBlock, "NoSuchPublicAccessBlockConfiguration"),
+            (MissingConfiguration::Ownership, "OwnershipControlsNotFoundError"),
+            (MissingConfiguration::Configuration, "NoSuchConfiguration"),
         ] {
             let error = what.error();
             assert_eq!(error.code().as_str(), code);

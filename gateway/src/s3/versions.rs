@@ -11,8 +11,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, timestamp};
 use super::list::{Encoding, from_marker, page_size};
-use super::moving::Moving;
-use super::request::{Named, modes, named_version};
+use super::moving::MigratingBucket;
+use super::request::{RequestedVersion, modes, named_version};
 use crate::checksum;
 use crate::error::of_route;
 
@@ -26,8 +26,8 @@ fn version_marker(text: Option<&str>, key_marker: Option<&str>) -> S3Result<Opti
         return Err(s3_error!(InvalidArgument, "A version-id marker cannot be specified without a key marker."));
     }
     Ok(match named_version(Some(text))? {
-        Named::Version(version) => Some(version),
-        Named::Current | Named::Foreign => Some(OLDEST),
+        RequestedVersion::Version(version) => Some(version),
+        RequestedVersion::Current | RequestedVersion::Foreign => Some(OLDEST),
     })
 }
 
@@ -85,7 +85,7 @@ pub async fn list(
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let delimiter = input.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await;
-    let moving = bucket.as_ref().ok().and_then(|bucket| Moving::of(s3, bucket));
+    let moving = bucket.as_ref().ok().and_then(|bucket| MigratingBucket::of(s3, bucket));
     let after_version = match (&moving, input.version_id_marker.as_deref(), input.key_marker.as_deref()) {
         (Some(moving), Some(id), Some(key)) if !id.is_empty() && !key.is_empty() => {
             Box::pin(moving.version_marker(key, id)).await?

@@ -63,7 +63,7 @@ pub struct OidcNets {
 
 impl std::fmt::Debug for OidcNets {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Nets").field("https", &self.https.is_some()).finish_non_exhaustive()
+        f.debug_struct("OidcNets").field("https", &self.https.is_some()).finish_non_exhaustive()
     }
 }
 

@@ -1,5 +1,4 @@
-//! Buffers that are used again, so that none is zeroed or faulted in twice. They begin where direct input and output
-//! wants them to.
+//! A pool of reusable buffers, so that none is zeroed or faulted in twice. They are aligned for direct I/O.
 
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
@@ -9,15 +8,15 @@ use parking_lot::Mutex;
 
 use crate::file::ALIGNED;
 
-/// Bytes of a buffer: whole blocks, and a multiple of [`ALIGNED`].
+/// The size of a buffer in bytes: whole blocks, and a multiple of [`ALIGNED`].
 pub(super) const RUN: usize = 256 << 10;
-/// Bytes of the buffers that are used again. The system gives memory only for those that ever were.
-const KEPT: usize = 16 << 20;
+/// The total size of the pool in bytes. The kernel only backs the buffers that have been used.
+const POOL_BYTES: usize = 16 << 20;
 const HUGE_PAGE: usize = 2 << 20;
 
 /// Buffers of [`RUN`] bytes.
 pub(super) struct Buffers {
-    /// Made with the first blob; the next to be used is the last.
+    /// Allocated for the first blob, and used as a stack.
     free: LazyLock<Mutex<Vec<BytesMut>>>,
 }
 
@@ -27,17 +26,18 @@ impl Buffers {
     }
 
     fn make() -> Mutex<Vec<BytesMut>> {
-        let mut all = aligned(KEPT, HUGE_PAGE);
-        // Each page of a direct write is pinned and named to the device by itself.
+        let mut all = aligned(POOL_BYTES, HUGE_PAGE);
+        // Use huge pages, because each page of a direct write is pinned and passed to the device separately.
         #[cfg(target_os = "linux")]
-        // SAFETY: the memory is ours, and this advice changes none of it. Where it is not taken, pages stay small.
+        // SAFETY: we own the memory, and this advice does not change its content. If it is ignored, pages stay small.
         unsafe {
-            libc::madvise(all.as_mut_ptr().cast(), KEPT, libc::MADV_HUGEPAGE);
+            libc::madvise(all.as_mut_ptr().cast(), POOL_BYTES, libc::MADV_HUGEPAGE);
         }
-        Mutex::new((0..KEPT / RUN).rev().map(|number| all.split_off(number * RUN)).collect())
+        Mutex::new((0..POOL_BYTES / RUN).rev().map(|number| all.split_off(number * RUN)).collect())
     }
 
-    /// A buffer whose content is whatever was last in it. Small ones are made to measure, as all are while none is free.
+    /// Returns a buffer with arbitrary content. Small buffers are allocated on demand, as are all buffers while the
+    /// pool is empty.
     pub fn take(self: &Arc<Self>, len: usize) -> Buffer {
         debug_assert!(len <= RUN);
         match (len >= RUN / 2).then(|| self.free.lock().pop()).flatten() {
@@ -54,7 +54,7 @@ fn aligned(len: usize, to: usize) -> BytesMut {
     bytes
 }
 
-/// A buffer; goes back when the last [`Bytes`] of it is dropped.
+/// A buffer that returns to the pool when the last [`Bytes`] referring to it is dropped.
 pub(super) struct Buffer {
     bytes: BytesMut,
     len: usize,
@@ -85,14 +85,14 @@ impl Drop for Buffer {
     }
 }
 
-/// Bytes in a row of buffers, all full but the last.
+/// Bytes in a sequence of buffers, all of which are full except the last.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct BufferBatch {
     runs: Vec<Buffer>,
     len: usize,
 }
 
-impl Batch {
+impl BufferBatch {
     pub fn len(&self) -> usize {
         self.len
     }
@@ -110,14 +110,14 @@ impl Batch {
         }
     }
 
-    /// Takes the buffers out that are full.
+    /// Removes and returns the full buffers.
     pub fn take_full(&mut self) -> Self {
         let full = self.len / RUN;
         self.len %= RUN;
         Self { runs: self.runs.drain(..full).collect(), len: full * RUN }
     }
 
-    /// Some of the bytes, buffer by buffer.
+    /// The bytes of `range`, as one slice per buffer.
     pub fn slices(&self, range: Range<usize>) -> Vec<&[u8]> {
         let within = |number: usize, at: usize| at.saturating_sub(number * RUN).min(RUN);
         let runs = self.runs.iter().enumerate();

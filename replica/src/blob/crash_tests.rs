@@ -9,7 +9,7 @@ use holdfast_wire::seam::SystemClock;
 use super::testing::{GROUP, bytes, read};
 use super::writer::BATCH;
 use super::{BlobError, BlobStore};
-use crate::file::{Cut, Files, SimulatedFiles};
+use crate::file::{Files, PowerCut, SimulatedFiles};
 
 const OLD: BlobId = BlobId(1);
 const NEW: BlobId = BlobId(2);
@@ -27,7 +27,7 @@ async fn put(store: &BlobStore, id: BlobId, replace: bool) -> Result<u64, BlobEr
 }
 
 /// Cuts the power after each operation in turn, until one comes too late.
-async fn sweep(id: BlobId, replace: bool, cut: Cut) {
+async fn sweep(id: BlobId, replace: bool, cut: PowerCut) {
     let whole = [0, 1, 2].map(|part| bytes(BATCH + 999, part)).concat();
     for count in 0.. {
         let disk = SimulatedFiles::new(count);
@@ -54,14 +54,14 @@ async fn sweep(id: BlobId, replace: bool, cut: Cut) {
 
 #[tokio::test]
 async fn what_was_reported_survives_and_nothing_half_written_does() {
-    for cut in [Cut::Clean, Cut::Torn] {
+    for cut in [PowerCut::Clean, PowerCut::Torn] {
         sweep(NEW, false, cut).await;
     }
 }
 
 #[tokio::test]
 async fn a_copy_that_is_being_replaced_is_there_all_the_time() {
-    for cut in [Cut::Clean, Cut::Torn] {
+    for cut in [PowerCut::Clean, PowerCut::Torn] {
         sweep(OLD, true, cut).await;
     }
 }

@@ -5,16 +5,17 @@ use std::io;
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::BlobError;
-use super::store::{BlobStore, Shared, absent_is_fine};
-use crate::custody::Proof;
+use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
+use crate::custody::DeletionProof;
 
-/// Files of a directory that are deleted before other work gets a turn on the lane.
+/// How many files are deleted before other work gets a turn on the lane.
 const BATCH: usize = 100;
 
 impl BlobStore {
-    /// Deletes the files that `proof` covers; those that are not here count as deleted. Readers that have a file open go
-    /// on. Single files are not synced: a power cut may bring one back, and the collector then finds it again.
-    pub async fn delete(&self, proof: Proof) -> Result<(), BlobError> {
+    /// Deletes the files that `proof` covers; missing files count as deleted. Readers that have a file open are not
+    /// affected. Deletions of single files are not synced: a power failure may bring one back, and garbage collection
+    /// then finds it again.
+    pub async fn delete(&self, proof: DeletionProof) -> Result<(), BlobError> {
         let group = proof.group();
         let Some(blobs) = proof.blobs() else { return self.delete_directory(group).await };
         for blob in blobs {
@@ -53,7 +54,7 @@ impl BlobStore {
     }
 }
 
-impl Shared {
+impl BlobStoreShared {
     /// Deletes some of a group's files. Returns whether there may be more.
     fn delete_batch(&self, group: GroupId) -> io::Result<bool> {
         let dir = self.group_dir(group);

@@ -1,4 +1,4 @@
-//! What can go wrong with a blob.
+//! Errors of the blob store.
 
 use std::io;
 
@@ -10,72 +10,47 @@ use crate::file::is_full;
 /// Why a blob could not be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum BlobError {
-    /// The copy on this node is not what was written. Its bytes were not handed out: read another copy.
+    /// The local copy differs from what was written. No corrupt bytes were returned; read another copy.
     #[error("blob {group}/{id} is corrupt: {damage}")]
-    Corrupt {
-        /// The blob's group.
-        group: GroupId,
-        /// The blob.
-        id: BlobId,
-        /// What does not fit.
-        damage: Damage,
-    },
-    /// The device could not read the copy on this node: read another copy.
+    Corrupt { group: GroupId, id: BlobId, damage: Damage },
+    /// The device failed to read the local copy; read another copy.
     #[error("blob {group}/{id} cannot be read")]
-    Unreadable {
-        /// The blob's group.
-        group: GroupId,
-        /// The blob.
-        id: BlobId,
-        /// What the system said.
-        source: io::Error,
-    },
-    /// The file system is full, or so nearly that no new blob is begun. Nothing was kept.
+    Unreadable { group: GroupId, id: BlobId, source: io::Error },
+    /// The file system is full, or too full to start a new blob. Nothing was stored.
     #[error("no space left for blobs")]
     NoSpace,
-    /// A blob of this id is here, or being written. Ids are never reused.
-    #[error("blob {group}/{id} exists already")]
-    Exists {
-        /// The blob's group.
-        group: GroupId,
-        /// The blob.
-        id: BlobId,
-    },
-    /// A sync failed, now or earlier: what the system still holds of earlier writes is unknown. Nothing is written any
-    /// more; the process should end.
-    #[error("a sync of the blob store failed: it takes no more writes")]
+    /// A blob with this id exists or is being written. Ids are never reused.
+    #[error("blob {group}/{id} already exists")]
+    Exists { group: GroupId, id: BlobId },
+    /// A sync failed, now or earlier, so earlier writes may have been lost. The store accepts no more writes, and the
+    /// process should exit.
+    #[error("the blob store accepts no more writes because a disk sync failed")]
     SyncFailed,
-    /// A write failed. Nothing was kept.
+    /// An I/O operation failed. Nothing was stored.
     #[error("{doing} failed")]
     Io {
-        /// What was tried.
+        /// The operation, phrased to fit the message.
         doing: &'static str,
-        /// What the system said.
         source: io::Error,
     },
 }
 
-/// What about a blob's file is not as it was written.
+/// How a blob file is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// Shorter than any blob's file.
-    #[error("the file is cut off")]
+    /// The file is too short to be valid.
+    #[error("the file is truncated")]
     CutOff,
-    /// The trailer or the checksum table.
-    #[error("the footer does not verify")]
+    /// The trailer or the checksum table is invalid.
+    #[error("the footer is invalid")]
     Footer,
-    /// A sound file of another blob.
-    #[error("the file is that of blob {group}/{id}")]
-    Foreign {
-        /// Its group.
-        group: GroupId,
-        /// Its id.
-        id: BlobId,
-    },
-    /// One block, counted from 0.
-    #[error("block {0} does not verify")]
+    /// The file is valid, but belongs to another blob.
+    #[error("the file belongs to blob {group}/{id}")]
+    Foreign { group: GroupId, id: BlobId },
+    /// The block with this zero-based number fails its checksum.
+    #[error("checksum mismatch in block {0}")]
     Block(u64),
-    /// The bytes are sound by themselves and differ from those of the copy they were fetched from.
+    /// The data is self-consistent, but differs from the copy that it was fetched from.
     #[error("the checksums differ from those of the source")]
     Differs,
 }

@@ -1,4 +1,4 @@
-//! The bytes of a blob's file. Pure.
+//! The on-disk format of a blob file. Pure.
 //!
 //! ```text
 //! blocks   64 KiB each, back to back; the last may be shorter; none when the blob is empty
@@ -6,47 +6,46 @@
 //! trailer  magic "HFBLOB" 0x00 0x01 | group u32 LE | block size u32 LE | blob id u128 LE | length u64 LE
 //!          | created, Unix ms, u64 LE | CRC-32C u32 LE of the table and the trailer up to here
 //! ```
-//! The CRC of a block runs over `blob id u128 LE | block number u64 LE | bytes`: a block that stands in another place
-//! or another blob's file never verifies.
+//! The CRC of a block covers `blob id u128 LE | block number u64 LE | bytes`, so a block at the wrong offset or in
+//! another blob's file fails verification.
 
 use crc_fast::{CrcAlgorithm, Digest};
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::Damage;
 
-/// Bytes of a block.
+/// The size of a block in bytes.
 pub const BLOCK: usize = 64 << 10;
-/// Bytes of the trailer.
+/// The size of the trailer in bytes.
 pub const TRAILER: usize = 52;
-/// Bytes of a block's checksum in the table.
+/// The size of a block's checksum in bytes.
 const SUM: usize = 4;
 /// The last byte is the format's version.
 const MAGIC: [u8; 8] = *b"HFBLOB\x00\x01";
 
-/// What the trailer says.
+/// The decoded trailer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Trailer {
-    /// The group whose objects may name the blob.
+pub struct BlobTrailer {
+    /// The group whose objects may reference the blob.
     pub group: GroupId,
-    /// The blob.
     pub id: BlobId,
-    /// Bytes of the blob.
+    /// The length of the blob in bytes.
     pub len: u64,
     /// When it was first written, Unix milliseconds; the same on every copy.
     pub created_ms: u64,
 }
 
-/// Blocks of a blob of `len` bytes.
+/// The number of blocks in a blob of `len` bytes.
 pub fn blocks(len: u64) -> u64 {
     len.div_ceil(BLOCK as u64)
 }
 
-/// Bytes of table and trailer for a blob of `len` bytes.
+/// The combined size of table and trailer for a blob of `len` bytes.
 pub fn footer_len(len: u64) -> u64 {
     blocks(len).saturating_mul(SUM as u64).saturating_add(TRAILER as u64)
 }
 
-/// Bytes of the blob in a file of `file_len` bytes, if that can be a blob's file.
+/// The length of the blob in a file of `file_len` bytes; `None` if no blob file has that size.
 pub fn len_in(file_len: u64) -> Option<u64> {
     let body = file_len.checked_sub(TRAILER as u64)?;
     let blocks_in = body.div_ceil((BLOCK + SUM) as u64);
@@ -70,8 +69,8 @@ fn seeded(id: BlobId, number: u64) -> Digest {
     digest
 }
 
-/// Takes a blob's bytes in order and makes its footer.
-pub struct Summing {
+/// Computes a blob's footer incrementally from its bytes.
+pub struct FooterBuilder {
     id: BlobId,
     block: Digest,
     /// Bytes in the current block.
@@ -80,23 +79,21 @@ pub struct Summing {
     table: Vec<u8>,
 }
 
-impl Summing {
-    /// Nothing taken yet.
+impl FooterBuilder {
     pub fn new(id: BlobId) -> Self {
         Self { id, block: seeded(id, 0), filled: 0, len: 0, table: Vec::new() }
     }
 
-    /// Bytes taken.
+    /// The number of bytes processed.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether no bytes were taken.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Takes the next bytes.
+    /// Processes the next bytes.
     pub fn update(&mut self, mut bytes: &[u8]) {
         self.len += bytes.len() as u64;
         while !bytes.is_empty() {
@@ -116,12 +113,12 @@ impl Summing {
         self.filled = 0;
     }
 
-    /// The table and, behind it, the trailer.
+    /// Finishes the footer: the table followed by the trailer.
     pub fn footer(mut self, group: GroupId, created_ms: u64) -> Footer {
         if self.filled > 0 {
             self.close_block();
         }
-        let trailer = Trailer { group, id: self.id, len: self.len, created_ms };
+        let trailer = BlobTrailer { group, id: self.id, len: self.len, created_ms };
         let mut bytes = self.table;
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&trailer.group.0.to_le_bytes());
@@ -135,17 +132,17 @@ impl Summing {
     }
 }
 
-/// A sound footer.
+/// A validated footer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footer {
-    trailer: Trailer,
+    trailer: BlobTrailer,
     bytes: Vec<u8>,
 }
 
 impl Footer {
     /// Reads the footer out of the last bytes of a file of `file_len` bytes.
     ///
-    /// `Ok(Err(needed))`: `tail` is too short, the last `needed` bytes are wanted.
+    /// Returns `Ok(Err(needed))` if `tail` is too short and the last `needed` bytes are required.
     pub fn parse(tail: &[u8], file_len: u64) -> Result<Result<Self, usize>, Damage> {
         let len = len_in(file_len).ok_or(Damage::CutOff)?;
         let needed = usize::try_from(footer_len(len)).map_err(|_| Damage::Footer)?;
@@ -162,21 +159,20 @@ impl Footer {
         }
         let id = u128::from_le_bytes(trailer[16..32].try_into().expect("16 bytes"));
         let trailer =
-            Trailer { group: GroupId(u32_at(trailer, 8)), id: BlobId(id), len, created_ms: u64_at(trailer, 40) };
+            BlobTrailer { group: GroupId(u32_at(trailer, 8)), id: BlobId(id), len, created_ms: u64_at(trailer, 40) };
         Ok(Ok(Self { trailer, bytes: bytes.to_vec() }))
     }
 
-    /// What the trailer says.
-    pub fn trailer(&self) -> &Trailer {
+    pub fn trailer(&self) -> &BlobTrailer {
         &self.trailer
     }
 
-    /// The whole footer as it stands in the file.
+    /// The whole footer as stored in the file.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The checksums of all blocks, as they stand in the file.
+    /// The checksums of all blocks, as stored in the file.
     pub fn table(&self) -> &[u8] {
         &self.bytes[..self.bytes.len() - TRAILER]
     }
@@ -214,7 +210,7 @@ mod tests {
     const ID: BlobId = BlobId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
 
     fn summed(pieces: &[&[u8]]) -> Footer {
-        let mut summing = Summing::new(ID);
+        let mut summing = FooterBuilder::new(ID);
         pieces.iter().for_each(|piece| summing.update(piece));
         summing.footer(GroupId(3), 1234)
     }

@@ -1,4 +1,4 @@
-//! A few lanes of one kind, and which of them a piece of work takes.
+//! A pool of lanes of one kind.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, ready};
 
 use crate::file::{Files, Lane};
 
-/// Lanes among which work goes to the least busy one.
+/// Dispatches each job to the least busy lane.
 pub(super) struct Lanes(Vec<(Lane, Arc<AtomicUsize>)>);
 
 impl Lanes {
@@ -16,8 +16,8 @@ impl Lanes {
         Self((0..count.max(1)).map(|n| (files.lane(&format!("{name}-{n}")), Arc::default())).collect())
     }
 
-    /// Runs `work` on the lane that has the least to do. Work that must run in order is not asked for before the work
-    /// it follows has ended. Dropping the future does not stop the work.
+    /// Runs `work` on the least busy lane. To order two jobs, submit the second only after the first has finished.
+    /// Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (lane, busy) =
             self.0.iter().min_by_key(|(_, busy)| busy.load(Ordering::Relaxed)).expect("there is at least one lane");
@@ -32,7 +32,7 @@ impl Lanes {
     }
 }
 
-/// `job`, asked once, so that its work on a lane begins now.
+/// Polls `job` once, so that its work starts on a lane immediately.
 pub(super) fn begun<T: Send + 'static>(mut job: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     match (&mut job).now_or_never() {
         Some(done) => ready(done).boxed(),

@@ -1,5 +1,6 @@
-//! What uploads and reads cost. Asserts nothing: `cargo test --release -p holdfast-replica blob::measure -- --ignored
-//! --nocapture`. Everything runs in this process, so figures of an upload are those of all three nodes together.
+//! Measures the cost of uploads and reads, and asserts nothing. Run it with
+//! `cargo test --release -p holdfast-replica blob::measure -- --ignored --nocapture`. Everything runs in this process,
+//! so upload figures cover all three nodes.
 #![expect(clippy::disallowed_methods, reason = "reads its own CPU time from the system")]
 
 use bytes::Bytes;
@@ -8,9 +9,9 @@ use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-use super::testing::{GROUP, Node, Rig, body, bytes, client};
+use super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client};
 use super::{fanout, format, peer};
-use crate::file::{Files, Open, RealFiles};
+use crate::file::{Files, OpenMode, RealFiles};
 
 const SIZE: usize = 64 << 20;
 const CHUNK: usize = 256 << 10;
@@ -38,11 +39,17 @@ async fn measured(what: &str, mib: usize, work: impl Future<Output = ()>) {
     println!("{what:34} {all:.3} ms CPU/MiB (user {user:.3}, system {system:.3}), {rate:.0} MiB/s, {peak}");
 }
 
-async fn upload(own: &Rig, followers: &[Node], client: &holdfast_wire::transport::Client, id: u128, data: &Bytes) {
+async fn upload(
+    own: &Rig,
+    followers: &[BlobTestNode],
+    client: &holdfast_wire::transport::Client,
+    id: u128,
+    data: &Bytes,
+) {
     let targets = followers
         .iter()
         .enumerate()
-        .map(|(n, node)| (NodeId(n as u64 + 2), node.target.clone(), fanout::Part::VOTER))
+        .map(|(n, node)| (NodeId(n as u64 + 2), node.target.clone(), fanout::FollowerRole::VOTER))
         .collect();
     let body = body(data, CHUNK);
     let majority = followers.len().div_ceil(2) + 1;
@@ -58,7 +65,7 @@ async fn the_cost_of_uploads_and_reads() {
     let mib = SIZE >> 20;
     measured("CRC-32C of blocks", 16 * mib, async {
         for _ in 0..16 {
-            let mut sums = format::Summing::new(BlobId(1));
+            let mut sums = format::FooterBuilder::new(BlobId(1));
             sums.update(&data);
             std::hint::black_box(sums.footer(GROUP, 0));
         }
@@ -68,7 +75,7 @@ async fn the_cost_of_uploads_and_reads() {
     let dir = tempfile::tempdir().unwrap();
     measured("floor: write and fdatasync alone", 8 * mib, async {
         for n in 0..8 {
-            let file = RealFiles.open(&dir.path().join(n.to_string()), Open::Create).unwrap();
+            let file = RealFiles.open(&dir.path().join(n.to_string()), OpenMode::Create).unwrap();
             for (at, chunk) in (0..).step_by(CHUNK).zip(data.chunks(CHUNK)) {
                 file.write_all_at(chunk, at).unwrap();
             }
@@ -79,7 +86,7 @@ async fn the_cost_of_uploads_and_reads() {
     drop(dir);
 
     let tasks = TaskTracker::new();
-    let followers = [Node::new(&tasks).await, Node::new(&tasks).await];
+    let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
     let (own, client) = (Rig::new().await, client());
     measured("upload, this node alone", 8 * mib, async {
         for id in 0..8 {

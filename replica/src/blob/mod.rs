@@ -1,14 +1,14 @@
-//! Immutable bytes of objects and parts, one file each, checksummed block by block.
+//! The immutable data of objects and parts, one file each, with a checksum per block.
 //!
-//! What this module promises:
-//! - a blob that [`BlobWriter::finish`] reported is on disk, name and bytes; one that was not finished is not there;
-//! - no byte leaves a [`BlobReader`] before the checksum of its block was found right, for this very blob and block;
-//! - an upload that [`fanout::receive`] reported is on disk on a majority, this node included; one that failed or was
-//!   aborted is nowhere, save on nodes that could not be told any more (collected as unreferenced later);
-//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a [`Proof`](crate::custody::Proof).
+//! This module guarantees that:
+//! - a blob's name and data are on disk once [`BlobWriter::finish`] succeeds, and an unfinished blob is not visible;
+//! - a [`BlobReader`] returns no byte before verifying its block's checksum, which is bound to the blob and offset;
+//! - an upload is on disk on a majority, including this node, once [`fanout::receive`] succeeds. A failed or aborted
+//!   upload is stored nowhere, except on unreachable nodes, where it is later collected as unreferenced;
+//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a [`DeletionProof`](crate::custody::DeletionProof).
 //!
-//! From the bottom up: [`format`] (bytes of a file), [`store`] (names, [`writer`], [`reader`]), [`peer`] (node to
-//! node), [`fanout`] (the receiver's side of an upload).
+//! From the bottom up: [`format`] (the file format), [`store`] (file names, [`writer`], [`reader`]), [`peer`]
+//! (node-to-node transfers), [`fanout`] (the receiver's side of an upload).
 
 mod buffer;
 #[cfg(test)]
@@ -35,8 +35,8 @@ mod testing;
 mod tests;
 
 pub use error::{BlobError, Damage};
-pub use pins::Condemned;
+pub use pins::DeletionGuard;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
-pub use store::{BlobOptions, BlobStore, Held};
+pub use store::{BlobOptions, BlobStore, ListedBlob};
 pub use writer::BlobWriter;

@@ -1,4 +1,4 @@
-//! Blobs from node to node: writing one on a follower, reading one from a holder, fetching and repairing.
+//! Node-to-node blob transfers: writing to a follower, reading from a holder, fetching and repairing.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Unframer;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, Target, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
@@ -17,20 +17,20 @@ use super::error::{BlobError, Damage};
 use super::rebuild::{Expected, rebuild};
 use super::store::BlobStore;
 use super::writer::BlobWriter;
-use crate::custody::Proof;
+use crate::custody::DeletionProof;
 
-/// The path on which a follower is sent a blob.
+/// The RPC path for sending a blob to a follower.
 pub const WRITE: &str = "/blob/write";
-/// The path on which a holder is asked for one.
+/// The RPC path for reading a blob from a holder.
 pub const READ: &str = "/blob/read";
-/// The path on which a node is told to forget one that was never committed.
+/// The RPC path for deleting a blob that was never committed.
 pub const DROP: &str = "/blob/drop";
 
-/// A copy whose sender is silent for this long gives way to a repair. The sender may have been cut off by a partition, and
-/// finished the upload without this node.
-const GIVE_WAY_AFTER: Duration = Duration::from_secs(1);
-/// A holder that sends nothing for so long is given up.
-pub(super) const PROGRESS_WITHIN: Duration = Duration::from_secs(5);
+/// A copy whose sender is silent for this long gives way to a repair. The sender may have been cut off by a partition,
+/// and finished the upload without this node.
+const PREEMPT_AFTER: Duration = Duration::from_secs(1);
+/// A transfer is aborted if the holder sends nothing for this long.
+pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct WriteHead {
@@ -40,7 +40,7 @@ pub(super) struct WriteHead {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct WriteAnswer {
+pub(super) struct BlobWriteResponse {
     pub len: u64,
 }
 
@@ -48,16 +48,16 @@ pub(super) struct WriteAnswer {
 struct ReadHead {
     group: GroupId,
     id: BlobId,
-    /// First byte and count; all of it otherwise.
+    /// The offset and length to read; `None` for the whole blob.
     range: Option<(u64, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct ReadAnswer {
-    /// Bytes of the whole blob.
+struct BlobReadResponse {
+    /// The length of the whole blob.
     len: u64,
     created_ms: u64,
-    /// The checksums of all blocks, when all of the blob was asked for.
+    /// The checksums of all blocks, if the whole blob was requested.
     #[serde(with = "serde_bytes")]
     table: Vec<u8>,
 }
@@ -71,10 +71,10 @@ pub(super) struct DropHead {
 /// Why a blob could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The other node's word, or its silence.
-    #[error("the holder: {0}")]
+    /// The other node returned an error or did not respond.
+    #[error("failed to fetch from a replica: {0}")]
     Holder(#[from] CallError),
-    /// This node could not keep it.
+    /// This node failed to store the blob.
     #[error(transparent)]
     Store(#[from] BlobError),
     /// Every copy that could be read is damaged in this block, counted from 0.
@@ -82,7 +82,8 @@ pub enum FetchError {
     NoGoodBlock(u64),
 }
 
-/// Answers [`WRITE`]: keeps what the receiver of an upload sends. On disk before the answer; without a sound end frame nothing is kept.
+/// Handles [`WRITE`] by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
+/// is stored without a valid end frame.
 pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let WriteHead { group, id, created_ms } = decode(&head)?;
     let mut writer = store.create_copy(group, id, created_ms)?;
@@ -91,7 +92,7 @@ pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Resul
     loop {
         let superseded = async {
             contested.notified().await;
-            sleep(GIVE_WAY_AFTER).await;
+            sleep(PREEMPT_AFTER).await;
         };
         let next = tokio::select! {
             biased;
@@ -103,10 +104,11 @@ pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Resul
     }
     let len = writer.finish().await?;
     store.pin(group, id);
-    Ok((encode(&WriteAnswer { len }), Body::empty()))
+    Ok((encode(&BlobWriteResponse { len }), Body::empty()))
 }
 
-/// Answers [`READ`]: the verified bytes of a blob or of a range of it. The first of them are verified before the answer.
+/// Handles [`READ`] by streaming the verified bytes of a blob or a range of it. The first chunk is verified before the
+/// response is sent.
 pub async fn serve_read(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let ReadHead { group, id, range } = decode(&head)?;
     let reader = store.open_blob(group, id).await?.ok_or(CallError::NotHeld)?;
@@ -125,36 +127,36 @@ pub async fn serve_read(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body),
         },
         None => Body::empty(),
     };
-    Ok((encode(&ReadAnswer { len, created_ms: reader.created_ms(), table }), payload))
+    Ok((encode(&BlobReadResponse { len, created_ms: reader.created_ms(), table }), payload))
 }
 
-/// Answers [`DROP`]: removes a blob whose upload failed.
+/// Handles [`DROP`] by removing a blob whose upload failed.
 pub async fn serve_drop(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let DropHead { group, id } = decode(&head)?;
-    store.delete(Proof::never_proposed(group, id)).await?;
+    store.delete(DeletionProof::never_proposed(group, id)).await?;
     Ok((Bytes::new(), Body::empty()))
 }
 
-/// Asks a holder for `range` of a blob: the blob's length and the bytes, which the holder has verified.
+/// Reads `range` of a blob from a holder. Returns the blob's length and the bytes, which the holder has verified.
 pub async fn read(
     client: &Client,
-    target: &Target,
+    target: &PeerTarget,
     group: GroupId,
     id: BlobId,
     range: (u64, u64),
 ) -> Result<(u64, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
     let head = encode(&ReadHead { group, id, range: Some(range) });
-    let (answer, payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_WITHIN).await?;
-    let answer: ReadAnswer = decode(&answer)?;
+    let (answer, payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let answer: BlobReadResponse = decode(&answer)?;
     Ok((answer.len, payload.stream))
 }
 
-/// Pulls a blob from a holder into this store: its length. Kept only if its checksums are the holder's. Nothing is
-/// asked for when it is here already.
+/// Copies a blob from a holder into this store and returns its length. The copy is kept only if its checksums match the
+/// holder's. No request is sent if the blob is already stored.
 pub async fn fetch(
     store: &BlobStore,
     client: &Client,
-    target: &Target,
+    target: &PeerTarget,
     group: GroupId,
     id: BlobId,
 ) -> Result<u64, FetchError> {
@@ -168,12 +170,12 @@ pub async fn fetch(
 /// has a good one. If none has, it is rebuilt from the good blocks of all copies. `true` if it was replaced.
 ///
 /// # Errors
-/// [`FetchError::NoGoodBlock`] when a block is bad everywhere. If no footer can be read, the last holder's error, or
-/// [`CallError::NotHeld`] when there was none to ask.
+/// [`FetchError::NoGoodBlock`] if a block is corrupt in every copy. If no footer can be read, the last holder's error,
+/// or [`CallError::NotHeld`] if there are no holders.
 pub async fn repair(
     store: &BlobStore,
     client: &Client,
-    targets: &[Target],
+    targets: &[PeerTarget],
     group: GroupId,
     id: BlobId,
 ) -> Result<bool, FetchError> {
@@ -189,7 +191,7 @@ pub async fn repair(
     let mut last = FetchError::Holder(CallError::NotHeld);
     let mut told = None;
     for target in targets {
-        let replace = |answer: &ReadAnswer| {
+        let replace = |answer: &BlobReadResponse| {
             told = Some(Expected { created_ms: answer.created_ms, table: answer.table.clone() });
             store.replace(group, id, answer.created_ms)
         };
@@ -208,18 +210,18 @@ pub async fn repair(
 
 async fn copy(
     client: &Client,
-    target: &Target,
+    target: &PeerTarget,
     group: GroupId,
     id: BlobId,
-    create: impl FnOnce(&ReadAnswer) -> Result<BlobWriter, BlobError>,
+    create: impl FnOnce(&BlobReadResponse) -> Result<BlobWriter, BlobError>,
 ) -> Result<u64, FetchError> {
     let head = encode(&ReadHead { group, id, range: None });
-    let (answer, mut payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_WITHIN).await?;
-    let answer: ReadAnswer = decode(&answer)?;
+    let (answer, mut payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let answer: BlobReadResponse = decode(&answer)?;
     let mut writer = create(&answer)?;
     let mut len = 0;
-    let silent = |_| CallError::Unknown { reason: format!("no byte within {PROGRESS_WITHIN:?}") };
-    while let Some(chunk) = timeout(PROGRESS_WITHIN, payload.stream.next()).await.map_err(silent)? {
+    let silent = |_| CallError::Unknown { reason: format!("no data received within {PROGRESS_TIMEOUT:?}") };
+    while let Some(chunk) = timeout(PROGRESS_TIMEOUT, payload.stream.next()).await.map_err(silent)? {
         let chunk = chunk?;
         len += chunk.len() as u64;
         if len > answer.len {
@@ -228,7 +230,7 @@ async fn copy(
         writer.write(chunk).await?;
     }
     if len != answer.len {
-        return Err(CallError::Malformed { reason: format!("{len} bytes of a blob of {}", answer.len) }.into());
+        return Err(CallError::Malformed { reason: format!("received {len} bytes, expected {}", answer.len) }.into());
     }
     Ok(writer.finish_matching(answer.table).await?)
 }

@@ -1,6 +1,6 @@
-//! Keeps deletions away from blobs that an entry is about to name.
+//! Protects a blob from deletion while an entry is about to reference it.
 //!
-//! A leader counts a blob's holders first and proposes the entry afterwards. In between nothing names the blob, so each
+//! A leader first counts a blob's holders and then proposes the entry. Nothing references the blob in between, so each
 //! holder *pins* it. A deletion *condemns* a blob before it checks the index. A blob is never both.
 
 use std::collections::{HashMap, HashSet};
@@ -11,16 +11,16 @@ use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::store::{BlobStore, Shared};
+use super::store::{BlobStore, BlobStoreShared};
 
 /// Longer than an upload waits for its last copy plus the time for which a leader trusts its count.
 const PIN_DURATION: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
-pub(super) struct Pins(Mutex<State>);
+pub(super) struct BlobPins(Mutex<BlobPinState>);
 
 #[derive(Default)]
-struct State {
+struct BlobPinState {
     /// When each pin expires.
     pinned: HashMap<(GroupId, BlobId), Instant>,
     condemned: HashSet<(GroupId, BlobId)>,
@@ -29,20 +29,19 @@ struct State {
 }
 
 /// Blobs of one group that cannot be pinned until this is dropped.
-pub struct Condemned {
-    shared: Arc<Shared>,
+pub struct DeletionGuard {
+    shared: Arc<BlobStoreShared>,
     group: GroupId,
     blobs: Vec<BlobId>,
 }
 
-impl Condemned {
-    /// The blobs.
+impl DeletionGuard {
     pub fn blobs(&self) -> &[BlobId] {
         &self.blobs
     }
 }
 
-impl Drop for Condemned {
+impl Drop for DeletionGuard {
     fn drop(&mut self) {
         let mut state = self.shared.pins.0.lock();
         for blob in &self.blobs {
@@ -72,13 +71,13 @@ impl BlobStore {
     }
 
     /// Condemns those of `blobs` that are neither pinned nor condemned already.
-    pub fn condemn(&self, group: GroupId, blobs: &[BlobId]) -> Condemned {
+    pub fn condemn(&self, group: GroupId, blobs: &[BlobId]) -> DeletionGuard {
         let (mut state, now) = (self.0.pins.0.lock(), Instant::now());
         let mut condemn = |blob: &BlobId| {
             state.pinned.get(&(group, *blob)).is_none_or(|expires| *expires <= now)
                 && state.condemned.insert((group, *blob))
         };
         let blobs = blobs.iter().copied().filter(|blob| condemn(blob)).collect();
-        Condemned { shared: self.0.clone(), group, blobs }
+        DeletionGuard { shared: self.0.clone(), group, blobs }
     }
 }

@@ -1,7 +1,7 @@
-//! Reading one blob: whole blocks from the file, checked before any of their bytes are handed out.
+//! Reads a blob in whole blocks, verifying each block before any of its bytes are returned.
 //!
-//! What the system has in memory is read where it is asked for: a trip to a lane costs as much as the copy itself. Whatever
-//! might wait for the device, or is not as it should be, is left to a lane.
+//! Data in the page cache is read on the calling thread, because a trip to a lane costs as much as the copy itself. Any
+//! read that might wait for the device, or that fails verification, goes to a lane.
 
 use std::io;
 use std::ops::Range;
@@ -19,20 +19,20 @@ use super::error::{BlobError, Damage};
 use super::format::{BLOCK, Footer};
 use super::lanes::begun;
 use super::stats::count;
-use super::store::Shared;
+use super::store::BlobStoreShared;
 use crate::file::File;
 
-/// Bytes read from a file at once: whole blocks.
+/// The number of bytes per read, a whole number of blocks.
 pub const READ: usize = RUN;
-/// Chunks that are read from memory before other tasks have their turn.
-const IN_A_ROW: usize = 8;
+/// How many chunks are read from the page cache before yielding to other tasks.
+const CHUNKS_PER_YIELD: usize = 8;
 
-/// An open blob with a sound footer. Cheap to clone; goes on after the blob was removed or replaced.
+/// An open blob with a valid footer. Cheap to clone, and still readable after the blob is removed or replaced.
 #[derive(Clone)]
-pub struct BlobReader(Arc<Inner>);
+pub struct BlobReader(Arc<BlobReaderInner>);
 
-struct Inner {
-    shared: Arc<Shared>,
+struct BlobReaderInner {
+    shared: Arc<BlobStoreShared>,
     group: GroupId,
     id: BlobId,
     file: Arc<dyn File>,
@@ -41,7 +41,7 @@ struct Inner {
 
 /// What to do with a file that is only in the directory of an older shard.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Lookup {
+pub(super) enum InheritedLookup {
     /// Read it there.
     InPlace,
     /// Link it into the shard's own directory.
@@ -56,10 +56,10 @@ enum Opened {
 
 impl BlobReader {
     pub(super) async fn open(
-        shared: &Arc<Shared>,
+        shared: &Arc<BlobStoreShared>,
         group: GroupId,
         id: BlobId,
-        lookup: Lookup,
+        lookup: InheritedLookup,
     ) -> Result<Option<Self>, BlobError> {
         let opened = match open_cached(shared, group, id) {
             Some(opened) => {
@@ -74,13 +74,13 @@ impl BlobReader {
         match opened.map_err(|source| shared.unreadable(group, id, source))? {
             Opened::Absent => Ok(None),
             Opened::Open(file, footer) => {
-                Ok(Some(Self(Arc::new(Inner { shared: shared.clone(), group, id, file, footer }))))
+                Ok(Some(Self(Arc::new(BlobReaderInner { shared: shared.clone(), group, id, file, footer }))))
             }
             Opened::Damaged(damage) => Err(shared.corrupt(group, id, damage)),
         }
     }
 
-    /// Bytes of the blob.
+    /// The length of the blob in bytes.
     pub fn len(&self) -> u64 {
         self.0.footer.trailer().len
     }
@@ -100,11 +100,11 @@ impl BlobReader {
         self.0.footer.table()
     }
 
-    /// The bytes of `range`, cut to the blob's length, in chunks of up to [`READ`] bytes.
-    /// An error ends the stream; every byte before it was right.
+    /// Streams `range`, clamped to the blob's length, in chunks of up to [`READ`] bytes. An error ends the stream;
+    /// every byte before it has been verified.
     pub fn read(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let end = range.end.min(self.len());
-        let ahead = Ahead { inner: self.0.clone(), next: range.start, end, job: None, cached: 0 };
+        let ahead = ReadAhead { inner: self.0.clone(), next: range.start, end, job: None, cached: 0 };
         futures::stream::unfold(ahead, |mut ahead| async move {
             let chunk = ahead.chunk().await?;
             Some((chunk, ahead))
@@ -118,18 +118,18 @@ impl BlobReader {
     }
 }
 
-fn open(shared: &Shared, group: GroupId, id: BlobId, lookup: Lookup) -> io::Result<Opened> {
+fn open(shared: &BlobStoreShared, group: GroupId, id: BlobId, lookup: InheritedLookup) -> io::Result<Opened> {
     let Some(file) = shared.file(group, id, lookup)? else { return Ok(Opened::Absent) };
     with_footer(file, group, id, |file, tail, at| file.read_exact_at(tail, at))
 }
 
-fn open_cached(shared: &Shared, group: GroupId, id: BlobId) -> Option<Opened> {
+fn open_cached(shared: &BlobStoreShared, group: GroupId, id: BlobId) -> Option<Opened> {
     let file = shared.files.open_cached(&shared.path(group, id))?;
     let opened = with_footer(file, group, id, |file, tail, at| file.read_cached_at(tail, at));
     opened.ok().filter(|opened| matches!(opened, Opened::Open(..)))
 }
 
-/// Reads the footer and nothing before it, which may have gone past the cache.
+/// Reads only the footer, because the data before it may have bypassed the page cache.
 fn with_footer(
     file: Arc<dyn File>,
     group: GroupId,
@@ -150,25 +150,25 @@ fn with_footer(
         }
     };
     let (of, named) = (footer.trailer().group, footer.trailer().id);
-    // Of a shard that was split it says so still.
+    // After a split, the footer still names the parent shard.
     Ok(match named == id && of <= group {
         true => Opened::Open(file, footer),
         false => Opened::Damaged(Damage::Foreign { group: of, id: named }),
     })
 }
 
-/// Reads from memory as far as that goes, and from there on one chunk ahead.
-struct Ahead {
-    inner: Arc<Inner>,
-    /// The first byte not yet asked for.
+/// Reads from the page cache as far as possible, and then prefetches one chunk ahead.
+struct ReadAhead {
+    inner: Arc<BlobReaderInner>,
+    /// The offset of the first byte not yet requested.
     next: u64,
     end: u64,
     job: Option<BoxFuture<'static, Result<Bytes, BlobError>>>,
-    /// Chunks that came from memory.
+    /// The number of chunks that came from the page cache.
     cached: usize,
 }
 
-impl Ahead {
+impl ReadAhead {
     async fn chunk(&mut self) -> Option<Result<Bytes, BlobError>> {
         let job = match self.job.take() {
             Some(job) => job,
@@ -176,7 +176,7 @@ impl Ahead {
                 let range = self.next_range()?;
                 if let Some(chunk) = self.inner.cached(range.clone()) {
                     self.cached += 1;
-                    if self.cached.is_multiple_of(IN_A_ROW) {
+                    if self.cached.is_multiple_of(CHUNKS_PER_YIELD) {
                         yield_now().await;
                     }
                     return Some(Ok(chunk));
@@ -209,7 +209,7 @@ fn block_start(byte: u64) -> u64 {
     byte - byte % BLOCK as u64
 }
 
-impl Inner {
+impl BlobReaderInner {
     fn read(&self, range: Range<u64>) -> Result<Bytes, BlobError> {
         let mut buffer = self.buffer_for(&range);
         let checked = match self.file.read_exact_at(buffer.bytes_mut(), block_start(range.start)) {
@@ -226,13 +226,13 @@ impl Inner {
         self.checked(buffer, range).ok()
     }
 
-    /// Room for the blocks that `range` touches.
+    /// A buffer for the blocks that `range` touches.
     fn buffer_for(&self, range: &Range<u64>) -> Buffer {
         let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.trailer().len);
         self.shared.buffers.take((stop - block_start(range.start)) as usize)
     }
 
-    /// The bytes of `range` out of those blocks.
+    /// Verifies the blocks and returns the bytes of `range` from them.
     fn checked(&self, blocks: Buffer, range: Range<u64>) -> Result<Bytes, Damage> {
         let start = block_start(range.start);
         self.footer.check(start / BLOCK as u64, blocks.as_ref())?;

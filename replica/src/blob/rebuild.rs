@@ -1,19 +1,19 @@
-//! Repairs a blob of which no copy is intact, block by block: from this node's copy where its checksum is right, and from any
-//! holder otherwise.
+//! Repairs a blob of which no copy is intact, block by block: from this node's copy where its checksum is right, and
+//! from any holder otherwise.
 
 use bytes::Bytes;
 use futures::TryStreamExt;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::transport::{Client, Target};
+use holdfast_wire::transport::{Client, PeerTarget};
 use tokio::time::timeout;
 
 use super::format::{BLOCK, block_sum};
-use super::peer::{self, FetchError, PROGRESS_WITHIN};
+use super::peer::{self, FetchError, PROGRESS_TIMEOUT};
 use super::reader::BlobReader;
 use super::store::BlobStore;
 
-/// What the footer of any copy says.
+/// The footer values that all copies share.
 pub(super) struct Expected {
     pub created_ms: u64,
     /// The checksums of all blocks.
@@ -24,12 +24,12 @@ pub(super) struct Expected {
 pub(super) async fn rebuild(
     store: &BlobStore,
     client: &Client,
-    targets: &[Target],
+    targets: &[PeerTarget],
     (group, id): (GroupId, BlobId),
     expected: Expected,
     own: Option<BlobReader>,
 ) -> Result<(), FetchError> {
-    let mut targets: Vec<&Target> = targets.iter().collect();
+    let mut targets: Vec<&PeerTarget> = targets.iter().collect();
     let mut writer = store.replace(group, id, expected.created_ms)?;
     for (number, sum) in (0u64..).zip(expected.table.chunks(size_of::<u32>())) {
         let first = number * BLOCK as u64;
@@ -44,7 +44,7 @@ pub(super) async fn rebuild(
             let fetched = fetch_block(client, targets[0], group, id, first).await;
             block = fetched.ok().filter(|bytes| block_sum(id, number, bytes).to_le_bytes() == sum);
             if block.is_none() {
-                // It is asked last from now on: a silent holder must not cost a timeout for every block.
+                // Try this holder last from now on, so that an unresponsive one does not cost a timeout per block.
                 targets.rotate_left(1);
             }
         }
@@ -56,12 +56,13 @@ pub(super) async fn rebuild(
 
 async fn fetch_block(
     client: &Client,
-    target: &Target,
+    target: &PeerTarget,
     group: GroupId,
     id: BlobId,
     first: u64,
 ) -> Result<Bytes, CallError> {
     let (_, chunks) = peer::read(client, target, group, id, (first, BLOCK as u64)).await?;
-    let chunks: Vec<Bytes> = timeout(PROGRESS_WITHIN, chunks.try_collect()).await.map_err(|_| CallError::Aborted)??;
+    let chunks: Vec<Bytes> =
+        timeout(PROGRESS_TIMEOUT, chunks.try_collect()).await.map_err(|_| CallError::Aborted)??;
     Ok(chunks.concat().into())
 }

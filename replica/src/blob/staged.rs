@@ -1,7 +1,7 @@
-//! The file of a blob that is being written: under its name only when every byte is on disk. All of this runs on lanes.
+//! The staging file of a blob, which gets its final name only once all data is on disk. All of this runs on lanes.
 //!
-//! Bytes go past the page cache, which spares a copy into memory that has to be found for it, and the pages of log and index
-//! their place there. The footer, and what is too short to wait for the device by itself, goes through the cache.
+//! Data is written with direct I/O, which saves a memory allocation and a copy, and leaves the page cache to the log
+//! and the index. The footer, and data too short to justify its own device write, go through the page cache.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,45 +10,45 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 
-use super::buffer::Batch;
+use super::buffer::BufferBatch;
 use super::error::BlobError;
 use super::format::Footer;
 use super::stats::count;
-use super::store::{Shared, absent_is_fine};
-use crate::file::{ALIGNED, File, Open, is_full};
+use super::store::{BlobStoreShared, absent_is_fine};
+use crate::file::{ALIGNED, File, OpenMode, is_full};
 
-/// Less than this is not written past the cache.
+/// The minimum size of a direct write.
 pub(super) const DIRECT_FROM: usize = 128 << 10;
-/// Free space is looked at after so many bytes and, where they are in the cache after all, the device is given them.
+/// After this many bytes, free space is checked and writeback is started for any data that went through the page cache.
 const WRITEBACK: u64 = 2 << 20;
 
 /// What a file is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// A blob that must not be here yet.
+pub(super) enum StagingPurpose {
+    /// A new blob, which must not exist yet.
     New,
-    /// Whatever is here under the id is to be replaced.
+    /// A replacement for any existing copy of the blob.
     Replace,
 }
 
-/// A file in the staging directory, made when there is something to write. Dropped unfinished, it is removed.
-pub(super) struct Staged {
-    shared: Arc<Shared>,
+/// A file in the staging directory, created on the first write. It is removed if dropped unfinished.
+pub(super) struct StagedFile {
+    shared: Arc<BlobStoreShared>,
     group: GroupId,
     id: BlobId,
-    purpose: Purpose,
+    purpose: StagingPurpose,
     part: PathBuf,
     file: Option<Arc<dyn File>>,
     len: u64,
-    /// The device was given everything below.
+    /// Writeback has been started for everything before this offset.
     begun: u64,
     finished: bool,
 }
 
-impl Staged {
-    pub fn new(shared: Arc<Shared>, group: GroupId, id: BlobId, purpose: Purpose) -> Self {
+impl StagedFile {
+    pub fn new(shared: Arc<BlobStoreShared>, group: GroupId, id: BlobId, purpose: StagingPurpose) -> Self {
         let part = shared.part_path(group, id);
         Self { shared, group, id, purpose, part, file: None, len: 0, begun: 0, finished: false }
     }
@@ -58,7 +58,7 @@ impl Staged {
     }
 
     /// Appends full runs, of which there may be none.
-    pub fn write(&mut self, runs: &Batch) -> Result<(), BlobError> {
+    pub fn write(&mut self, runs: &BufferBatch) -> Result<(), BlobError> {
         let file = self.file()?;
         file.write_runs_at(&runs.slices(0..runs.len()), self.len).map_err(unwritten)?;
         self.len += runs.len() as u64;
@@ -72,29 +72,29 @@ impl Staged {
         Ok(())
     }
 
-    /// All that makes it a blob, in order.
-    pub fn finish(mut self, left: Batch, footer: &Footer) -> Result<(), BlobError> {
+    /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory.
+    pub fn finish(mut self, left: BufferBatch, footer: &Footer) -> Result<(), BlobError> {
         let file = self.file()?;
         self.write_end(&*file, left, footer).map_err(unwritten)?;
         let (shared, group, id) = (&*self.shared, self.group, self.id);
         count(&shared.counters.syncs, 1);
-        if !Fault::BlobUnsynced.is_planted() {
+        if !PlantedBug::BlobUnsynced.is_planted() {
             synced(shared, file.sync_data())?;
         }
 
         synced(shared, shared.prepare(group))?;
         let path = shared.path(group, id);
-        shared.files.rename(&self.part, &path).map_err(|e| BlobError::write("naming a blob", e))?;
-        let named = match Fault::NameUnsynced.is_planted() {
+        shared.files.rename(&self.part, &path).map_err(|e| BlobError::write("renaming a staged blob", e))?;
+        let named = match PlantedBug::NameUnsynced.is_planted() {
             true => Ok(()),
             false => synced(shared, shared.sync_dir(path.parent().expect("blobs lie in directories"))),
         };
         if let Err(error) = named {
-            // Unknown whether it would outlive a power cut; nobody was told that it is here.
+            // The name may not survive a power failure, and the blob has not been acknowledged to anyone.
             drop(shared.files.remove_file(&path));
             return Err(error);
         }
-        if self.purpose == Purpose::Replace && shared.damaged.lock().remove(&(group, id)) {
+        if self.purpose == StagingPurpose::Replace && shared.damaged.lock().remove(&(group, id)) {
             count(&shared.counters.repaired, 1);
         }
         count(&shared.counters.finished, 1);
@@ -102,7 +102,7 @@ impl Staged {
         Ok(())
     }
 
-    fn write_end(&self, file: &dyn File, left: Batch, footer: &Footer) -> io::Result<()> {
+    fn write_end(&self, file: &dyn File, left: BufferBatch, footer: &Footer) -> io::Result<()> {
         let direct = if left.len() < DIRECT_FROM { 0 } else { left.len() - left.len() % ALIGNED };
         if direct > 0 {
             file.write_runs_at(&left.slices(0..direct), self.len)?;
@@ -119,17 +119,18 @@ impl Staged {
             return Ok(file.clone());
         }
         let (shared, group, id) = (&*self.shared, self.group, self.id);
-        if self.purpose == Purpose::New
-            && shared.is_there(group, id).map_err(|e| BlobError::write("looking for a blob", e))?
+        if self.purpose == StagingPurpose::New
+            && shared.is_there(group, id).map_err(|e| BlobError::write("looking up a blob", e))?
         {
             return Err(BlobError::Exists { group, id });
         }
-        let file = shared.files.open(&self.part, Open::Create).map_err(|e| BlobError::write("beginning a blob", e))?;
+        let file =
+            shared.files.open(&self.part, OpenMode::Create).map_err(|e| BlobError::write("creating a blob file", e))?;
         Ok(self.file.insert(file).clone())
     }
 }
 
-impl Drop for Staged {
+impl Drop for StagedFile {
     fn drop(&mut self) {
         if self.finished {
             return;
@@ -140,10 +141,10 @@ impl Drop for Staged {
         let removing = self.shared.writing.run(move || {
             drop(file);
             if let Err(error) = absent_is_fine(files.remove_file(&part)) {
-                tracing::warn!(%error, part = %part.display(), "a staged blob could not be removed");
+                tracing::warn!(%error, part = %part.display(), "failed to remove a staged blob");
             }
         });
-        // Asked once: the lane does the rest, nobody needs to wait for it.
+        // Polling once submits the job. The lane finishes it without anyone waiting.
         let _: Option<()> = removing.now_or_never();
     }
 }
@@ -152,8 +153,8 @@ fn unwritten(error: io::Error) -> BlobError {
     BlobError::write("writing a blob", error)
 }
 
-/// A failed sync is not tried again: what it did not write may be lost and counted as written.
-fn synced(shared: &Shared, result: io::Result<()>) -> Result<(), BlobError> {
+/// A failed sync is never retried, because the kernel may have discarded the unwritten pages or marked them clean.
+fn synced(shared: &BlobStoreShared, result: io::Result<()>) -> Result<(), BlobError> {
     result.map_err(|error| {
         if is_full(error.kind()) {
             return BlobError::NoSpace;
@@ -162,7 +163,7 @@ fn synced(shared: &Shared, result: io::Result<()>) -> Result<(), BlobError> {
         if error.kind() == io::ErrorKind::NotFound {
             return BlobError::write("opening the directory of a blob", error);
         }
-        tracing::error!(%error, "a sync of the blob store failed");
+        tracing::error!(%error, "failed to sync the blob store; it accepts no more writes");
         shared.failed.store(true, Ordering::Relaxed);
         BlobError::SyncFailed
     })

@@ -1,4 +1,4 @@
-//! What a blob store has done since it was opened.
+//! The blob store's counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct BlobStats {
     /// Bytes written to files, footers included.
     pub bytes_written: u64,
-    /// Verified bytes handed out.
+    /// Verified bytes returned to readers.
     pub bytes_read: u64,
-    /// Blobs finished.
+    /// Blobs written successfully.
     pub finished: u64,
-    /// Blobs begun and not kept.
+    /// Blobs started and then discarded.
     pub discarded: u64,
     /// Syncs of files and directories.
     pub syncs: u64,
-    /// Blocks, footers and reads found bad.
+    /// Corrupt blocks, corrupt footers and failed reads.
     pub corrupt_blocks: u64,
     /// Bad copies replaced by good ones.
     pub repaired: u64,

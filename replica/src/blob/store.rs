@@ -1,12 +1,12 @@
-//! The blobs of one node: where they lie, and what is known about them.
+//! The blob store of one node: its directory layout and in-memory state.
 //!
 //! ```text
 //! DIR/<group>/<2 hex>/<32 hex>   finished blobs, by group and the first digits of the id
 //! DIR/staging/<name>.part        blobs being written; removed when the store is opened
 //! ```
 //!
-//! A split moves no file. The new shard finds its blobs in the directories of older shards, which have lower ids, until it
-//! has hard links of its own.
+//! A split moves no file. The new shard finds its blobs in the directories of older shards, which have lower ids, until
+//! it has hard links of its own.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io;
@@ -24,22 +24,22 @@ use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::format;
 use super::lanes::Lanes;
-use super::pins::Pins;
-use super::reader::{BlobReader, Lookup};
-use super::staged::Purpose;
+use super::pins::BlobPins;
+use super::reader::{BlobReader, InheritedLookup};
+use super::staged::StagingPurpose;
 use super::stats::{BlobStats, Counters, count};
 use super::writer::BlobWriter;
-use crate::file::{File, Files, Open};
+use crate::file::{File, Files, OpenMode};
 
-/// How a store behaves.
+/// The blob store's settings.
 #[derive(Clone, Copy, Debug)]
 pub struct BlobOptions {
-    /// Bytes of the file system left to log and index: with less than that free, no new blob is begun and those under
-    /// way fail. Never more than a twentieth of the file system.
+    /// Bytes of the file system reserved for the log and the index, capped at a twentieth of its size. With less free
+    /// space, no new blob is started and writes in progress fail.
     pub reserve: u64,
-    /// Lanes for reading.
+    /// The number of lanes for reading.
     pub read_lanes: usize,
-    /// Lanes for writing.
+    /// The number of lanes for writing.
     pub write_lanes: usize,
     /// Lanes for finishing blobs, which mostly wait for the device; concurrent syncs share its work.
     pub sync_lanes: usize,
@@ -53,12 +53,11 @@ impl Default for BlobOptions {
     }
 }
 
-/// A blob that is held, as a listing tells it.
+/// A stored blob, as returned by a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
-    /// The blob.
+pub struct ListedBlob {
     pub id: BlobId,
-    /// Its bytes; `None` when the file's length is no blob's.
+    /// The blob's length; `None` if the file size is invalid.
     pub len: Option<u64>,
     /// When this copy was written, Unix milliseconds, by the file system.
     pub stored_ms: u64,
@@ -66,9 +65,9 @@ pub struct Held {
 
 /// The blobs of this node. Cheap to clone.
 #[derive(Clone)]
-pub struct BlobStore(pub(super) Arc<Shared>);
+pub struct BlobStore(pub(super) Arc<BlobStoreShared>);
 
-pub(super) struct Shared {
+pub(super) struct BlobStoreShared {
     pub files: Arc<dyn Files>,
     pub clock: Arc<dyn Clock>,
     pub dir: PathBuf,
@@ -78,24 +77,25 @@ pub(super) struct Shared {
     pub syncing: Lanes,
     pub buffers: Arc<Buffers>,
     pub counters: Counters,
-    /// Tells the names in the staging directory apart.
+    /// Makes the file names in the staging directory unique.
     pub serial: AtomicU64,
-    /// Set by the first failed sync, for good.
+    /// Set permanently by the first failed sync.
     pub failed: AtomicBool,
     /// Groups that have a directory.
     pub directories: Mutex<BTreeSet<GroupId>>,
-    pub pins: Pins,
-    /// Groups whose directories are there and durable. Held while they are made: nobody uses one before it is synced.
+    pub pins: BlobPins,
+    /// Groups whose directories exist and are durable. The lock is held while they are created, so that none is used
+    /// before it is synced.
     pub prepared: Mutex<HashSet<GroupId>>,
     /// Blobs being written.
     pub claimed: Mutex<HashMap<(GroupId, BlobId), Arc<Notify>>>,
-    /// Blobs whose copy was found bad and not replaced since.
+    /// Blobs whose local copy was found corrupt and has not been replaced since.
     pub damaged: Mutex<BTreeSet<(GroupId, BlobId)>>,
     pub damage: Notify,
 }
 
 impl BlobStore {
-    /// Opens the store in `dir`, making it if need be, and removes what a crash left unfinished.
+    /// Opens the store in `dir`, creating it if necessary, and removes files that a crash left unfinished.
     pub async fn open(files: Arc<dyn Files>, dir: PathBuf, clock: Arc<dyn Clock>) -> Result<Self, BlobError> {
         Self::open_with(files, dir, clock, BlobOptions::default()).await
     }
@@ -107,7 +107,7 @@ impl BlobStore {
         clock: Arc<dyn Clock>,
         options: BlobOptions,
     ) -> Result<Self, BlobError> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(BlobStoreShared {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
             syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
@@ -120,7 +120,7 @@ impl BlobStore {
             serial: AtomicU64::new(0),
             failed: AtomicBool::new(false),
             directories: Mutex::default(),
-            pins: Pins::default(),
+            pins: BlobPins::default(),
             prepared: Mutex::default(),
             claimed: Mutex::default(),
             damaged: Mutex::default(),
@@ -135,24 +135,24 @@ impl BlobStore {
         Ok(Self(shared))
     }
 
-    /// Begins a new blob.
+    /// Starts writing a new blob.
     ///
     /// # Errors
-    /// [`BlobError::NoSpace`] with less than the reserve free; [`BlobError::Exists`] while somebody else writes it. That it is
-    /// here already the writer says when it first comes to the disk.
+    /// [`BlobError::NoSpace`] if less than the reserve is free, and [`BlobError::Exists`] if the blob is being written.
+    /// If the blob is already stored, the writer reports that on its first disk access.
     pub fn create(&self, group: GroupId, id: BlobId) -> Result<BlobWriter, BlobError> {
         let created_ms = self.0.clock.unix_millis();
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New)
+        BlobWriter::create(&self.0, group, id, created_ms, StagingPurpose::New)
     }
 
-    /// Begins a copy of a blob that another node wrote first, at `created_ms`.
+    /// Starts writing a copy of a blob that another node first wrote at `created_ms`.
     pub fn create_copy(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::New)
+        BlobWriter::create(&self.0, group, id, created_ms, StagingPurpose::New)
     }
 
-    /// Begins a good copy that, when finished, replaces what is here under this id.
+    /// Starts writing an intact copy that replaces the local one when finished.
     pub fn replace(&self, group: GroupId, id: BlobId, created_ms: u64) -> Result<BlobWriter, BlobError> {
-        BlobWriter::create(&self.0, group, id, created_ms, Purpose::Replace)
+        BlobWriter::create(&self.0, group, id, created_ms, StagingPurpose::Replace)
     }
 
     /// Links blobs from the directories of older shards into that of `group`, durable on return.
@@ -175,22 +175,23 @@ impl BlobStore {
     /// Opens a blob for reading; `None` when it is not held here.
     ///
     /// # Errors
-    /// [`BlobError::Corrupt`] when the footer does not verify or is another blob's; [`BlobError::Unreadable`].
+    /// [`BlobError::Corrupt`] when the footer is invalid or is another blob's; [`BlobError::Unreadable`].
     pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
-        BlobReader::open(&self.0, group, id, Lookup::InPlace).await
+        BlobReader::open(&self.0, group, id, InheritedLookup::InPlace).await
     }
 
-    /// The length of a blob that is durably here under `group`'s own name. A file of an older shard is linked first.
+    /// The length of a blob that is durably stored in `group`'s own directory. A file of an older shard is linked
+    /// first.
     ///
     /// # Errors
     /// As [`open_blob`](Self::open_blob).
     pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        let reader = BlobReader::open(&self.0, group, id, Lookup::Link).await?;
-        // A file has its name a moment before that name is synced.
+        let reader = BlobReader::open(&self.0, group, id, InheritedLookup::Link).await?;
+        // A file gets its final name shortly before that name is synced.
         Ok(reader.filter(|_| !self.0.claimed.lock().contains_key(&(group, id))).map(|reader| reader.len()))
     }
 
-    /// Whether `group`'s own directory has a finished blob, sound or not.
+    /// Whether `group`'s own directory has a finished blob, intact or not.
     pub async fn holds(&self, group: GroupId, id: BlobId) -> Result<bool, BlobError> {
         let shared = self.0.clone();
         self.0.reading.run(move || shared.is_there(group, id)).await.map_err(|source| BlobError::Unreadable {
@@ -200,29 +201,34 @@ impl BlobStore {
         })
     }
 
-    /// [`BlobError::NoSpace`] with less than the reserve free.
+    /// Returns [`BlobError::NoSpace`] if less than the reserve is free.
     pub fn check_space(&self) -> Result<(), BlobError> {
         self.0.check_space()
     }
 
-    /// Bytes of the file system that it is on; 0 if that cannot be told.
+    /// The size of the file system in bytes; 0 if it is unknown.
     pub fn disk_total(&self) -> u64 {
         self.0.files.space(&self.0.dir).map_or(0, |space| space.total)
     }
 
-    /// What is to stay free of a file system of so many bytes.
+    /// How many bytes must stay free on a file system of `total` bytes.
     pub fn reserve(&self, total: u64) -> u64 {
         self.0.options.reserve.min(total / 20)
     }
 
-    /// Up to `limit` blobs of a group in the order of their ids, behind `after`. An empty page is the last one.
-    pub async fn list(&self, group: GroupId, after: Option<BlobId>, limit: usize) -> Result<Vec<Held>, BlobError> {
+    /// Lists up to `limit` blobs of a group with ids above `after`, in id order. An empty page is the last one.
+    pub async fn list(
+        &self,
+        group: GroupId,
+        after: Option<BlobId>,
+        limit: usize,
+    ) -> Result<Vec<ListedBlob>, BlobError> {
         let shared = self.0.clone();
         let page = self.0.reading.run(move || shared.page(group, after, limit)).await;
         page.map_err(|source| BlobError::Io { doing: "listing blobs", source })
     }
 
-    /// Reads a whole blob and checks every block; its length. `None` when it is not held here.
+    /// Verifies every block of a blob and returns its length, or `None` if this node does not have it.
     pub async fn verify(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
         let Some(reader) = self.open_blob(group, id).await? else { return Ok(None) };
         reader.verify().await?;
@@ -244,7 +250,7 @@ impl BlobStore {
         self.0.damage.notified().await;
     }
 
-    /// Forgets that a copy was found bad: it was read again and is sound, or nothing names it.
+    /// Clears the damage mark of a copy that has been verified as intact or is no longer referenced.
     pub(crate) fn acquit(&self, group: GroupId, id: BlobId) {
         self.0.damaged.lock().remove(&(group, id));
     }
@@ -260,7 +266,7 @@ impl BlobStore {
     }
 }
 
-impl Shared {
+impl BlobStoreShared {
     pub fn group_dir(&self, group: GroupId) -> PathBuf {
         self.dir.join(group.to_string())
     }
@@ -281,7 +287,7 @@ impl Shared {
 
     fn clean_up(&self) -> io::Result<()> {
         self.files.create_dir_all(&self.staging())?;
-        // A process that ended early may have made it and not synced.
+        // A process that crashed may have created the directory without syncing its parent.
         self.sync_dir(self.dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?;
         for entry in self.files.read_dir(&self.staging())? {
             self.files.remove_file(&self.staging().join(entry.name))?;
@@ -296,20 +302,20 @@ impl Shared {
     }
 
     fn file_in(&self, directory: GroupId, id: BlobId) -> io::Result<Option<Arc<dyn File>>> {
-        match self.files.open(&self.path(directory, id), Open::Read) {
+        match self.files.open(&self.path(directory, id), OpenMode::Read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             opened => opened.map(Some),
         }
     }
 
     /// The file of a blob, if it is here.
-    pub fn file(&self, group: GroupId, id: BlobId, lookup: Lookup) -> io::Result<Option<Arc<dyn File>>> {
+    pub fn file(&self, group: GroupId, id: BlobId, lookup: InheritedLookup) -> io::Result<Option<Arc<dyn File>>> {
         if let Some(file) = self.file_in(group, id)? {
             return Ok(Some(file));
         }
         match lookup {
-            Lookup::Link => self.share(group, &[id])?,
-            Lookup::InPlace => {
+            InheritedLookup::Link => self.share(group, &[id])?,
+            InheritedLookup::InPlace => {
                 for older in self.older_than(group) {
                     if let Some(file) = self.file_in(older, id)? {
                         return Ok(Some(file));
@@ -317,7 +323,8 @@ impl Shared {
                 }
             }
         }
-        // Also without a link by this call: the file may have been linked and its older name removed meanwhile.
+        // Check again even if this call linked nothing: the file may have been linked concurrently and its older name
+        // removed.
         self.file_in(group, id)
     }
 
@@ -326,7 +333,8 @@ impl Shared {
         self.directories.lock().range(..group).rev().copied().collect()
     }
 
-    /// Links blobs of older shards into `group`, durable on return: before that nobody may remove the older name.
+    /// Links blobs of older shards into `group`. The links are durable on return, and the older name must not be
+    /// removed before that.
     fn share(&self, group: GroupId, blobs: &[BlobId]) -> io::Result<()> {
         let (mut dirs, older) = (BTreeSet::new(), self.older_than(group));
         for &id in blobs {
@@ -348,16 +356,16 @@ impl Shared {
         dirs.iter().try_for_each(|dir| self.sync_dir(dir))
     }
 
-    /// Refuses when less than the reserve is free.
+    /// Fails if less than the reserve is free.
     pub fn check_space(&self) -> Result<(), BlobError> {
-        let space = self.files.space(&self.dir).map_err(|e| BlobError::write("asking for free space", e))?;
+        let space = self.files.space(&self.dir).map_err(|e| BlobError::write("checking free space", e))?;
         if space.free < self.options.reserve.min(space.total / 20) {
             return Err(BlobError::NoSpace);
         }
         Ok(())
     }
 
-    /// Makes a group's directories, durably, once. They may be there from a process that ended before syncing them.
+    /// Creates and syncs a group's directories, once. They may exist from a process that crashed before syncing them.
     pub fn prepare(&self, group: GroupId) -> io::Result<()> {
         let mut prepared = self.prepared.lock();
         if prepared.contains(&group) {
@@ -381,11 +389,11 @@ impl Shared {
         self.files.sync_dir(dir)
     }
 
-    /// Takes note that a copy is bad.
+    /// Marks a copy as damaged.
     pub fn note_damage(&self, group: GroupId, id: BlobId, damage: &dyn std::fmt::Display) {
         count(&self.counters.corrupt_blocks, 1);
         if self.damaged.lock().insert((group, id)) {
-            tracing::error!(%group, blob = %id, %damage, "the copy of a blob on this node is bad");
+            tracing::error!(%group, blob = %id, %damage, "the local copy of a blob is corrupt or unreadable");
         }
         self.damage.notify_one();
     }
@@ -400,14 +408,14 @@ impl Shared {
         BlobError::Unreadable { group, id, source }
     }
 
-    fn page(&self, group: GroupId, after: Option<BlobId>, limit: usize) -> io::Result<Vec<Held>> {
+    fn page(&self, group: GroupId, after: Option<BlobId>, limit: usize) -> io::Result<Vec<ListedBlob>> {
         let mut page = Vec::new();
         let first = after.map_or(0, |after| (after.0 >> 120) as u8);
         for prefix in first..=u8::MAX {
             for entry in self.entries(&self.group_dir(group).join(format!("{prefix:02x}")))? {
                 let Ok(id) = entry.name.parse::<BlobId>() else { continue };
                 if after.is_none_or(|after| id > after) {
-                    page.push(Held { id, len: format::len_in(entry.len), stored_ms: entry.modified_ms });
+                    page.push(ListedBlob { id, len: format::len_in(entry.len), stored_ms: entry.modified_ms });
                 }
                 if page.len() >= limit {
                     return Ok(page);

@@ -1,4 +1,4 @@
-//! What the tests of this module share: stores on a temporary directory, files that fail on order, nodes on loopback.
+//! Test fixtures: stores in a temporary directory, files with fault injection, and nodes on loopback.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::handshake::{ClusterSecret, Identity};
+use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::{Seams, SystemClock};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, Handler, Identities, Target, serve};
+use holdfast_wire::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, serve};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use super::peer::{self, DROP, READ, WRITE};
 use super::{BlobError, BlobOptions, BlobStore};
-use crate::file::{DirEntry, File, Files, Lane, Open, RealFiles, Space};
+use crate::file::{DirEntry, DiskSpace, File, Files, Lane, OpenMode, RealFiles};
 
 pub const GROUP: GroupId = GroupId(1);
 
@@ -35,9 +35,9 @@ pub fn bytes(len: usize, seed: u64) -> Bytes {
     all.into()
 }
 
-/// Real files that fail on order.
+/// The faults to inject into real files.
 #[derive(Default)]
-pub struct Faults {
+pub struct FileFaults {
     /// Bytes that may still be written, when not negative.
     pub room: AtomicI64,
     pub full: AtomicBool,
@@ -46,7 +46,7 @@ pub struct Faults {
     /// Whether a directory is deleted just before it is synced.
     pub delete_before_sync: AtomicBool,
     pub fail_read: AtomicBool,
-    /// Where in its files the system has nothing in memory.
+    /// The offsets that are treated as absent from the page cache.
     pub evicted: Mutex<std::ops::Range<u64>>,
     /// Reads that may wait for the device.
     pub waited: AtomicI64,
@@ -54,15 +54,15 @@ pub struct Faults {
     pub trace: Mutex<Vec<(&'static str, PathBuf)>>,
 }
 
-impl Faults {
+impl FileFaults {
     fn note(&self, what: &'static str, path: &Path) {
         self.trace.lock().push((what, path.to_owned()));
     }
 }
 
-pub struct FaultyFiles(pub Arc<Faults>);
+pub struct FaultyFiles(pub Arc<FileFaults>);
 
-struct FaultyFile(Arc<dyn File>, Arc<Faults>, PathBuf);
+struct FaultyFile(Arc<dyn File>, Arc<FileFaults>, PathBuf);
 
 fn fail_if(flag: &AtomicBool) -> io::Result<()> {
     // EIO
@@ -70,11 +70,11 @@ fn fail_if(flag: &AtomicBool) -> io::Result<()> {
 }
 
 impl Files for FaultyFiles {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         Ok(Arc::new(FaultyFile(RealFiles.open(path, how)?, self.0.clone(), path.to_owned())))
     }
     fn open_cached(&self, path: &Path) -> Option<Arc<dyn File>> {
-        Some(Arc::new(FaultyFile(RealFiles.open(path, Open::Read).ok()?, self.0.clone(), path.to_owned())))
+        Some(Arc::new(FaultyFile(RealFiles.open(path, OpenMode::Read).ok()?, self.0.clone(), path.to_owned())))
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         RealFiles.create_dir_all(path)
@@ -111,9 +111,9 @@ impl Files for FaultyFiles {
         self.0.note("sync_dir", path);
         RealFiles.sync_dir(path)
     }
-    fn space(&self, path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let space = RealFiles.space(path)?;
-        Ok(if self.0.full.load(Ordering::Relaxed) { Space { free: 0, ..space } } else { space })
+        Ok(if self.0.full.load(Ordering::Relaxed) { DiskSpace { free: 0, ..space } } else { space })
     }
     fn lane(&self, name: &str) -> Lane {
         RealFiles.lane(name)
@@ -157,19 +157,19 @@ impl File for FaultyFile {
 /// A store in a directory of its own.
 pub struct Rig {
     pub dir: TempDir,
-    pub faults: Arc<Faults>,
+    pub faults: Arc<FileFaults>,
     pub store: BlobStore,
 }
 
 impl Rig {
     pub async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let faults = Arc::new(Faults { room: AtomicI64::new(i64::MAX), ..Faults::default() });
+        let faults = Arc::new(FileFaults { room: AtomicI64::new(i64::MAX), ..FileFaults::default() });
         let store = Self::open(&dir, &faults).await;
         Self { dir, faults, store }
     }
 
-    async fn open(dir: &TempDir, faults: &Arc<Faults>) -> BlobStore {
+    async fn open(dir: &TempDir, faults: &Arc<FileFaults>) -> BlobStore {
         let files = Arc::new(FaultyFiles(faults.clone()));
         let options =
             BlobOptions { reserve: 1, read_lanes: 2, write_lanes: 2, sync_lanes: 2, ..BlobOptions::default() };
@@ -236,17 +236,17 @@ pub async fn read(store: &BlobStore, id: BlobId, range: std::ops::Range<u64>) ->
 }
 
 /// A node with a store, on loopback.
-pub struct Node {
+pub struct BlobTestNode {
     pub rig: Rig,
-    pub target: Target,
+    pub target: PeerTarget,
     pub stop: CancellationToken,
-    /// While set, it takes no more bytes of a blob.
+    /// While set, the node accepts no more blob data.
     pub stalled: Arc<AtomicBool>,
 }
 
-struct Serving(BlobStore, Arc<AtomicBool>);
+struct BlobTestHandler(BlobStore, Arc<AtomicBool>);
 
-impl Handler for Serving {
+impl PeerHandler for BlobTestHandler {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let (store, stalled, path) = (self.0.clone(), self.1.clone(), path.to_owned());
         async move {
@@ -272,11 +272,11 @@ impl Handler for Serving {
     }
 }
 
-struct Nobody;
+struct NoIdentity;
 
-impl Identities for Nobody {
-    fn identity(&self) -> Identity {
-        Identity::default()
+impl IdentityProvider for NoIdentity {
+    fn identity(&self) -> PeerIdentity {
+        PeerIdentity::default()
     }
 }
 
@@ -284,15 +284,15 @@ pub fn client() -> Client {
     Client::new(Seams::real(), ClusterSecret::new("secret"))
 }
 
-impl Node {
+impl BlobTestNode {
     pub async fn new(tasks: &TaskTracker) -> Self {
         let rig = Rig::new().await;
         let seams = Seams::real();
         let listener = seams.net.listen("127.0.0.1:0").await.unwrap();
-        let target = Target { address: listener.local_addr().unwrap().to_string(), cluster: None, node: None };
+        let target = PeerTarget { address: listener.local_addr().unwrap().to_string(), cluster: None, node: None };
         let (stop, stalled) = (CancellationToken::new(), Arc::new(AtomicBool::new(false)));
-        let handler = Arc::new(Serving(rig.store.clone(), stalled.clone()));
-        tasks.spawn(serve(listener, seams, ClusterSecret::new("secret"), Arc::new(Nobody), handler, stop.clone()));
+        let handler = Arc::new(BlobTestHandler(rig.store.clone(), stalled.clone()));
+        tasks.spawn(serve(listener, seams, ClusterSecret::new("secret"), Arc::new(NoIdentity), handler, stop.clone()));
         Self { rig, target, stop, stalled }
     }
 }

@@ -346,7 +346,7 @@ async fn listings_are_paged_in_order_and_per_group() {
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     assert!(!rig.store.holds(GROUP, ids[3]).await.unwrap());
-    rig.store.delete(crate::custody::Proof::left_earlier(GROUP)).await.unwrap();
+    rig.store.delete(crate::custody::DeletionProof::left_earlier(GROUP)).await.unwrap();
     assert_eq!(rig.store.list(GROUP, None, 99).await.unwrap(), []);
     assert!(rig.store.holds(holdfast_wire::id::GroupId(2), A).await.unwrap());
     rig.put(A, &Bytes::from_static(b"again")).await;

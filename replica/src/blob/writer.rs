@@ -1,8 +1,8 @@
-//! Writing one blob: its bytes are summed and joined as they arrive, and go to a lane in batches.
+//! Writes one blob. Its bytes are checksummed and buffered as they arrive, and go to a lane in batches.
 //!
-//! A byte is copied once, into a buffer that the device can read from, while it is still in the processor's cache. At most two
-//! batches are held: one on the lane, one filling up meanwhile. A blob that is no more than one takes a single trip to a lane,
-//! from making its file to syncing its name: each trip wakes two threads.
+//! Each byte is copied once, into a buffer suitable for direct I/O, while it is still in the CPU cache. At most two
+//! batches are held: one on the lane and one being filled. A blob that fits in one batch takes a single trip to a lane,
+//! from creating its file to syncing its name, because each trip wakes two threads.
 
 use std::collections::hash_map::Entry;
 use std::io;
@@ -15,49 +15,49 @@ use futures::future::BoxFuture;
 use holdfast_wire::id::{BlobId, GroupId};
 use tokio::sync::Notify;
 
-use super::buffer::{Batch, RUN};
+use super::buffer::{BufferBatch, RUN};
 use super::error::{BlobError, Damage};
-use super::format::Summing;
+use super::format::FooterBuilder;
 use super::lanes::begun;
-use super::staged::{Purpose, Staged};
+use super::staged::{StagedFile, StagingPurpose};
 use super::stats::count;
-use super::store::Shared;
+use super::store::BlobStoreShared;
 
-/// Bytes that wait for more before they go to a lane, while few blobs are written.
+/// The batch size in bytes while few blobs are being written.
 pub const BATCH: usize = 1 << 20;
-/// What the batches of all writers share; none is shorter than a [`RUN`].
+/// The memory budget that the batches of all writers share. No batch is smaller than a [`RUN`].
 const BATCHES: usize = 8 * BATCH;
-/// Bytes that are copied and summed in one go, so that they are read from memory once.
+/// How many bytes are copied and checksummed at a time, so that they are read from memory only once.
 const PIECE: usize = 32 << 10;
 
-/// A blob being written. Dropped before [`finish`](Self::finish), it was never there.
+/// A blob being written. If it is dropped before [`finish`](Self::finish), nothing is stored.
 pub struct BlobWriter {
-    claim: Claim,
+    claim: WriteClaim,
     created_ms: u64,
-    /// Of all bytes taken.
-    sums: Summing,
-    batch: Batch,
-    /// The batch goes when it is longer.
+    /// The checksums of all bytes received.
+    sums: FooterBuilder,
+    batch: BufferBatch,
+    /// The batch is written once it exceeds this size.
     limit: usize,
-    file: State,
+    file: BlobWriterState,
 }
 
-enum State {
-    Idle(Staged),
-    OnLane(BoxFuture<'static, Result<Staged, BlobError>>),
+enum BlobWriterState {
+    Idle(StagedFile),
+    OnLane(BoxFuture<'static, Result<StagedFile, BlobError>>),
     Broken,
 }
 
-/// The right to write a blob: one writer an id.
-struct Claim {
-    shared: Arc<Shared>,
+/// The exclusive right to write a blob id.
+struct WriteClaim {
+    shared: Arc<BlobStoreShared>,
     of: (GroupId, BlobId),
-    /// Notified when somebody else wants to write the blob.
+    /// Notified when another writer tries to claim the blob.
     contested: Arc<Notify>,
 }
 
-impl Claim {
-    fn new(shared: &Arc<Shared>, group: GroupId, id: BlobId) -> Result<Self, BlobError> {
+impl WriteClaim {
+    fn new(shared: &Arc<BlobStoreShared>, group: GroupId, id: BlobId) -> Result<Self, BlobError> {
         match shared.claimed.lock().entry((group, id)) {
             Entry::Occupied(holder) => {
                 holder.get().notify_one();
@@ -70,26 +70,26 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for WriteClaim {
     fn drop(&mut self) {
         self.shared.claimed.lock().remove(&self.of);
     }
 }
 
 impl BlobWriter {
-    /// Notified when somebody else tries to write this blob.
+    /// Notified when another writer tries to claim this blob.
     pub fn contested(&self) -> Arc<Notify> {
         self.claim.contested.clone()
     }
 
     pub(super) fn create(
-        shared: &Arc<Shared>,
+        shared: &Arc<BlobStoreShared>,
         group: GroupId,
         id: BlobId,
         created_ms: u64,
-        purpose: Purpose,
+        purpose: StagingPurpose,
     ) -> Result<Self, BlobError> {
-        let claim = Claim::new(shared, group, id)?;
+        let claim = WriteClaim::new(shared, group, id)?;
         if shared.failed.load(Ordering::Relaxed) {
             return Err(BlobError::SyncFailed);
         }
@@ -98,8 +98,15 @@ impl BlobWriter {
             count(&shared.counters.refused, 1);
         }
         space?;
-        let file = State::Idle(Staged::new(shared.clone(), group, id, purpose));
-        Ok(Self { claim, created_ms, sums: Summing::new(id), batch: Batch::default(), limit: share(shared), file })
+        let file = BlobWriterState::Idle(StagedFile::new(shared.clone(), group, id, purpose));
+        Ok(Self {
+            claim,
+            created_ms,
+            sums: FooterBuilder::new(id),
+            batch: BufferBatch::default(),
+            limit: share(shared),
+            file,
+        })
     }
 
     /// When the blob was first written, Unix milliseconds.
@@ -107,10 +114,10 @@ impl BlobWriter {
         self.created_ms
     }
 
-    /// Takes the next bytes. Returns when there is room for more, which is not when they are on disk.
+    /// Appends `chunk`. Returns when there is room for more, which does not mean that the data is on disk.
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), BlobError> {
         self.push(&chunk);
-        // The connection reads into the same memory again if it has got it back by then.
+        // Release the chunk early, so that the connection can reuse its memory.
         drop(chunk);
         self.ready().await
     }
@@ -120,21 +127,22 @@ impl BlobWriter {
         self.batch.len() <= self.limit
     }
 
-    /// Waits for room. May be dropped and asked again.
+    /// Waits for room. Cancel safe.
     pub async fn ready(&mut self) -> Result<(), BlobError> {
         while !self.has_room() {
             let mut staged = self.staged().await?;
-            // A disk that takes no file is known before more is read: so far an upload can begin again elsewhere.
-            let runs = if staged.is_made() { self.batch.take_full() } else { Batch::default() };
+            // Create the file before reading more, so that a failing disk is detected while the upload can still be
+            // retried on another node.
+            let runs = if staged.is_made() { self.batch.take_full() } else { BufferBatch::default() };
             let shared = self.claim.shared.clone();
             self.limit = share(&shared);
             let work = move || staged.write(&runs).map(|()| staged);
-            self.file = State::OnLane(begun(async move { shared.writing.run(work).await }.boxed()));
+            self.file = BlobWriterState::OnLane(begun(async move { shared.writing.run(work).await }.boxed()));
         }
         Ok(())
     }
 
-    /// Takes the next bytes without waiting: to be called when [`ready`](Self::ready) has returned.
+    /// Appends `chunk` without waiting. Call it after [`ready`](Self::ready) has returned.
     pub fn push(&mut self, chunk: &[u8]) {
         for piece in chunk.chunks(PIECE) {
             self.batch.extend(&self.claim.shared.buffers, piece);
@@ -142,8 +150,8 @@ impl BlobWriter {
         }
     }
 
-    /// Writes what is left and the footer, syncs, gives the blob its name and syncs that. Returns the blob's length
-    /// when all of it is on disk. After an error nothing was kept. Dropped half-way, the blob may be kept.
+    /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory. Returns the blob's
+    /// length once it is durable. After an error, nothing is stored. If the future is dropped, the blob may be stored.
     pub async fn finish(self) -> Result<u64, BlobError> {
         self.finish_as(None).await
     }
@@ -169,22 +177,22 @@ impl BlobWriter {
     }
 
     /// Takes the file, once no lane has it.
-    async fn staged(&mut self) -> Result<Staged, BlobError> {
-        if let State::OnLane(job) = &mut self.file {
+    async fn staged(&mut self) -> Result<StagedFile, BlobError> {
+        if let BlobWriterState::OnLane(job) = &mut self.file {
             let written = job.await;
-            self.file = State::Broken;
+            self.file = BlobWriterState::Broken;
             return written;
         }
-        match std::mem::replace(&mut self.file, State::Broken) {
-            State::Idle(staged) => Ok(staged),
-            State::OnLane(_) | State::Broken => {
+        match std::mem::replace(&mut self.file, BlobWriterState::Broken) {
+            BlobWriterState::Idle(staged) => Ok(staged),
+            BlobWriterState::OnLane(_) | BlobWriterState::Broken => {
                 Err(BlobError::Io { doing: "writing a blob", source: io::ErrorKind::BrokenPipe.into() })
             }
         }
     }
 }
 
-/// How long a batch may grow now.
-fn share(shared: &Shared) -> usize {
+/// The current maximum size of one writer's batch.
+fn share(shared: &BlobStoreShared) -> usize {
     (BATCHES / shared.claimed.lock().len().max(1)).clamp(RUN, BATCH)
 }

@@ -1,8 +1,8 @@
 //! `ack=all`: waits until every voter has the blobs of a committed write.
 //!
-//! A voter proves that in one of two ways: it holds each of the write's blobs, or it reports that it lacks no blob up to the
-//! write's entry. The first is not held up by other blobs that it lacks. The second also works if the object has been
-//! replaced since, and takes one request for an object of thousands of parts.
+//! A voter proves this in one of two ways: it holds each of the write's blobs, or it reports that it lacks no blob up
+//! to the write's entry. The first is not delayed by other missing blobs. The second also works if the object has since
+//! been replaced, and needs only one request for an object with thousands of parts.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use futures::future::join_all;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId, ObjectKey, Seq, UploadId};
-use holdfast_wire::object::{NewBody, Piece, Source};
+use holdfast_wire::object::{NewBody, Piece, PieceSource};
 use holdfast_wire::request::Write;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::holders::{BlobAsk, held_by};
+use super::holders::{BlobQuery, held_by};
 use super::report;
-use crate::group::Group;
-use crate::index::{IndexError, Reader};
+use crate::group::RaftGroup;
+use crate::index::{IndexError, IndexReader};
 use crate::node::Host;
 
-/// Blobs about which one voter is asked concurrently.
+/// How many blobs are checked concurrently on one voter.
 const CONCURRENCY: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
@@ -28,56 +28,54 @@ const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Where a write stores bytes.
 pub struct Destination {
     key: ObjectKey,
-    content: Content,
+    content: WrittenContent,
 }
 
-enum Content {
-    /// The write brings this blob.
+enum WrittenContent {
+    /// The write adds this new blob.
     New(BlobId),
-    /// It makes a part of an upload from existing bytes.
+    /// The write creates a part of an upload from existing data.
     Part(UploadId, u16),
-    /// It makes the key's current object from existing bytes.
+    /// The write creates the key's current object from existing data.
     Object,
 }
 
 impl Destination {
-    /// `None` if the write cannot name a blob.
+    /// Returns `None` if the write cannot reference a blob.
     pub fn of(write: &Write) -> Option<Self> {
         let content = match (write.new_body(), write) {
             (Some(NewBody::Inline(_)), _) => return None,
-            (Some(NewBody::Blob { id, .. }), _) => Content::New(*id),
-            (None, Write::CopyPart(copy)) => Content::Part(copy.upload, copy.number),
-            (None, _) => Content::Object,
+            (Some(NewBody::Blob { id, .. }), _) => WrittenContent::New(*id),
+            (None, Write::CopyPart(copy)) => WrittenContent::Part(copy.upload, copy.number),
+            (None, _) => WrittenContent::Object,
         };
         Some(Self { key: write.stored_key()?.clone(), content })
     }
 
     /// The blobs of what was stored as `seq`; `None` if that has been replaced since.
-    fn blobs(&self, reader: &Reader, bucket: &Bucket, seq: Seq) -> Result<Option<Vec<BlobId>>, IndexError> {
+    fn blobs(&self, reader: &IndexReader, bucket: &Bucket, seq: Seq) -> Result<Option<Vec<BlobId>>, IndexError> {
         let stored = match self.content {
-            Content::New(blob) => return Ok(Some(vec![blob])),
-            Content::Part(upload, number) => {
+            WrittenContent::New(blob) => return Ok(Some(vec![blob])),
+            WrittenContent::Part(upload, number) => {
                 let parts = reader.list_parts(bucket.id, &self.key, upload, number.saturating_sub(1), 1)?;
                 parts.and_then(|(_, mut parts, _)| parts.pop()).map(|part| (part.seq, part.pieces))
             }
-            Content::Object => {
+            WrittenContent::Object => {
                 reader.object(bucket.id, &self.key)?.map(|object| (object.summary.seq, object.detail.pieces))
             }
         };
-        let blob = |piece: Piece| if let Source::Blob(blob) = piece.source { Some(blob) } else { None };
+        let blob = |piece: Piece| if let PieceSource::Blob(blob) = piece.source { Some(blob) } else { None };
         Ok(stored.filter(|(found, _)| *found == seq).map(|(_, pieces)| pieces.into_iter().filter_map(blob).collect()))
     }
 }
 
 /// A write that was committed and applied.
-pub struct Stored<'a> {
-    /// Its bucket.
+pub struct CommittedWrite<'a> {
     pub bucket: &'a Bucket,
-    /// Where it has stored bytes.
     pub destination: Destination,
-    /// Its version number.
+    /// The sequence number of the stored version.
     pub seq: Seq,
-    /// The log index of its entry. For a repeated request that is later than `seq`.
+    /// The log index of the write's entry. For a retried request it is later than `seq`.
     pub index: u64,
     /// Nodes that are known to have its blobs.
     pub holders: Vec<NodeId>,
@@ -86,14 +84,19 @@ pub struct Stored<'a> {
 /// Waits until every voter has the blobs of a write.
 ///
 /// # Errors
-/// [`CallError::Unknown`], because the write is committed all the same.
-pub async fn wait(host: &Host, group: &Group, stored: Stored<'_>, deadline: Instant) -> Result<(), CallError> {
-    let Stored { bucket, destination, seq, index, mut holders } = stored;
+/// Always [`CallError::Unknown`], because the write is committed regardless.
+pub async fn wait(
+    host: &Host,
+    group: &RaftGroup,
+    stored: CommittedWrite<'_>,
+    deadline: Instant,
+) -> Result<(), CallError> {
+    let CommittedWrite { bucket, destination, seq, index, mut holders } = stored;
     let unknown = |reason: &str| CallError::Unknown { reason: format!("committed, but {reason}") };
     let blobs =
         destination.blobs(&group.index().reader(), bucket, seq).map_err(|_| unknown("the index cannot be read"))?;
     let mut reported = false;
-    // Again and again, because the voters may change meanwhile.
+    // Repeat, because the voters may change in the meantime.
     loop {
         let mut lacking: Vec<NodeId> = group.voter_sets().into_iter().flatten().map(NodeId).collect();
         lacking.retain(|voter| !holders.contains(voter));
@@ -102,7 +105,7 @@ pub async fn wait(host: &Host, group: &Group, stored: Stored<'_>, deadline: Inst
         }
         let proofs = join_all(lacking.iter().map(|voter| until_proven(host, group, *voter, blobs.as_deref(), index)));
         let proofs =
-            timeout_at(deadline, proofs).await.map_err(|_| unknown("not every voter has the bytes in time"))?;
+            timeout_at(deadline, proofs).await.map_err(|_| unknown("not every voter stored the data in time"))?;
         reported |= proofs.contains(&Evidence::Report);
         holders.extend(lacking);
     }
@@ -110,7 +113,7 @@ pub async fn wait(host: &Host, group: &Group, stored: Stored<'_>, deadline: Inst
     if reported {
         group.confirm(deadline).await.map_err(|_| unknown("the leader may have changed"))?;
         if !group.index().reader().holds(bucket, &destination.key) {
-            return Err(unknown("the shard was split before every voter had the bytes"));
+            return Err(unknown("the shard was split before every voter had the data"));
         }
     }
     Ok(())
@@ -122,12 +125,18 @@ enum Evidence {
     Report,
 }
 
-async fn until_proven(host: &Host, group: &Group, voter: NodeId, mut blobs: Option<&[BlobId]>, index: u64) -> Evidence {
+async fn until_proven(
+    host: &Host,
+    group: &RaftGroup,
+    voter: NodeId,
+    mut blobs: Option<&[BlobId]>,
+    index: u64,
+) -> Evidence {
     loop {
         let mut advanced = false;
         if let Some(left) = blobs {
             let (next, rest) = left.split_at(left.len().min(CONCURRENCY));
-            let asked = next.iter().map(|&blob| held_by(host, voter, BlobAsk { group: group.id(), blob }, TIMEOUT));
+            let asked = next.iter().map(|&blob| held_by(host, voter, BlobQuery { group: group.id(), blob }, TIMEOUT));
             advanced = join_all(asked).await.iter().all(Option::is_some);
             if advanced && rest.is_empty() {
                 return Evidence::Blobs;

@@ -1,5 +1,5 @@
-//! The handover test, as a group's leader runs it: the node is no member, and a majority of the voters has every blob
-//! that was named while it still was one.
+//! The handover test, which a group's leader runs. It passes if the node is not a member, and a majority of the voters
+//! has every blob that was referenced while the node was one.
 //!
 //! The test does not rely on the barrier. A leader of an older release may have promoted voters that lacked blobs.
 
@@ -9,13 +9,13 @@ use std::time::Duration;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handover::{Handover, HandoverRequest, Pending};
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::missing;
-use super::report::{self, Reports};
-use crate::group::Group;
+use super::report::{self, CustodyReports};
+use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
 use crate::index::IndexError;
 use crate::node::Host;
@@ -28,12 +28,12 @@ const WAIT: Duration = Duration::from_secs(1);
 /// For each group, the log index that its voters have to reach. It stays the same for one leadership and membership, so
 /// that steady uploads cannot outrun the test: later blobs were counted without the node.
 #[derive(Default)]
-pub(super) struct Marks(Mutex<BTreeMap<GroupId, (Era, u64)>>);
+pub(super) struct HandoverMarks(Mutex<BTreeMap<GroupId, (LeadershipEra, u64)>>);
 
-type Era = (LeaderId, Option<LogId>);
+type LeadershipEra = (LeaderId, Option<LogId>);
 
-impl Marks {
-    fn get_or_set(&self, group: GroupId, era: Era, committed: u64) -> u64 {
+impl HandoverMarks {
+    fn get_or_set(&self, group: GroupId, era: LeadershipEra, committed: u64) -> u64 {
         let mut marks = self.0.lock();
         let mark = marks.entry(group).or_insert((era, committed));
         if mark.0 != era {
@@ -46,7 +46,7 @@ impl Marks {
 /// Runs the test.
 ///
 /// # Errors
-/// If this node does not lead the group, or cannot confirm that in time.
+/// Fails if this node is not the group's leader, or cannot confirm that in time.
 pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> Result<Handover, CallError> {
     let HandoverRequest { group: id, node, while_member } = request;
     let group = host.group(id)?;
@@ -62,14 +62,15 @@ pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> R
     let mut sets = membership.sets.clone();
     sets.iter_mut().for_each(|voters| voters.retain(|voter| *voter != node.0));
     let others: BTreeSet<NodeId> = membership.nodes.iter().copied().filter(|other| *other != node).collect();
-    let whole = |reports: &Reports| is_quorum(&sets, &reports.nodes_with(|report| report.whole_to >= index));
+    let whole = |reports: &CustodyReports| is_quorum(&sets, &reports.nodes_with(|report| report.whole_to >= index));
     let blocked = member && !while_member;
     let until = Instant::now() + if blocked { Duration::ZERO } else { WAIT };
     let reports = report::gather(host, id, &others, until, whole).await;
 
-    // A voter that has applied a split reports only on the half that the shard has kept. So the range is read afterwards.
+    // A voter that has applied a split reports only on the half that the shard has kept. So the range is read
+    // afterwards.
     group.confirm(deadline).await?;
-    let handover = if Fault::RangeFirst.is_planted() { before } else { describe(&group).map_err(unavailable)? };
+    let handover = if PlantedBug::RangeFirst.is_planted() { before } else { describe(&group).map_err(unavailable)? };
     let changed = group.leadership()? != leadership || group.membership().id != membership.id;
     if !blocked && !changed && whole(&reports) {
         return Ok(handover);
@@ -86,7 +87,7 @@ pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> R
 }
 
 /// The group's range and lineage as of one moment.
-pub(super) fn describe(group: &Group) -> Result<Handover, IndexError> {
+pub(super) fn describe(group: &RaftGroup) -> Result<Handover, IndexError> {
     let reader = group.index().reader();
     let lineage = reader.lineage()?;
     let range = reader.range();

@@ -1,4 +1,4 @@
-//! Counts the copies of a blob before an entry may name it.
+//! Counts the copies of a blob before an entry may reference it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -14,49 +14,49 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::living_nodes_upgraded;
 use crate::group::quorum::{self, is_quorum};
-use crate::group::{Group, Holders, Permit};
+use crate::group::{Holders, ProposalPermit, RaftGroup};
 use crate::node::Host;
 use crate::task::repair;
 
-/// The path of a [`BlobAsk`] whether a blob is held; answered with `Option<u64>`, its length.
+/// The RPC path for checking whether a node holds a blob. It takes a [`BlobQuery`] and returns the blob's length as
+/// `Option<u64>`.
 pub const HOLDS: &str = "/blob/holds";
-/// The path of a [`BlobAsk`] to fetch a blob that no entry names yet; answered with `bool`, whether it is there now.
+/// The RPC path for making a node fetch a blob that no entry references yet. It takes a [`BlobQuery`] and returns a
+/// `bool`, whether the node now has the blob.
 pub const PULL: &str = "/blob/pull";
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// If the first voters have not answered by then, the others are asked too.
+/// If the first voters have not responded by then, the others are queried too.
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
-/// Once a majority has confirmed, how long the other nodes that matter are waited for.
+/// How long to wait for the other wanted nodes once a majority has confirmed.
 const GRACE: Duration = Duration::from_millis(300);
-/// How long a write waits for learners to fetch its blob. A write is not refused for them.
+/// How long a write waits for learners to fetch its blob. The write does not fail if they time out.
 const LEARNER_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often holders are counted for one write while the membership keeps changing.
 const ATTEMPTS: usize = 4;
-/// An upload that no write has named by then is forgotten.
+/// An upload that no write has referenced after this long is forgotten.
 const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
 
-/// Names a blob.
+/// Identifies a blob in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct BlobAsk {
-    /// The group.
+pub struct BlobQuery {
     pub group: GroupId,
-    /// The blob.
     pub blob: BlobId,
 }
 
 /// Uploads that this node has received as the leader, with their holders and length. They save the first count.
 #[derive(Default)]
-pub(super) struct Uploads(Mutex<HashMap<BlobAsk, (Holders, u64)>>);
+pub(super) struct Uploads(Mutex<HashMap<BlobQuery, (Holders, u64)>>);
 
-/// Remembers who has confirmed an upload.
-pub fn uploaded(host: &Host, blob: BlobAsk, holders: Holders, len: u64) {
+/// Records which nodes have confirmed an upload.
+pub fn uploaded(host: &Host, blob: BlobQuery, holders: Holders, len: u64) {
     let mut uploads = host.custody().uploads.0.lock();
     uploads.retain(|_, (holders, _)| holders.counted.elapsed() < UPLOAD_RETENTION);
     uploads.insert(blob, (holders, len));
 }
 
-/// Answers [`HOLDS`]. The blob is pinned, because the leader is about to rely on the answer.
-pub async fn holds(host: &Host, BlobAsk { group, blob }: BlobAsk) -> Result<Option<u64>, CallError> {
+/// Handles [`HOLDS`]. The blob is pinned, because the leader is about to rely on the response.
+pub async fn holds(host: &Host, BlobQuery { group, blob }: BlobQuery) -> Result<Option<u64>, CallError> {
     if !host.blobs().pin(group, blob) {
         return Ok(None);
     }
@@ -64,7 +64,7 @@ pub async fn holds(host: &Host, BlobAsk { group, blob }: BlobAsk) -> Result<Opti
 }
 
 /// The length of a node's copy; `None` if it has none or does not answer.
-pub(super) async fn held_by(host: &Host, node: NodeId, blob: BlobAsk, within: Duration) -> Option<u64> {
+pub(super) async fn held_by(host: &Host, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
     let held = match node == host.id() {
         true => holds(host, blob).await,
         false => host.ask_peer(node, HOLDS, &blob, within).await,
@@ -82,20 +82,20 @@ pub fn next_voters(host: &Host, group: GroupId, sets: &[BTreeSet<u64>]) -> Optio
     (!arrived).then(|| voters.clone())
 }
 
-/// Gets the permit for an entry that names a blob of `len` bytes, and the nodes that are known to hold it. This node may
-/// lack it, as any follower may: it fetches what its index names.
+/// Obtains the permit for an entry that references a blob of `len` bytes, and the nodes known to hold the blob. This
+/// node may lack it, like any follower: each node fetches the blobs that its index references.
 ///
 /// # Errors
-/// If no majority of the voters has the blob and it cannot be brought there in time.
+/// Fails if no majority of the voters has the blob or can fetch it in time.
 pub async fn admit<'a>(
     host: &Host,
-    group: &'a Group,
+    group: &'a RaftGroup,
     (blob, len): (BlobId, u64),
     ack: AckMode,
     deadline: Instant,
-) -> Result<(Permit<'a>, Vec<NodeId>), CallError> {
-    let blob = BlobAsk { group: group.id(), blob };
-    let other_length = || CallError::Malformed { reason: "the blob has another length".to_owned() };
+) -> Result<(ProposalPermit<'a>, Vec<NodeId>), CallError> {
+    let blob = BlobQuery { group: group.id(), blob };
+    let other_length = || CallError::Malformed { reason: "the blob has an unexpected length".to_owned() };
     let upload = host.custody().uploads.0.lock().remove(&blob);
     if let Some((holders, held)) = upload {
         if held != len {
@@ -142,11 +142,11 @@ pub async fn admit<'a>(
     Err(CallError::Unavailable { reason: "the voters kept changing while the blob's copies were counted".to_owned() })
 }
 
-/// Who has the blob on disk, and how long it is there. Asks a quorum of `sets` and all of `wanted`, and other voters only
-/// if that is not enough. A silent node holds nobody up for long.
+/// Returns the nodes that have the blob on disk, with the length of each copy. Queries a quorum of `sets` and all of
+/// `wanted`, and other voters only if that is not enough. An unresponsive node causes only a short delay.
 async fn count(
     host: &Host,
-    blob: BlobAsk,
+    blob: BlobQuery,
     sets: &[BTreeSet<u64>],
     wanted: &[NodeId],
     deadline: Instant,
@@ -192,8 +192,8 @@ async fn count(
     holders.into_iter().zip(lens).collect()
 }
 
-/// Has the living ones of `nodes` fetch a blob from wherever it is. Returns whether any has.
-async fn pull(host: &Host, blob: BlobAsk, nodes: &[NodeId], deadline: Instant) -> bool {
+/// Makes the live nodes among `nodes` fetch a blob from any holder. Returns whether any succeeded.
+async fn pull(host: &Host, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
     let within = deadline.saturating_duration_since(Instant::now());
     let pulls = nodes.iter().map(|&node| async move {
         match node == host.id() {

@@ -1,4 +1,4 @@
-//! Names the objects whose blobs cannot be fetched. That takes a scan of the shard's index, so the result is cached.
+//! Identifies the objects whose blobs cannot be fetched. This scans the shard's index, so the result is cached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,30 +8,30 @@ use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::group::Group;
-use crate::index::{Index, Name, Named};
+use crate::group::RaftGroup;
+use crate::index::{BlobReference, Index, ReferenceKind};
 use crate::node::Host;
 
-/// The least time between two scans of one shard.
+/// The minimum interval between scans of one shard.
 const SCAN_INTERVAL: Duration = Duration::from_secs(15);
 /// How long a request waits for a scan. A later request gets the result of a longer one.
 const WAIT: Duration = Duration::from_millis(500);
-/// Objects named for one shard.
+/// The maximum number of objects reported per shard.
 const LIMIT: usize = 10;
 
 #[derive(Default)]
-pub(super) struct Cache(Arc<Mutex<BTreeMap<GroupId, Scan>>>);
+pub(super) struct MissingScanCache(Arc<Mutex<BTreeMap<GroupId, MissingScan>>>);
 
 #[derive(Default)]
-struct Scan {
+struct MissingScan {
     /// When it began; `None` if there has been none.
     began: Option<Instant>,
     running: bool,
     objects: Vec<String>,
 }
 
-/// Describes some of the objects that name one of `blobs`.
-pub(super) async fn objects(host: &Host, group: &Group, blobs: BTreeSet<BlobId>) -> Vec<String> {
+/// Describes some of the objects that reference one of `blobs`.
+pub(super) async fn objects(host: &Host, group: &RaftGroup, blobs: BTreeSet<BlobId>) -> Vec<String> {
     if blobs.is_empty() {
         return Vec::new();
     }
@@ -62,12 +62,12 @@ fn describe(index: &Index, blobs: &BTreeSet<BlobId>) -> Vec<String> {
         Ok(names) => names,
         Err(error) => return vec![format!("unknown objects ({error})")],
     };
-    let describe = |Name { bucket, key, named }| {
+    let describe = |BlobReference { bucket, key, named }| {
         let detail = match named {
-            Named::Version(summary) if summary.versioned => format!(" (version {})", summary.version()),
-            Named::Version(_) => String::new(),
-            Named::Deleted(_) => " (deleted, kept for `undelete`)".to_owned(),
-            Named::Upload(_) => " (open multipart upload)".to_owned(),
+            ReferenceKind::Version(summary) if summary.versioned => format!(" (version {})", summary.version()),
+            ReferenceKind::Version(_) => String::new(),
+            ReferenceKind::Deleted(_) => " (deleted, kept for `undelete`)".to_owned(),
+            ReferenceKind::Upload(_) => " (open multipart upload)".to_owned(),
         };
         let bucket = index.bucket(bucket).map_or_else(|| bucket.to_string(), |bucket| bucket.name.to_string());
         // Keys may contain control characters, and this text ends up on terminals.

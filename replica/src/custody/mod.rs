@@ -1,19 +1,20 @@
-//! Custody of blobs: every blob that a committed entry names is on the disks of a majority of its shard's voters, at every
-//! moment, and on all of them after `ack=all`.
+//! Blob custody: every blob that a committed entry references is always on the disks of a majority of its shard's
+//! voters, and on all of them after `ack=all`.
 //!
-//! Raft keeps that promise for the log. Blobs travel beside the log, so three rules keep it for them:
+//! Raft guarantees this for the log. Blobs are replicated outside the log, so three rules guarantee it for them:
 //!
 //! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it, and
 //!    [`report`] asks members how far they have all blobs.
-//! 2. A node deletes a file only with a [`Proof`]. [`heirs`] finds the younger shards that may own a file.
-//! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a node, and [`missing`] names the objects
-//!    that it waits for.
+//! 2. A node deletes a file only with a [`DeletionProof`]. [`descendants`] finds the younger shards that may own a
+//!    file.
+//! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
+//!    node, and [`missing`] names the objects that it waits for.
 //!
-//! Silence is never evidence, and a report counts only for the log index and the hash range that it covers.
+//! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.
 
 pub(crate) mod ack_all;
+mod descendants;
 pub(crate) mod handover;
-mod heirs;
 pub(crate) mod holders;
 mod missing;
 mod proof;
@@ -21,24 +22,24 @@ pub(crate) mod report;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-pub use proof::Proof;
+pub use proof::DeletionProof;
 
 use crate::blob::BlobError;
 use crate::index::IndexError;
 use crate::node::Host;
 
-/// What a node remembers for these rules. None of it has to survive a restart.
+/// The state that a node keeps for these rules. None of it has to survive a restart.
 #[derive(Default)]
 pub(crate) struct Custody {
     uploads: holders::Uploads,
-    handovers: handover::Marks,
-    heirs: heirs::Cache,
-    missing: missing::Cache,
+    handovers: handover::HandoverMarks,
+    heirs: descendants::DescendantCache,
+    missing: missing::MissingScanCache,
 }
 
 /// Why there is no proof yet.
 #[derive(Debug, thiserror::Error)]
-pub enum NoProof {
+pub enum ProofError {
     /// The shard has not passed the handover test for this node.
     #[error("shard {0} may still need this node's copies")]
     Needed(GroupId),
@@ -46,9 +47,8 @@ pub enum NoProof {
     #[error("shard {0} cannot confirm a handover: {1}")]
     Unconfirmed(GroupId, CallError),
     /// A shard was split or has left this node while the proof was being made, or the shard map is out of date.
-    #[error("the shards have changed meanwhile")]
+    #[error("the shards changed during the check")]
     Changed,
-    /// The index cannot be read.
     #[error(transparent)]
     Index(#[from] IndexError),
     /// A link could not be made.
@@ -56,16 +56,18 @@ pub enum NoProof {
     Blob(#[from] BlobError),
 }
 
-/// Why drains, removals, splits and rebalancing have to wait: older releases promote learners and delete copies too early.
+/// Why drains, removals, splits and rebalancing have to wait: older releases promote learners and delete copies too
+/// early.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradePending {
-    /// The node's last heartbeat says so.
+    /// The node's last heartbeat shows an older release.
     #[error(
-        "node {0} runs an older release that can lose objects during drains, removals and splits: upgrade all nodes first"
+        "node {0} runs an older release that can lose objects during drains, removals and splits: \
+         upgrade all nodes first"
     )]
     Older(String),
-    /// The node has not been heard since this one started.
-    #[error("node {0} does not answer, so it may run an older release that can lose objects during a split")]
+    /// No heartbeat has arrived from the node since this one started.
+    #[error("node {0} does not respond, so it may run an older release that can lose objects during a split")]
     Unheard(String),
 }
 

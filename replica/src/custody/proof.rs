@@ -1,33 +1,33 @@
-//! The proofs on which a node deletes blob files.
+//! The proofs that a node needs to delete blob files.
 
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
 
-use super::NoProof;
-use super::heirs::{self, Heirs};
-use crate::blob::Condemned;
-use crate::group::Group;
+use super::ProofError;
+use super::descendants::{self, Descendants};
+use crate::blob::DeletionGuard;
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// Evidence that no shard relies on some files of this node. Only [`BlobStore::delete`](crate::blob::BlobStore::delete)
 /// takes one, and only this module makes one.
 #[must_use = "nothing is deleted until the proof is passed to the blob store"]
-pub struct Proof {
+pub struct DeletionProof {
     group: GroupId,
     /// `None`: the group's whole directory.
     blobs: Option<Vec<BlobId>>,
     /// Keeps the blobs from being counted as copies until they are gone.
-    _condemned: Option<Condemned>,
+    _condemned: Option<DeletionGuard>,
 }
 
-impl Proof {
+impl DeletionProof {
     /// The group whose directory has the files.
     pub fn group(&self) -> GroupId {
         self.group
     }
 
-    /// The blobs that may go; `None` for the whole directory.
+    /// The blobs that may be deleted; `None` for the whole directory.
     pub fn blobs(&self) -> Option<&[BlobId]> {
         self.blobs.as_deref()
     }
@@ -36,25 +36,30 @@ impl Proof {
         Self { group, blobs: None, _condemned: None }
     }
 
-    /// *Unreferenced*: covers those of `candidates` that the shard's applied state does not name and that no write is about
-    /// to name. Younger shards that name one have their own link on return.
+    /// *Unreferenced*: covers those of `candidates` that the shard's applied state does not reference and that no write
+    /// is about to reference. Younger shards that reference one have their own link on return.
     ///
-    /// The caller makes sure that the applied state is recent enough: it has the blobs in its trash, or is at a read index.
-    pub(crate) async fn unreferenced(host: &Host, group: &Group, candidates: &[BlobId]) -> Result<Self, NoProof> {
+    /// The caller makes sure that the applied state is recent enough: it has the blobs in its trash, or is at a read
+    /// index.
+    pub(crate) async fn unreferenced(
+        host: &Host,
+        group: &RaftGroup,
+        candidates: &[BlobId],
+    ) -> Result<Self, ProofError> {
         let split = group.index().last_split();
-        let heirs = match split.filter(|_| !Fault::OrphanEarly.is_planted()) {
-            Some(split) => Some(Heirs::after(host, split).await?),
+        let heirs = match split.filter(|_| !PlantedBug::OrphanEarly.is_planted()) {
+            Some(split) => Some(Descendants::after(host, split).await?),
             None => None,
         };
-        // Before the index is read: a pin ends when its entry is applied.
+        // Condemn before reading the index, because a pin ends when its entry is applied.
         let condemned = host.blobs().condemn(group.id(), candidates);
-        let careless = Fault::CollectsUploads.is_planted();
+        let careless = PlantedBug::CollectsUploads.is_planted();
         let mut blobs = Vec::new();
         for blob in if careless { candidates } else { condemned.blobs() } {
             blobs.extend((group.index().references(*blob)? == 0).then_some(*blob));
         }
         if group.index().last_split() != split {
-            return Err(NoProof::Changed);
+            return Err(ProofError::Changed);
         }
         if let Some(heirs) = heirs {
             heirs.link(host, &blobs).await?;
@@ -62,29 +67,30 @@ impl Proof {
         Ok(Self { group: group.id(), blobs: Some(blobs), _condemned: Some(condemned) })
     }
 
-    /// *Never proposed*: the upload has failed. Every attempt has a new blob id, so no entry will name this one.
+    /// *Never proposed*: the upload has failed. Every attempt has a new blob id, so no entry will reference this one.
     pub(crate) fn never_proposed(group: GroupId, blob: BlobId) -> Self {
         Self { group, blobs: Some(vec![blob]), _condemned: None }
     }
 
-    /// *Never proposed*, for the links that were made for a split that did not happen: the parent still holds the point at
-    /// which it was to be cut, and so has its own name for every file.
-    pub(crate) fn split_abandoned(host: &Host, parent: &Group, split: Split) -> Option<Self> {
+    /// *Never proposed*, for the links that were made for a split that did not happen: the parent still holds the point
+    /// at which it was to be cut, and so has its own name for every file.
+    pub(crate) fn split_abandoned(host: &Host, parent: &RaftGroup, split: Split) -> Option<Self> {
         let whole = parent.index().range().is_some_and(|range| range.contains(split.at));
         let abandoned = whole && parent.index().planned() != Some(split) && host.group(split.child).is_err();
         // The range is read once more, because applying the split also ends the plan.
         (abandoned && parent.index().covers(&[split.at])).then(|| Self::directory(split.child))
     }
 
-    /// *Handed over*: the group and every shard that was split off it have passed the handover test, except those that run
-    /// here, which have their own links on return. The caller makes sure that the node has not rejoined the group since.
-    pub(crate) async fn handed_over(host: &Host, group: GroupId) -> Result<Self, NoProof> {
-        let handover = heirs::handover(host, group).await?;
+    /// *Handed over*: the group and every shard that was split off it have passed the handover test, except those that
+    /// run here, which have their own links on return. The caller makes sure that the node has not rejoined the group
+    /// since.
+    pub(crate) async fn handed_over(host: &Host, group: GroupId) -> Result<Self, ProofError> {
+        let handover = descendants::handover(host, group).await?;
         if handover.pending.is_some() {
-            return Err(NoProof::Needed(group));
+            return Err(ProofError::Needed(group));
         }
-        if let Some(split) = handover.last_split.filter(|_| !Fault::ParentOnly.is_planted()) {
-            Heirs::search(host, split).await?.link_all(host).await?;
+        if let Some(split) = handover.last_split.filter(|_| !PlantedBug::ParentOnly.is_planted()) {
+            Descendants::search(host, split).await?.link_all(host).await?;
         }
         Ok(Self::directory(group))
     }

@@ -11,20 +11,20 @@ use tokio::time::{Instant, sleep};
 
 use crate::node::Host;
 
-/// The path of a request for a [`Report`]; the request is a [`GroupId`].
+/// The RPC path that takes a [`GroupId`] and returns a [`CustodyReport`].
 pub const REPORT: &str = "/custody/report";
 
 const TIMEOUT: Duration = Duration::from_millis(700);
-/// The first pause between two rounds of requests. It doubles up to [`PAUSE_MAX`].
+/// The initial delay between rounds of requests. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// What one member has of a group's blobs. After a split it covers only the half that the shard has kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
+pub struct CustodyReport {
     /// Up to this log index the member lacks no blob.
     pub whole_to: u64,
-    /// Up to this log index it lacks only blobs of which every node of the cluster has said that it has no sound copy.
+    /// Up to this log index, the member lacks only blobs of which no node in the cluster reports an intact copy.
     pub obtainable_to: u64,
     /// How many blobs it lacks.
     pub missing: u64,
@@ -34,24 +34,24 @@ pub struct Report {
 
 /// Reports by member. A member that did not answer has none.
 #[derive(Debug, Default)]
-pub struct Reports(pub BTreeMap<NodeId, Report>);
+pub struct CustodyReports(pub BTreeMap<NodeId, CustodyReport>);
 
-impl Reports {
+impl CustodyReports {
     /// The members whose report satisfies `test`.
-    pub fn nodes_with(&self, test: impl Fn(&Report) -> bool) -> Vec<NodeId> {
+    pub fn nodes_with(&self, test: impl Fn(&CustodyReport) -> bool) -> Vec<NodeId> {
         self.0.iter().filter(|(_, report)| test(report)).map(|(node, _)| *node).collect()
     }
 }
 
 /// This node's own report.
-pub fn own(host: &Host, group: GroupId) -> Result<Report, CallError> {
-    // Read first: an entry's blobs are wanted before the entry counts as applied.
+pub fn own(host: &Host, group: GroupId) -> Result<CustodyReport, CallError> {
+    // Read the applied index first: an entry's missing blobs are registered before the entry counts as applied.
     let applied = host.group(group)?.applied();
     Ok(host.repair().report(group, applied))
 }
 
 /// A member's report; `None` if it does not answer.
-pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Report> {
+pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<CustodyReport> {
     if node == host.id() {
         return own(host, group).ok();
     }
@@ -62,7 +62,7 @@ pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Repo
     // Older releases report only by heartbeat.
     let status = heartbeat.groups.iter().find(|status| status.group == group)?;
     let (whole_to, missing) = (status.whole_to, status.missing_blobs);
-    Some(Report { whole_to, obtainable_to: whole_to, missing, failing: Vec::new() })
+    Some(CustodyReport { whole_to, obtainable_to: whole_to, missing, failing: Vec::new() })
 }
 
 /// Asks `nodes`, at least once, until one round of their reports is `enough` or the time is up. Returns the last round.
@@ -71,12 +71,12 @@ pub async fn gather(
     group: GroupId,
     nodes: &BTreeSet<NodeId>,
     until: Instant,
-    enough: impl Fn(&Reports) -> bool,
-) -> Reports {
+    enough: impl Fn(&CustodyReports) -> bool,
+) -> CustodyReports {
     let mut pause = PAUSE_MIN;
     loop {
         let asked = nodes.iter().map(|&node| async move { Some((node, of(host, group, node).await?)) });
-        let reports = Reports(join_all(asked).await.into_iter().flatten().collect());
+        let reports = CustodyReports(join_all(asked).await.into_iter().flatten().collect());
         if enough(&reports) || Instant::now() + pause >= until {
             return reports;
         }

@@ -1,4 +1,4 @@
-//! Where blocking file work runs.
+//! Lanes: the executors for blocking file I/O.
 
 use std::sync::mpsc;
 
@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 /// One piece of work on a lane.
 pub type Job = Box<dyn FnOnce() + Send>;
 
-/// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when the
-/// last clone is dropped.
+/// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when
+/// the last clone is dropped.
 #[derive(Clone)]
 pub struct Lane(Option<mpsc::Sender<Job>>);
 
@@ -21,7 +21,7 @@ impl Lane {
         Self(Some(jobs))
     }
 
-    /// A lane that runs its work at once, where it is asked for: for simulations, which have one thread.
+    /// A lane that runs its work immediately on the calling thread, for single-threaded simulations.
     pub fn inline() -> Self {
         Self(None)
     }
@@ -31,7 +31,7 @@ impl Lane {
         Self(Some(jobs))
     }
 
-    /// Runs `work` behind everything that was asked for before. Dropping the future does not stop the work.
+    /// Runs `work` after all previously submitted work. Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let Some(jobs) = &self.0 else { return work() };
         let (done, result) = oneshot::channel();

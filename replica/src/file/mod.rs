@@ -14,20 +14,20 @@ use std::sync::Arc;
 
 pub use lane::{Job, Lane};
 pub use real::RealFiles;
-pub use simulated::{Cut, Fault, SECTOR, SimulatedFiles};
+pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};
 
-/// What memory, offset and length of a direct write are multiples of: no usual device has longer sectors.
+/// The alignment of the memory, offset and length of a direct write. No common device has larger sectors.
 pub const ALIGNED: usize = 4 << 10;
 
-/// Whether an error says that the disk, or what one may use of it, is full.
+/// Whether an error means that the disk is full or the disk quota is exceeded.
 pub fn is_full(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Open {
+pub enum OpenMode {
     /// For reading; it must exist.
     Read,
     /// For reading and writing; it must exist.
@@ -39,20 +39,17 @@ pub enum Open {
 /// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirEntry {
-    /// Its name.
     pub name: String,
-    /// Bytes; 0 for a directory.
+    /// The size in bytes; 0 for a directory.
     pub len: u64,
     /// Last modification, Unix milliseconds.
     pub modified_ms: u64,
-    /// Whether it is a directory.
     pub is_dir: bool,
 }
 
-/// Room on a file system, in bytes.
+/// The capacity of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Space {
-    /// All of it.
+pub struct DiskSpace {
     pub total: u64,
     /// Available to this process. It is 0 if the file system is running out of inodes, which makes it just as full.
     pub free: u64,
@@ -61,16 +58,15 @@ pub struct Space {
 /// A file system. A file's bytes survive a power cut after [`File::sync_data`]; its name, after [`Files::sync_dir`] of
 /// the directory that holds it.
 pub trait Files: Send + Sync + 'static {
-    /// Opens a file.
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>>;
-    /// Opens a file for reading, if that takes no waiting for a device. `None` says nothing about the file.
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>>;
+    /// Opens a file for reading if that requires no device I/O. `None` does not imply that the file is missing.
     fn open_cached(&self, _path: &Path) -> Option<Arc<dyn File>> {
         None
     }
     /// Creates a directory and its ancestors, and syncs every directory that got a new entry.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// Creates a directory whose parent exists; fine if it is there. Durable after [`sync_dir`](Self::sync_dir) of
-    /// the parent: for many directories with one sync.
+    /// Creates a directory whose parent exists, and succeeds if it already exists. It is durable only after
+    /// [`sync_dir`](Self::sync_dir) of the parent, so that many directories can share one sync.
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         self.create_dir_all(path)
     }
@@ -78,16 +74,15 @@ pub trait Files: Send + Sync + 'static {
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
     /// Renames a file, replacing what was there.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Gives a file a second name, which is not taken yet; the bytes are there once where the file system can do that.
+    /// Creates a hard link at `to`, which must not exist. Falls back to a copy if the file system has no hard links.
     fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Removes a file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Removes an empty directory.
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes the directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Room on the file system that holds `path`.
-    fn space(&self, path: &Path) -> io::Result<Space>;
+    /// The capacity of the file system that holds `path`.
+    fn space(&self, path: &Path) -> io::Result<DiskSpace>;
     /// A lane on which blocking work of one kind runs in order.
     fn lane(&self, name: &str) -> Lane;
 }
@@ -100,15 +95,16 @@ fn write_each(file: &(impl File + ?Sized), runs: &[&[u8]], offset: u64) -> io::R
 pub trait File: Send + Sync {
     /// Reads up to `buffer.len()` bytes at `offset`; 0 at the end.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
-    /// Fills `buffer` from `offset`, if the system has all of that in memory. An error says nothing about the file.
+    /// Fills `buffer` from `offset` if all of that data is in the page cache. An error does not imply a problem with
+    /// the file.
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
         Err(io::ErrorKind::WouldBlock.into())
     }
     /// Writes all of `bytes` at `offset`.
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// As [`write_all_at`](Self::write_all_at), and past the system's page cache where it can: for bytes that nobody is
-    /// about to read. Memory, offset and length are multiples of [`ALIGNED`]. No less in need of
-    /// [`sync_data`](Self::sync_data); not to be called while anything else is done with this handle of the file.
+    /// Like [`write_all_at`](Self::write_all_at), but bypasses the page cache where possible, for data that will not be
+    /// read soon. Memory, offset and length must be multiples of [`ALIGNED`]. The data still needs
+    /// [`sync_data`](Self::sync_data). Must not run concurrently with any other use of this file handle.
     fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.write_all_at(bytes, offset)
     }
@@ -118,22 +114,21 @@ pub trait File: Send + Sync {
     }
     /// Makes the bytes and the length durable (`fdatasync`).
     fn sync_data(&self) -> io::Result<()>;
-    /// Asks the system to begin writing `len` bytes at `offset` to the device, without waiting: so that a later
-    /// [`sync_data`](Self::sync_data) has little left to do. Promises nothing.
+    /// Starts writeback of `len` bytes at `offset` without waiting, so that a later [`sync_data`](Self::sync_data) has
+    /// little left to do. It gives no durability guarantee.
     fn start_writeback(&self, _offset: u64, _len: u64) -> io::Result<()> {
         Ok(())
     }
-    /// Has the system forget what it remembers of the bytes that are on the device, so that they are read from there: behind
-    /// a sync that has failed its memory shows what never got there. A page that the system is using at that moment stays.
+    /// Evicts the file's clean pages from the page cache, so that reads go to the device. After a failed sync, the
+    /// cache can contain data that never reached the device. Pages that are in use stay cached.
     fn forget_cached(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Truncates or grows.
+    /// Truncates or extends the file.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Bytes.
+    /// The size of the file in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether there are no bytes.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
@@ -153,14 +148,15 @@ pub trait File: Send + Sync {
     }
 }
 
-/// Replaces the file at `path` atomically and durably: writes beside it, syncs, renames, syncs the directory.
+/// Replaces the file at `path` atomically and durably: writes a temporary file, syncs it, renames it and syncs the
+/// directory.
 pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let beside = path.with_extension("new");
     match files.remove_file(&beside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = files.open(&beside, Open::Create)?;
+    let file = files.open(&beside, OpenMode::Create)?;
     file.write_all_at(bytes, 0)?;
     file.sync_data()?;
     files.rename(&beside, path)?;
@@ -169,7 +165,7 @@ pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// The whole file at `path`, or `None` if there is none.
 pub fn read(files: &dyn Files, path: &Path) -> io::Result<Option<Vec<u8>>> {
-    let file = match files.open(path, Open::Read) {
+    let file = match files.open(path, OpenMode::Read) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),

@@ -8,23 +8,24 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use super::{DirEntry, File, Files, Lane, Open, Space};
+use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
 
 /// The operating system's files.
 pub struct RealFiles;
 
-/// Set once a file system has said that it cannot read without waiting: opening its files may wait for a network, too.
+/// Set once a file system has reported that it does not support non-blocking reads. Opening its files may then block on
+/// the network, too.
 #[cfg(target_os = "linux")]
 static ALWAYS_WAITS: std::sync::OnceLock<()> = std::sync::OnceLock::new();
 
 impl Files for RealFiles {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         let mut options = fs::OpenOptions::new();
         options.read(true);
         match how {
-            Open::Read => &mut options,
-            Open::Write => options.write(true),
-            Open::Create => options.write(true).create_new(true),
+            OpenMode::Read => &mut options,
+            OpenMode::Write => options.write(true),
+            OpenMode::Create => options.write(true).create_new(true),
         };
         Ok(Arc::new(options.open(path)?))
     }
@@ -35,7 +36,7 @@ impl Files for RealFiles {
         if ALWAYS_WAITS.get().is_some() {
             return None;
         }
-        // Noting the time of a read may wait for the journal.
+        // Updating the access time may wait for the journal.
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOATIME;
         let file = openat2(CWD, path, flags, Mode::empty(), ResolveFlags::CACHED).ok()?;
         Some(Arc::new(fs::File::from(file)))
@@ -93,7 +94,7 @@ impl Files for RealFiles {
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
         use io::ErrorKind::{AlreadyExists, NotFound};
         match fs::hard_link(from, to) {
-            // Some network file systems know no second names.
+            // Some network file systems do not support hard links.
             Err(error) if !matches!(error.kind(), AlreadyExists | NotFound) => {
                 let copy = to.with_extension("copy");
                 let copied = fs::copy(from, &copy).and_then(|_| fs::File::open(&copy)?.sync_all());
@@ -115,13 +116,13 @@ impl Files for RealFiles {
         fs::File::open(path)?.sync_all()
     }
 
-    fn space(&self, path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let about = rustix::fs::statvfs(path)?;
         let is_short = about.f_favail < INODE_RESERVE.min(about.f_files / 20);
         // Some network file systems always report 0 free inodes.
         let lacks_inodes = is_short && (about.f_favail > 0 || refuses_a_file(path));
         let free = if lacks_inodes { 0 } else { about.f_bavail * about.f_frsize };
-        Ok(Space { total: about.f_blocks * about.f_frsize, free })
+        Ok(DiskSpace { total: about.f_blocks * about.f_frsize, free })
     }
 
     fn lane(&self, name: &str) -> Lane {
@@ -161,7 +162,7 @@ impl File for fs::File {
     #[cfg(target_os = "linux")]
     fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         use rustix::fs::{OFlags, fcntl_setfl};
-        // Some file systems refuse the flag, some the write.
+        // Some file systems reject the flag, and others reject the write.
         let written = match fcntl_setfl(self, OFlags::DIRECT) {
             Ok(()) => FileExt::write_all_at(self, bytes, offset),
             Err(_) => return FileExt::write_all_at(self, bytes, offset),
@@ -199,7 +200,8 @@ impl File for fs::File {
         use std::os::fd::AsRawFd;
         let signed = |number: u64| i64::try_from(number).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput));
         let (offset, len) = (signed(offset)?, signed(len)?);
-        // SAFETY: the call takes a descriptor, which `self` keeps open, and three numbers; it touches no memory of ours.
+        // SAFETY: the call takes a descriptor, which `self` keeps open, and three numbers; it touches no memory of
+        // ours.
         match unsafe { libc::sync_file_range(self.as_raw_fd(), offset, len, libc::SYNC_FILE_RANGE_WRITE) } {
             0 => Ok(()),
             _ => Err(io::Error::last_os_error()),
@@ -225,11 +227,11 @@ mod tests {
     use super::*;
     use crate::file::ALIGNED;
 
-    /// Wherever the memory lies: what cannot go past the cache goes through it.
+    /// Writes from unaligned memory fall back to the page cache.
     #[test]
     fn direct_writes_are_read_back_and_others_follow_them() {
         let dir = tempfile::tempdir().unwrap();
-        let file = RealFiles.open(&dir.path().join("a"), Open::Create).unwrap();
+        let file = RealFiles.open(&dir.path().join("a"), OpenMode::Create).unwrap();
         let memory: Vec<u8> = (0..4 * ALIGNED).map(|n| (n / 7) as u8).collect();
         let start = memory.as_ptr().align_offset(ALIGNED);
         let (aligned, askew) = (&memory[start..][..2 * ALIGNED], &memory[start + 1..][..ALIGNED]);

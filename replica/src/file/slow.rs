@@ -1,4 +1,4 @@
-//! Files whose syncs take longer than they must: a disk that is worn or overloaded. For testers.
+//! Fault injection that delays syncs, to simulate a worn or overloaded disk.
 
 use std::io;
 use std::path::Path;
@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use super::{DirEntry, File, Files, Lane, Open, Space};
+use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
 
-/// How much longer every sync takes, milliseconds. Cheap to clone; clones are the same.
+/// The extra latency of every sync, in milliseconds. Clones are cheap and share the value.
 #[derive(Clone, Default)]
 pub struct Delay(Arc<AtomicU32>);
 
 impl Delay {
-    /// Lets every sync from now on take `ms` longer.
+    /// Adds `ms` milliseconds to every later sync.
     pub fn set_ms(&self, ms: u32) {
         self.0.store(ms, Ordering::Relaxed);
     }
 
-    /// What every sync takes longer, milliseconds.
+    /// The extra latency in milliseconds.
     pub fn ms(&self) -> u32 {
         self.0.load(Ordering::Relaxed)
     }
@@ -31,21 +31,20 @@ impl Delay {
     }
 }
 
-/// `inner`, slower. Syncs block the lane that they run on, as on a slow disk.
+/// Wraps a file system and delays its syncs, which block their lane as on a slow disk.
 pub struct SlowFiles {
     inner: Arc<dyn Files>,
     delay: Delay,
 }
 
 impl SlowFiles {
-    /// `inner`, slower by `delay`.
     pub fn new(inner: Arc<dyn Files>, delay: Delay) -> Self {
         Self { inner, delay }
     }
 }
 
 impl Files for SlowFiles {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         let inner = self.inner.open(path, how)?;
         Ok(Arc::new(SlowFile { inner, delay: self.delay.clone() }))
     }
@@ -83,7 +82,7 @@ impl Files for SlowFiles {
         self.inner.sync_dir(path)
     }
 
-    fn space(&self, path: &Path) -> io::Result<Space> {
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         self.inner.space(path)
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The leader commits an empty entry, the *barrier*. Blobs referenced before it are safe once the new voters report
 //! that they have every blob up to that index. Blobs referenced after it are safe because every write passes
-//! [`Group::admit`], which resets the barrier unless the blob is already on the new voters.
+//! [`RaftGroup::admit`], which resets the barrier unless the blob is already on the new voters.
 //!
 //! ```text
 //! raise_barrier ──▶ raised ── the new voters report ──▶ change_voters ──▶ sealed ──▶ joint membership
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{Epoch, NodeId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::Instant;
 
-use super::Group;
+use super::RaftGroup;
 use super::quorum::is_quorum;
 use crate::index::command::Command;
 use crate::raft::types::{LeaderId, LogId};
@@ -34,7 +34,7 @@ const COUNT_VALIDITY: Duration = Duration::from_secs(4);
 
 /// A group's newest membership, committed or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Membership {
+pub struct GroupMembership {
     /// The entry that set it.
     pub id: Option<LogId>,
     /// The voters: one set, or the old and the new one during a change.
@@ -47,7 +47,7 @@ pub struct Membership {
 #[derive(Clone, Debug)]
 pub struct Holders {
     pub nodes: Vec<NodeId>,
-    /// [`Membership::id`] when the count began. A node may have left and deleted its copies since.
+    /// [`GroupMembership::id`] when the count began. A node may have left and deleted its copies since.
     pub membership: Option<LogId>,
     /// When the count finished.
     pub counted: Instant,
@@ -71,37 +71,37 @@ pub struct Barrier {
 impl Barrier {
     /// Whether `nodes` include every newcomer and a majority of the new voters.
     ///
-    /// A majority alone would do for most writes. Requiring every newcomer also keeps the promise of `ack=all`, including
-    /// for a copy or a completed upload whose blobs were stored with a majority.
+    /// A majority alone would do for most writes. Requiring every newcomer also keeps the promise of `ack=all`,
+    /// including for a copy or a completed upload whose blobs were stored with a majority.
     pub fn is_met_by(&self, nodes: &[NodeId]) -> bool {
         self.newcomers.iter().all(|newcomer| nodes.contains(newcomer))
-            && (is_quorum(std::slice::from_ref(&self.target), nodes) || Fault::NewcomersOnly.is_planted())
+            && (is_quorum(std::slice::from_ref(&self.target), nodes) || PlantedBug::NewcomersOnly.is_planted())
     }
 }
 
 /// Orders blob writes relative to barriers.
 #[derive(Default)]
-pub(super) struct Gate {
-    /// Shared from admitting a write until it is submitted; exclusive for raising a barrier. So a write that did not see
-    /// the barrier comes before it in the log.
+pub(super) struct BarrierGate {
+    /// Shared from admitting a write until it is submitted; exclusive for raising a barrier. So a write that did not
+    /// see the barrier comes before it in the log.
     order: RwLock<()>,
     barrier: Mutex<Option<Barrier>>,
 }
 
 /// Permission to propose an entry that references a blob. No barrier is raised while a permit exists.
-pub struct Permit<'a> {
+pub struct ProposalPermit<'a> {
     pub(super) leadership: LeaderId,
     _order: RwLockReadGuard<'a, ()>,
 }
 
-impl Group {
+impl RaftGroup {
     /// The newest membership, committed or not.
-    pub(crate) fn membership(&self) -> Membership {
+    pub(crate) fn membership(&self) -> GroupMembership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let stored = &metrics.membership_config;
         let nodes = stored.nodes().map(|(id, ())| NodeId(*id)).collect();
-        Membership { id: *stored.log_id(), sets: stored.get_joint_config().clone(), nodes }
+        GroupMembership { id: *stored.log_id(), sets: stored.get_joint_config().clone(), nodes }
     }
 
     /// The voter sets in each of which a new blob needs a majority, including the set of a change just submitted.
@@ -115,21 +115,21 @@ impl Group {
     ///
     /// # Errors
     /// Fails if this member is not the leader.
-    pub(crate) async fn admit(&self, holders: &Holders) -> Result<Option<Permit<'_>>, CallError> {
+    pub(crate) async fn admit(&self, holders: &Holders) -> Result<Option<ProposalPermit<'_>>, CallError> {
         let order = self.gate.order.read().await;
         let leadership = self.leadership()?;
         let mut barrier = self.gate.barrier.lock();
-        let Membership { id, mut sets, .. } = self.membership();
+        let GroupMembership { id, mut sets, .. } = self.membership();
         barrier.take_if(|barrier| (barrier.leadership, barrier.membership) != (leadership, id));
         sets.extend(barrier.iter().filter(|barrier| barrier.sealed).map(|barrier| barrier.target.clone()));
         let current = holders.membership == id && holders.counted.elapsed() < COUNT_VALIDITY;
-        if !(current && is_quorum(&sets, &holders.nodes) || Fault::HoldersStale.is_planted()) {
+        if !(current && is_quorum(&sets, &holders.nodes) || PlantedBug::HoldersStale.is_planted()) {
             return Ok(None);
         }
         barrier.take_if(|barrier| {
-            !barrier.sealed && !barrier.is_met_by(&holders.nodes) && !Fault::BarrierStays.is_planted()
+            !barrier.sealed && !barrier.is_met_by(&holders.nodes) && !PlantedBug::BarrierStays.is_planted()
         });
-        Ok(Some(Permit { leadership, _order: order }))
+        Ok(Some(ProposalPermit { leadership, _order: order }))
     }
 
     fn valid_barrier(&self) -> Option<Barrier> {
@@ -194,7 +194,7 @@ impl Group {
     }
 
     /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
-    pub(crate) async fn finish_voter_change(&self, mut joint: Membership) -> Result<(), String> {
+    pub(crate) async fn finish_voter_change(&self, mut joint: GroupMembership) -> Result<(), String> {
         let change = ChangeMembers::ReplaceAllVoters(joint.sets.pop().unwrap_or_default());
         let condition = Precondition::LastMembershipLogId { last_membership_log_id: joint.id };
         self.raft.change_membership_if(change, false, [condition]).await.map(drop).map_err(|error| error.to_string())

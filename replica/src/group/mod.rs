@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{GroupStatus, Role};
+use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 use holdfast_wire::transport::Client;
@@ -30,39 +30,39 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::file::Lane;
 use crate::index::Index;
-use crate::index::command::Outcome;
-use crate::index::engine::Trouble;
+use crate::index::command::CommandOutcome;
+use crate::index::engine::EngineOutage;
 use crate::log::{GroupLog, Log};
-use crate::node::Past;
+use crate::node::FormerGroup;
 use crate::node::format::Format;
 use crate::peers::Peers;
 use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
-use crate::raft::early::Early;
+use crate::raft::early::EarlyAcks;
 use crate::raft::log::LogStore;
 use crate::raft::machine::{Machine, OnEffects};
-use crate::raft::message::{RoundAnswer, RoundQuestion};
-use crate::raft::network::Network;
+use crate::raft::message::{RoundQuery, RoundResponse};
+use crate::raft::network::GroupNetwork;
 use crate::raft::types::{Raft, Types, position};
 
-use barrier::Gate;
-pub(crate) use barrier::{Holders, Permit};
+use barrier::BarrierGate;
+pub(crate) use barrier::{Holders, ProposalPermit};
 pub use config::{Guards, Timings, raft_config};
 use read_index::ReadIndex;
-pub use round::Rounds;
+pub use round::ReadRounds;
 
 /// How many entries `ack=leader` may run ahead of the commit index. Beyond that, it waits like `majority`.
 pub(crate) const LEAD_MAX: u64 = 10_000;
 
 /// A member that receives nothing from a leader for this long is considered removed, if the leader confirms it.
-const ABANDONED: Duration = Duration::from_secs(1);
+const LEADER_SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Polling interval for the progress of a member that has rejoined the group.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for building a snapshot, which syncs the index to disk.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(60);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A member of one group. Shared; stopped by [`stop`](Group::stop).
-pub struct Group {
+/// A member of one group. Shared; stopped by [`stop`](RaftGroup::stop).
+pub struct RaftGroup {
     id: GroupId,
     own: NodeId,
     raft: Raft,
@@ -70,11 +70,11 @@ pub struct Group {
     index_syncs: Lane,
     log: GroupLog,
     applied: watch::Receiver<u64>,
-    early: Early,
-    gate: Gate,
+    early: EarlyAcks,
+    gate: BarrierGate,
     read_index: ReadIndex,
     commits: Arc<CommitTracker>,
-    past: Option<Past>,
+    past: Option<FormerGroup>,
     /// When the last request from a leader arrived.
     heard: Mutex<Instant>,
     clock: Arc<dyn Clock>,
@@ -85,7 +85,7 @@ pub struct Group {
 /// The result of a successful proposal.
 #[derive(Debug)]
 pub struct Proposed {
-    pub outcome: Outcome,
+    pub outcome: CommandOutcome,
     /// The log index of the entry.
     pub index: u64,
     /// The ack mode that was actually used.
@@ -105,10 +105,10 @@ pub struct MemberFacts {
 }
 
 /// The dependencies and settings that a group starts with.
-pub struct Parts<'a> {
+pub struct GroupParts<'a> {
     pub id: GroupId,
     /// The node's state from before it left the group, if it has rejoined and not caught up yet.
-    pub past: Option<Past>,
+    pub past: Option<FormerGroup>,
     pub own: NodeId,
     /// The write-ahead log, shared by all groups of the node.
     pub log: &'a Log,
@@ -118,7 +118,7 @@ pub struct Parts<'a> {
     /// The addresses of the other members.
     pub peers: Peers,
     /// Batches read confirmation requests to other nodes; shared by all groups.
-    pub rounds: Rounds,
+    pub rounds: ReadRounds,
     /// The source of the timestamps in proposals.
     pub clock: Arc<dyn Clock>,
     pub timings: Timings,
@@ -138,13 +138,13 @@ pub struct Parts<'a> {
     pub newborn: bool,
 }
 
-impl Group {
+impl RaftGroup {
     /// Starts the member from the state in the log and the index.
     ///
     /// # Errors
     /// Fails if openraft rejects the stored state. The node must not continue.
-    pub async fn start(parts: Parts<'_>) -> Result<Arc<Self>, String> {
-        let Parts {
+    pub async fn start(parts: GroupParts<'_>) -> Result<Arc<Self>, String> {
+        let GroupParts {
             id,
             past,
             own,
@@ -169,7 +169,7 @@ impl Group {
         if group_log.state().last < index.applied().position {
             index.persist().map_err(|error| error.to_string())?;
         }
-        let early = Early::new(group_log.state().last.map_or(0, |last| last.index));
+        let early = EarlyAcks::new(group_log.state().last.map_or(0, |last| last.index));
         let listener = early.clone();
         group_log.set_durable_listener(Arc::new(move |entries| {
             listener.synced(entries.iter().map(|entry| (entry.position.index, &entry.payload[..])));
@@ -184,7 +184,7 @@ impl Group {
             on_effects,
             index_syncs.clone(),
         );
-        let network = Network { group: id, client, peers, commits: commits.clone(), shown };
+        let network = GroupNetwork { group: id, client, peers, commits: commits.clone(), shown };
         let store = LogStore::new(group_log.clone(), commits.clone(), format, log_reads);
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
@@ -214,7 +214,7 @@ impl Group {
             log: group_log,
             applied,
             early,
-            gate: Gate::default(),
+            gate: BarrierGate::default(),
             read_index,
             commits,
             past,
@@ -264,7 +264,7 @@ impl Group {
     /// stand for election.
     pub(crate) async fn caught_up_with_past(&self) -> io::Result<()> {
         while self.log.state().last < self.past.map(|past| past.reached) {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.log.flushed().await?;
         self.raft.runtime_config().elect(true);
@@ -273,7 +273,7 @@ impl Group {
 
     /// Whether no leader has sent anything for a while. A leader sends heartbeats to all members, including learners.
     pub(crate) fn is_abandoned(&self) -> bool {
-        self.heard.lock().elapsed() >= ABANDONED
+        self.heard.lock().elapsed() >= LEADER_SILENCE_TIMEOUT
     }
 
     /// Initializes the group with these voters. Does nothing if it is already initialized.
@@ -319,7 +319,7 @@ impl Group {
     }
 
     /// Answers a read confirmation query from node `from`.
-    pub(crate) async fn answer(&self, from: NodeId, question: &RoundQuestion) -> RoundAnswer {
+    pub(crate) async fn answer(&self, from: NodeId, question: &RoundQuery) -> RoundResponse {
         self.read_index.answer(from, question).await
     }
 
@@ -377,7 +377,7 @@ impl Group {
         self.raft.trigger().snapshot().await.map_err(|error| error.to_string())?;
         let mut metrics = self.raft.metrics();
         let built = metrics.wait_until(|metrics| metrics.snapshot.as_ref().is_some_and(|id| id.index >= upto));
-        tokio::time::timeout(SNAPSHOT_WITHIN, built)
+        tokio::time::timeout(SNAPSHOT_TIMEOUT, built)
             .await
             .map_err(|_| "timed out building a snapshot".to_owned())?
             .map_err(|error| error.to_string())?;
@@ -393,10 +393,10 @@ impl Group {
         GroupStatus {
             group: self.id,
             role: match metrics.state {
-                ServerState::Leader => Role::Leader,
-                ServerState::Candidate => Role::Candidate,
-                ServerState::Follower => Role::Follower,
-                ServerState::Learner | ServerState::Shutdown => Role::Learner,
+                ServerState::Leader => RaftRole::Leader,
+                ServerState::Candidate => RaftRole::Candidate,
+                ServerState::Follower => RaftRole::Follower,
+                ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
             },
             leader: metrics.current_leader.map(NodeId),
             term: metrics.current_term,
@@ -472,11 +472,11 @@ impl Group {
         }
         // When everything shuts down at once, Redis may have stopped first. Do not wait for it.
         let synced = match self.index.trouble() {
-            Some(Trouble::Silent { reason, .. } | Trouble::Lost(reason)) => Err(reason),
+            Some(EngineOutage::Silent { reason, .. } | EngineOutage::Lost(reason)) => Err(reason),
             None => self.index.finish().map_err(|error| error.to_string()),
         };
         if let Err(error) = synced {
-            tracing::warn!(group = %self.id, error, "failed to sync the index at shutdown; will replay the log on start");
+            tracing::warn!(group = %self.id, error, "failed to sync the index at shutdown; will replay the log");
         }
     }
 }

@@ -4,7 +4,7 @@ use holdfast_wire::bucket::{AckMode, BucketState};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, NodeId, RequestId, Seq};
-use holdfast_wire::moving::Standing;
+use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::placement;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -12,28 +12,28 @@ use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Group, LEAD_MAX, Permit, Proposed, stopped};
-use crate::index::command::{Command, Envelope, Outcome};
-use crate::raft::early::Waiting;
+use super::{LEAD_MAX, ProposalPermit, Proposed, RaftGroup, stopped};
+use crate::index::command::{Command, CommandOutcome, Envelope};
+use crate::raft::early::EarlyAckWaiter;
 use crate::raft::types::{LeaderId, Proposal, Types};
 
 /// The bucket and hash points that a write affects.
-struct Place {
+struct WriteTarget {
     bucket: BucketId,
     /// The hash points of the write's keys.
     points: Vec<u64>,
 }
 
 /// A response that is sent before the entry is committed.
-struct Ahead {
-    place: Place,
+struct EarlyResponse {
+    place: WriteTarget,
     /// Resolves when the entry is on the leader's own disk.
-    waiting: Waiting,
+    waiting: EarlyAckWaiter,
     /// Builds the response from the entry's sequence number.
-    outcome: Box<dyn FnOnce(Seq) -> Outcome + Send>,
+    outcome: Box<dyn FnOnce(Seq) -> CommandOutcome + Send>,
 }
 
-impl Group {
+impl RaftGroup {
     /// Proposes `command` and waits as `ack` requires, at most until `deadline`.
     ///
     /// # Errors
@@ -53,7 +53,7 @@ impl Group {
     /// this waits only for the entry; the caller is responsible for the blobs.
     pub(crate) async fn propose_with(
         &self,
-        permit: Option<Permit<'_>>,
+        permit: Option<ProposalPermit<'_>>,
         request: Option<RequestId>,
         command: Command,
         ack: AckMode,
@@ -75,7 +75,7 @@ impl Group {
         submitted.map_err(|_| stopped())?;
 
         let mut completed = std::pin::pin!(timeout_at(deadline, completed));
-        if let Some(Ahead { place, mut waiting, outcome }) = early {
+        if let Some(EarlyResponse { place, mut waiting, outcome }) = early {
             tokio::select! {
                 biased;
                 // An entry that changes the bucket may have been appended in the meantime.
@@ -142,7 +142,7 @@ impl Group {
 
     /// The response that `ack=leader` will give for `write`, if that mode is possible now: the write depends on no
     /// state other than a writable bucket, and replication is not far behind.
-    fn early_outcome(&self, write: &Write, now_ms: u64, request: RequestId) -> Option<Ahead> {
+    fn early_outcome(&self, write: &Write, now_ms: u64, request: RequestId) -> Option<EarlyResponse> {
         let place = self.place_of(write)?;
         if write.is_conditional() || !self.takes_plain_writes(&place) {
             return None;
@@ -152,26 +152,32 @@ impl Group {
         if last.saturating_sub(*self.applied.borrow()) > LEAD_MAX {
             return None;
         }
-        let outcome: Box<dyn FnOnce(Seq) -> Outcome + Send> = match write {
+        let outcome: Box<dyn FnOnce(Seq) -> CommandOutcome + Send> = match write {
             Write::Put(put) => {
                 let (etag, checksum) = (put.etag.clone(), put.checksum.clone());
                 Box::new(move |seq| {
-                    Outcome::Written(WriteOutcome::Stored { seq, etag, modified_ms: now_ms, checksum, version: None })
+                    CommandOutcome::Written(WriteOutcome::Stored {
+                        seq,
+                        etag,
+                        modified_ms: now_ms,
+                        checksum,
+                        version: None,
+                    })
                 })
             }
             Write::Delete { keys, .. } => {
                 let count = keys.len();
                 Box::new(move |seq| {
-                    Outcome::Written(WriteOutcome::Deleted { seq, keys: vec![Ok(Deleted::default()); count] })
+                    CommandOutcome::Written(WriteOutcome::Deleted { seq, keys: vec![Ok(Deleted::default()); count] })
                 })
             }
             _ => return None,
         };
-        Some(Ahead { place, waiting: self.early.wait(request), outcome })
+        Some(EarlyResponse { place, waiting: self.early.wait(request), outcome })
     }
 
     /// Returns `None` for kinds of write that cannot be acknowledged before commit.
-    fn place_of(&self, write: &Write) -> Option<Place> {
+    fn place_of(&self, write: &Write) -> Option<WriteTarget> {
         let bucket = self.index.bucket(write.bucket())?;
         let point = |key| placement::hash(bucket.id, bucket.placement, key);
         let points = match write {
@@ -179,18 +185,18 @@ impl Group {
             Write::Delete { keys, .. } => keys.iter().map(|key| point(&key.key)).collect(),
             _ => return None,
         };
-        Some(Place { bucket: bucket.id, points })
+        Some(WriteTarget { bucket: bucket.id, points })
     }
 
     /// Whether the shard owns the keys, the bucket accepts writes, and the outcome depends on neither versioning nor a
     /// quota.
-    fn takes_plain_writes(&self, place: &Place) -> bool {
+    fn takes_plain_writes(&self, place: &WriteTarget) -> bool {
         self.index.covers(&place.points)
             && self.index.bucket(place.bucket).is_some_and(|bucket| {
                 bucket.state == BucketState::Active
                     && bucket.versioning() == Versioning::Off
                     && bucket.configuration.quota.is_none()
-                    && Standing::of(&bucket) == Standing::Here
+                    && ShardBucketState::of(&bucket) == ShardBucketState::Here
             })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A majority must confirm, after the read arrived, that this leader is still the last one they voted for. The
 //! requesting follower and the leader both count towards that majority. With three voters, one request between two
-//! nodes is therefore enough, and all waiting reads share it ([`Rounds`]). No clock is trusted.
+//! nodes is therefore enough, and all waiting reads share it ([`ReadRounds`]). No clock is trusted.
 //!
 //! While a group has no writes, its leader need not be contacted. Every committed entry is in the log of at least one
 //! member of each majority, and stays there. A follower is therefore up to date if it has applied everything in the
@@ -23,11 +23,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::quorum::{is_quorum, missing};
-use super::round::{QUICK, Rounds};
+use super::round::{ReadRounds, SLOW_THRESHOLD};
 use crate::log::GroupLog;
 use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
-use crate::raft::message::{Extent, RoundAnswer, RoundQuestion};
+use crate::raft::message::{Extent, RoundQuery, RoundResponse};
 use crate::raft::types::{Raft, StoredMembership, position};
 
 /// Obtains read indexes for one group.
@@ -38,7 +38,7 @@ pub struct ReadIndex {
     log: GroupLog,
     applied: watch::Receiver<u64>,
     commits: Arc<CommitTracker>,
-    rounds: Rounds,
+    rounds: ReadRounds,
 }
 
 impl ReadIndex {
@@ -49,7 +49,7 @@ impl ReadIndex {
         log: GroupLog,
         applied: watch::Receiver<u64>,
         commits: Arc<CommitTracker>,
-        rounds: Rounds,
+        rounds: ReadRounds,
         lease: Duration,
     ) -> Self {
         Self { raft, own, lease, log, applied, commits, rounds }
@@ -64,10 +64,10 @@ impl ReadIndex {
                 Some(leader) => match self.beside(leader).await {
                     Some(index) => Ok(index),
                     None => match self.rounds.ask(leader, &self.log).await {
-                        RoundAnswer::Index(index) => Ok(index),
+                        RoundResponse::Index(index) => Ok(index),
                         // Do not pass the follower's error on to the gateway, which should retry here or on another
                         // replica.
-                        RoundAnswer::Same(_) | RoundAnswer::No => Err(CallError::NotFresh),
+                        RoundResponse::Same(_) | RoundResponse::No => Err(CallError::NotFresh),
                     },
                 },
                 None => Err(CallError::NotFresh),
@@ -77,15 +77,15 @@ impl ReadIndex {
     }
 
     /// Answers a query from node `from`.
-    pub async fn answer(&self, from: NodeId, question: &RoundQuestion) -> RoundAnswer {
+    pub async fn answer(&self, from: NodeId, question: &RoundQuery) -> RoundResponse {
         let same = self.log.ballot().is_some_and(|own| (own.term, own.node) == (question.term, question.leader));
         match same {
-            true if question.leader != self.own => RoundAnswer::Same(self.extent(&self.membership())),
+            true if question.leader != self.own => RoundResponse::Same(self.extent(&self.membership())),
             true => {
                 let index = self.here(Some(from)).await.inspect(|index| self.commits.note_awaited(*index));
-                index.map_or(RoundAnswer::No, RoundAnswer::Index)
+                index.map_or(RoundResponse::No, RoundResponse::Index)
             }
-            false => RoundAnswer::No,
+            false => RoundResponse::No,
         }
     }
 
@@ -116,10 +116,10 @@ impl ReadIndex {
         {
             return None;
         }
-        match timeout(QUICK, self.rounds.ask(neighbour, &self.log)).await {
-            Ok(RoundAnswer::Same(held)) if fresh(held) => Some(*self.applied.borrow()),
+        match timeout(SLOW_THRESHOLD, self.rounds.ask(neighbour, &self.log)).await {
+            Ok(RoundResponse::Same(held)) if fresh(held) => Some(*self.applied.borrow()),
             // The neighbour has just been elected leader.
-            Ok(RoundAnswer::Index(index)) => Some(index),
+            Ok(RoundResponse::Index(index)) => Some(index),
             _ => None,
         }
     }
@@ -164,7 +164,7 @@ impl ReadIndex {
         loop {
             tokio::select! {
                 answer = asked.next() => match answer {
-                    Some((voter, RoundAnswer::Same(_))) => {
+                    Some((voter, RoundResponse::Same(_))) => {
                         have.push(voter);
                         // This member may have voted for another candidate in the meantime.
                         let still = self.log.ballot().is_some_and(|now| (now.term, now.node) == (ballot.term, ballot.node));
@@ -175,7 +175,7 @@ impl ReadIndex {
                     Some(_) => asked.extend(waiting.drain(..).map(ask)),
                     None => return self.by_heartbeats().await,
                 },
-                () = sleep(QUICK), if !waiting.is_empty() => asked.extend(waiting.drain(..).map(ask)),
+                () = sleep(SLOW_THRESHOLD), if !waiting.is_empty() => asked.extend(waiting.drain(..).map(ask)),
             }
         }
     }

@@ -18,71 +18,71 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::gather::gather;
 use crate::log::GroupLog;
 use crate::peers::Peers;
-use crate::raft::message::{ROUND, RoundAnswer, RoundAsk, RoundQuestion};
+use crate::raft::message::{ROUND, RoundQuery, RoundRequest, RoundResponse};
 
 /// A node that takes longer than this for a round counts as slow, and is queried last where there is a choice.
-pub const QUICK: Duration = Duration::from_millis(20);
+pub const SLOW_THRESHOLD: Duration = Duration::from_millis(20);
 /// How long a node counts as slow.
-const SHUNNED: Duration = Duration::from_secs(2);
+const SLOW_PENALTY: Duration = Duration::from_secs(2);
 
 /// Sends queries to nodes in rounds. Cheap to clone.
 #[derive(Clone)]
-pub struct Rounds {
-    shared: Arc<Shared>,
+pub struct ReadRounds {
+    shared: Arc<RoundsShared>,
 }
 
-struct Shared {
+struct RoundsShared {
     own: NodeId,
     client: Client,
     peers: Peers,
     within: Duration,
-    lines: Mutex<HashMap<NodeId, Line>>,
+    lines: Mutex<HashMap<NodeId, PeerQueue>>,
 }
 
 /// The queue of queries for one node.
-struct Line {
-    asks: mpsc::UnboundedSender<Asker>,
+struct PeerQueue {
+    asks: mpsc::UnboundedSender<RoundWaiter>,
     /// When the last round failed or became slow, if it did.
     slow: Arc<Mutex<Option<Instant>>>,
     /// The task that sends the rounds. It is aborted on drop.
     _asking: AbortOnDropHandle<()>,
 }
 
-struct Asker {
+struct RoundWaiter {
     log: GroupLog,
-    answer: oneshot::Sender<RoundAnswer>,
+    answer: oneshot::Sender<RoundResponse>,
 }
 
-impl Rounds {
+impl ReadRounds {
     /// Creates the rounds of node `own`. `within` is the timeout of each round.
     pub fn new(own: NodeId, client: Client, peers: Peers, within: Duration) -> Self {
-        Self { shared: Arc::new(Shared { own, client, peers, within, lines: Mutex::default() }) }
+        Self { shared: Arc::new(RoundsShared { own, client, peers, within, lines: Mutex::default() }) }
     }
 
-    /// Queries `node` about the group of `log`. Returns [`RoundAnswer::No`] if the node does not respond.
-    pub async fn ask(&self, node: NodeId, log: &GroupLog) -> RoundAnswer {
+    /// Queries `node` about the group of `log`. Returns [`RoundResponse::No`] if the node does not respond.
+    pub async fn ask(&self, node: NodeId, log: &GroupLog) -> RoundResponse {
         let (answer, answered) = oneshot::channel();
-        let asker = Asker { log: log.clone(), answer };
+        let asker = RoundWaiter { log: log.clone(), answer };
         let sent = self.line(node, |line| line.asks.send(asker).is_ok());
         if !sent {
-            return RoundAnswer::No;
+            return RoundResponse::No;
         }
-        answered.await.unwrap_or(RoundAnswer::No)
+        answered.await.unwrap_or(RoundResponse::No)
     }
 
     /// Whether the last round to `node` failed or was slow, so that it should be queried last.
     pub fn is_slow(&self, node: NodeId) -> bool {
-        self.line(node, |line| line.slow.lock().is_some_and(|since| since.elapsed() < SHUNNED))
+        self.line(node, |line| line.slow.lock().is_some_and(|since| since.elapsed() < SLOW_PENALTY))
     }
 
-    fn line<T>(&self, node: NodeId, with: impl FnOnce(&Line) -> T) -> T {
+    fn line<T>(&self, node: NodeId, with: impl FnOnce(&PeerQueue) -> T) -> T {
         let mut lines = self.shared.lines.lock();
         with(lines.entry(node).or_insert_with(|| {
             let (asks, queue) = mpsc::unbounded_channel();
             let slow = Arc::default();
-            let Shared { own, client, peers, within, .. } = &*self.shared;
+            let RoundsShared { own, client, peers, within, .. } = &*self.shared;
             let asking = rounds(*own, node, client.clone(), peers.clone(), *within, Arc::clone(&slow), queue);
-            Line { asks, slow, _asking: AbortOnDropHandle::new(tokio::spawn(asking)) }
+            PeerQueue { asks, slow, _asking: AbortOnDropHandle::new(tokio::spawn(asking)) }
         }))
     }
 }
@@ -94,7 +94,7 @@ async fn rounds(
     peers: Peers,
     within: Duration,
     slow: Arc<Mutex<Option<Instant>>>,
-    mut queue: mpsc::UnboundedReceiver<Asker>,
+    mut queue: mpsc::UnboundedReceiver<RoundWaiter>,
 ) {
     let mut askers = Vec::new();
     while queue.recv_many(&mut askers, usize::MAX).await > 0 {
@@ -103,18 +103,18 @@ async fn rounds(
         while let Ok(asker) = queue.try_recv() {
             askers.push(asker);
         }
-        let mut questions: Vec<RoundQuestion> = Vec::new();
+        let mut questions: Vec<RoundQuery> = Vec::new();
         for asker in &askers {
             let group = asker.log.id();
             if questions.iter().all(|question| question.group != group)
                 // Read the vote after the queries arrived, so that any later vote comes after them too.
                 && let Some(ballot) = asker.log.ballot()
             {
-                questions.push(RoundQuestion { group, term: ballot.term, leader: ballot.node });
+                questions.push(RoundQuery { group, term: ballot.term, leader: ballot.node });
             }
         }
         let mut round = pin!(put(own, node, &client, &peers, within, questions));
-        let quick = timeout(QUICK, &mut round).await;
+        let quick = timeout(SLOW_THRESHOLD, &mut round).await;
         // Mark the node now, so that later reads do not wait for it as well.
         *slow.lock() = matches!(quick, Ok(None) | Err(_)).then(Instant::now);
         let answers = match quick {
@@ -123,7 +123,7 @@ async fn rounds(
         };
         let answers = answers.unwrap_or_default();
         for asker in askers.drain(..) {
-            let answer = answers.get(&asker.log.id()).copied().unwrap_or(RoundAnswer::No);
+            let answer = answers.get(&asker.log.id()).copied().unwrap_or(RoundResponse::No);
             // The caller may have been cancelled.
             asker.answer.send(answer).ok();
         }
@@ -136,11 +136,11 @@ async fn put(
     client: &Client,
     peers: &Peers,
     within: Duration,
-    questions: Vec<RoundQuestion>,
-) -> Option<HashMap<GroupId, RoundAnswer>> {
+    questions: Vec<RoundQuery>,
+) -> Option<HashMap<GroupId, RoundResponse>> {
     let target = peers.target(node)?;
-    let ask = RoundAsk { from: own, questions };
+    let ask = RoundRequest { from: own, questions };
     let (head, _) = client.ask(&target, ROUND, encode(&ask), Bytes::new(), within).await.ok()?;
-    let answers: Vec<RoundAnswer> = decode(&head).ok()?;
+    let answers: Vec<RoundResponse> = decode(&head).ok()?;
     Some(ask.questions.iter().map(|question| question.group).zip(answers).collect())
 }

@@ -5,9 +5,9 @@ use holdfast_wire::id::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Group, LEAD_MAX, stopped};
+use super::{LEAD_MAX, RaftGroup, stopped};
 
-impl Group {
+impl RaftGroup {
     /// Transfers leadership to `to` and returns the new leader. That may be another voter: this member steps down when
     /// it starts the transfer, and an election follows if `to` does not take over. If this member wins that election,
     /// it retries the transfer.

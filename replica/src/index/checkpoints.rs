@@ -1,10 +1,12 @@
-//! Applied hashes at round log indexes. Under steady writes no two replicas report the same applied index, but they all pass these.
+//! State hashes at fixed log indexes. Under steady writes, no two replicas report the same applied index, but all of
+//! them pass these checkpoints.
 
 use holdfast_wire::heartbeat::AppliedHash;
 
 use super::Index;
 
-/// Two replicas share a checkpoint whenever they are less than one of these intervals apart and have both passed a multiple of it.
+/// Two replicas share a checkpoint whenever they are less than one of these intervals apart and have both passed a
+/// multiple of it.
 const INTERVALS: [u64; 2] = [32, 2048];
 
 /// Log index and hash at the last two multiples of each interval that were applied since the start.
@@ -22,7 +24,7 @@ impl Checkpoints {
 }
 
 impl Index {
-    /// The applied hash now and at recent checkpoints, for comparison with other replicas.
+    /// The current state hash and those of recent checkpoints, for comparison with other replicas.
     pub fn hashes(&self) -> Vec<AppliedHash> {
         let applied = self.applied();
         let now = applied.position.map(|position| (position.index, applied.hash));

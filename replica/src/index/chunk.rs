@@ -1,4 +1,4 @@
-//! A chunk of rows on its way from one place to another: a snapshot to another node, a backup to its store.
+//! The format in which rows are transferred, in a snapshot to another node or in a backup.
 //!
 //! ```text
 //! chunk   01 | row…
@@ -8,21 +8,20 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::IndexError;
-use super::engine::Space;
+use super::engine::KeySpace;
 
 const VERSION: u8 = 1;
-/// Bytes of a row's head.
+/// The size of a row header, in bytes.
 const HEAD: usize = 9;
 
-/// A chunk without rows.
+/// Starts an empty chunk.
 pub fn begin(capacity: usize) -> BytesMut {
     let mut chunk = BytesMut::with_capacity(1 + capacity);
     chunk.put_u8(VERSION);
     chunk
 }
 
-/// Adds a row.
-pub fn put_row(chunk: &mut BytesMut, space: Space, suffix: &[u8], value: &[u8]) {
+pub fn put_row(chunk: &mut BytesMut, space: KeySpace, suffix: &[u8], value: &[u8]) {
     chunk.put_u8(space as u8);
     chunk.put_u32_le(suffix.len() as u32);
     chunk.put_u32_le(value.len() as u32);
@@ -30,11 +29,11 @@ pub fn put_row(chunk: &mut BytesMut, space: Space, suffix: &[u8], value: &[u8]) 
     chunk.put_slice(value);
 }
 
-/// One row: where it stands, its key without group and generation, its value.
-pub type Row = (Space, Bytes, Bytes);
+/// A row: its key space, its key without group and generation, and its value.
+pub type ChunkRow = (KeySpace, Bytes, Bytes);
 
-/// The rows of a chunk, none of them copied; an error ends them.
-pub fn rows(mut chunk: Bytes) -> Result<impl Iterator<Item = Result<Row, IndexError>>, IndexError> {
+/// Iterates over the rows of a chunk without copying them. The iterator ends after an error.
+pub fn rows(mut chunk: Bytes) -> Result<impl Iterator<Item = Result<ChunkRow, IndexError>>, IndexError> {
     if chunk.is_empty() || chunk.get_u8() != VERSION {
         return Err(IndexError::BrokenSnapshot);
     }
@@ -50,13 +49,13 @@ pub fn rows(mut chunk: Bytes) -> Result<impl Iterator<Item = Result<Row, IndexEr
     }))
 }
 
-fn row(chunk: &mut Bytes) -> Result<Row, IndexError> {
+fn row(chunk: &mut Bytes) -> Result<ChunkRow, IndexError> {
     if chunk.len() < HEAD {
         return Err(IndexError::BrokenSnapshot);
     }
     let space = match chunk.get_u8() {
-        0 => Space::Records,
-        1 => Space::Bodies,
+        0 => KeySpace::Records,
+        1 => KeySpace::Bodies,
         _ => return Err(IndexError::BrokenSnapshot),
     };
     let (key_len, value_len) = (chunk.get_u32_le() as usize, chunk.get_u32_le() as usize);

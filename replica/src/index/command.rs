@@ -1,10 +1,11 @@
-//! What stands in the log: commands in their envelopes, and the outcomes that `apply` gives.
+//! The contents of the log: commands in their envelopes, and the outcomes that `apply` returns.
 //!
 //! ```text
 //! envelope   form | postcard(Envelope)
 //! ```
-//! The first byte is the oldest [form of stored data](crate::node::format) in which there is such a command. `0x00` and `0xff`
-//! are never forms: the log uses them for blank and membership entries.
+//!
+//! The first byte is the oldest [format version](crate::node::format) that has this command. `0x00` and `0xff` are
+//! never format versions, because the log uses them for blank and membership entries.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -16,170 +17,152 @@ use holdfast_wire::elsewhere::Remote;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, RequestId};
 use holdfast_wire::identity::IdentityChange;
-use holdfast_wire::moving::MoveChange;
+use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
-use holdfast_wire::usage::{Share, Usage};
+use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
 
 use crate::node::format::NEWEST;
 
-/// The forms of which there are envelopes.
-const FORMS: RangeInclusive<u8> = 1..=NEWEST as u8;
+/// The format versions that an envelope can have.
+const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=NEWEST as u8;
 
-/// A command with what the leader adds to it.
+/// A command with the metadata that the leader adds to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The request's identity: a repeated one returns the first outcome.
+    /// The request ID for deduplication: a repeated request returns the first outcome.
     pub request: Option<RequestId>,
-    /// The leader's clock when it proposed the entry, Unix milliseconds. `apply` has no other.
+    /// The leader's clock when it proposed the entry, in Unix milliseconds. This is the only clock that `apply` uses.
     pub now_ms: u64,
-    /// The command.
     pub command: Command,
 }
 
-/// Bytes that are no envelope of a known form: the software is older than the log, or the log is damaged.
+/// The bytes are the log entry is corrupt or has an unknown format versionat version: the software is older than the
+/// log, or the log is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not an envelope of a known form")]
-pub struct NotAnEnvelope;
+#[error("the log entry is corrupt or has an unknown format version")]
+pub struct EnvelopeDecodeError;
 
 impl Envelope {
-    /// Its bytes.
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(256 + self.command.body_len());
         bytes.push(self.command.form());
         postcard::to_extend(self, bytes).expect("an envelope is always encodable").into()
     }
 
-    /// The request id in `bytes` and whether they are a client's write, without decoding the rest; `None` if they are no
-    /// envelope.
+    /// Returns the request ID in `bytes` and whether they are a client write, without decoding the rest. Returns `None`
+    /// if they are not an envelope.
     pub fn peek(bytes: &[u8]) -> Option<(Option<RequestId>, bool)> {
-        /// The place of [`Command::Write`] among the commands.
+        /// The variant index of [`Command::Write`].
         const WRITE: u32 = 0;
         Self::head(bytes).map(|(request, command)| (request, command == WRITE))
     }
 
-    /// Whether `bytes` split a shard, likewise.
+    /// Whether `bytes` are a command that splits a shard. The rest of the envelope is not decoded.
     pub fn splits(bytes: &[u8]) -> bool {
-        /// The place of [`Command::Split`] among the commands.
+        /// The variant index of [`Command::Split`].
         const SPLIT: u32 = 12;
         Self::head(bytes).is_some_and(|(_, command)| command == SPLIT)
     }
 
-    /// The request id, and which of the commands it is.
+    /// The request ID and the variant index of the command.
     fn head(bytes: &[u8]) -> Option<(Option<RequestId>, u32)> {
-        let (_, rest) = bytes.split_first().filter(|(form, _)| FORMS.contains(form))?;
+        let (_, rest) = bytes.split_first().filter(|(form, _)| FORMAT_VERSIONS.contains(form))?;
         let ((request, _now_ms, command), _) = postcard::take_from_bytes::<(_, u64, u32)>(rest).ok()?;
         Some((request, command))
     }
 
-    /// The envelope behind `bytes`.
-    pub fn decode(bytes: &[u8]) -> Result<Self, NotAnEnvelope> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, EnvelopeDecodeError> {
         match bytes.split_first() {
-            Some((form, rest)) if FORMS.contains(form) => match postcard::take_from_bytes(rest) {
+            Some((form, rest)) if FORMAT_VERSIONS.contains(form) => match postcard::take_from_bytes(rest) {
                 Ok((envelope, [])) => Ok(envelope),
-                Ok(_) | Err(_) => Err(NotAnEnvelope),
+                Ok(_) | Err(_) => Err(EnvelopeDecodeError),
             },
-            _ => Err(NotAnEnvelope),
+            _ => Err(EnvelopeDecodeError),
         }
     }
 }
 
-/// A change of one group's state.
+/// A change to one group's state.
 #[expect(clippy::large_enum_variant, reason = "nearly all commands are writes")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A client's write (shards).
     Write(Write),
-    /// Sets this shard's copy of a bucket, unless the copy it has is as new (shards). Gives
-    /// [`Outcome::BucketInstalled`].
+    /// Sets this shard's copy of a bucket, unless its copy is at least as new (shards). Returns
+    /// [`CommandOutcome::BucketInstalled`].
     InstallBucket(Bucket),
-    /// Drops an empty bucket with its open uploads, for good: its id is refused from then on (shards). Gives
-    /// [`Outcome::BucketInstalled`]; a bucket that holds objects stays.
-    RemoveBucket {
-        /// The bucket.
-        bucket: BucketId,
-    },
-    /// Says which points of the hash space the shard holds, if `epoch` is newer than the last (shards).
+    /// Permanently removes an empty bucket and its open uploads; its ID is rejected from then on (shards). A bucket
+    /// that holds objects is kept. Returns [`CommandOutcome::BucketInstalled`].
+    RemoveBucket { bucket: BucketId },
+    /// Sets the shard's hash range, if `epoch` is newer than the current one (shards).
     SetRange {
-        /// The range.
         range: HashRange,
-        /// Of the shard's entry in the map.
+        /// The epoch of the shard's entry in the shard map.
         epoch: Epoch,
     },
-    /// A change of nodes, map or buckets (root).
+    /// A change to the nodes, the shard map or the buckets (root).
     Root(RootCommand),
-    /// Has lifecycle rules judge what is due, at most so many rows. Gives [`Outcome::Expired`].
-    Expire {
-        /// Rows.
-        limit: u32,
-    },
-    /// Makes expiry rows for what a bucket held before its rules changed, at most so many. To be repeated.
-    Reindex {
-        /// The bucket.
-        bucket: BucketId,
-        /// Rows.
-        limit: u32,
-    },
-    /// Housekeeping: forgets trash and finished uploads older than this. Bounded per command; to be repeated.
+    /// Applies lifecycle rules to at most `limit` expiry rows that are due. Returns [`CommandOutcome::Expired`].
+    Expire { limit: u32 },
+    /// Creates expiry rows for at most `limit` entries that predate a bucket's lifecycle rules. Repeat it until done.
+    Reindex { bucket: BucketId, limit: u32 },
+    /// Garbage collection: removes trash rows and records of completed uploads that are older than `before_ms`. Each
+    /// command does a limited amount of work, so repeat it until done.
     Collect {
-        /// Unix milliseconds.
+        /// In Unix milliseconds.
         before_ms: u64,
     },
-    /// A step of sharing out a bucket's quota (shards). Gives [`Outcome::Shared`], or [`Outcome::None`] where it comes
-    /// too late.
+    /// One step of distributing a bucket's quota (shards). Returns [`CommandOutcome::Shared`], or
+    /// [`CommandOutcome::None`] if the round is obsolete.
     Quota {
-        /// The bucket.
         bucket: BucketId,
-        /// Root's log index of the round: later rounds end earlier ones.
+        /// The round's index in the root log. A later round supersedes earlier ones.
         round: u64,
-        /// The step.
         step: QuotaStep,
     },
-    /// Lets go of what is kept of objects that went before this, oldest first. Bounded per command; to be repeated.
+    /// Purges retained objects that were deleted before `before_ms`, oldest first. Each command does a limited amount
+    /// of work, so repeat it until done.
     Forget {
-        /// Unix milliseconds.
+        /// In Unix milliseconds.
         before_ms: u64,
     },
-    /// The shard is to be split: members get ready for it (shards). [`Outcome::None`]: it cannot be split there.
+    /// Plans a split, so that members prepare for it (shards). Returns [`CommandOutcome::None`] if the shard cannot be
+    /// split at that point.
     PlanSplit(Split),
-    /// It is not to be split after all.
-    DropSplit {
-        /// The shard that there was to be.
-        child: GroupId,
-    },
-    /// The shard is two from here on, as was planned. [`Outcome::None`]: it was not planned.
+    /// Cancels the planned split.
+    DropSplit { child: GroupId },
+    /// Performs the planned split. Returns [`CommandOutcome::None`] if it was not planned.
     Split {
         /// The new shard.
         child: GroupId,
-        /// Rounds of quotas that began before this one are not heard any more.
+        /// Quota rounds that began before this one are ignored from now on.
         round: u64,
     },
-    /// Removes what a move that is over has left in the shard. Bounded per command; to be repeated.
-    ClearMove {
-        /// The bucket.
-        bucket: BucketId,
-    },
+    /// Removes the state that an ended migration has left in the shard. Each command does a limited amount of work, so
+    /// repeat it until done.
+    ClearMove { bucket: BucketId },
 }
 
-/// A step of sharing out a quota.
+/// One step of distributing a quota among shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QuotaStep {
-    /// Gives back what the share has beyond what the bucket holds here and so much to spare.
+    /// Shrinks the share to the bucket's usage in this shard plus `spare`.
     Return {
-        /// What is kept.
-        spare: Share,
+        /// The headroom that the shard keeps.
+        spare: QuotaShare,
     },
-    /// Sets the share, if this round is the last that was heard of.
+    /// Sets the share, if this round is the latest that the shard has seen.
     Take {
-        /// What the bucket may hold here.
-        share: Share,
+        /// The bucket's limit in this shard.
+        share: QuotaShare,
     },
 }
 
 impl Command {
-    /// The oldest form of stored data in which there is such a command.
+    /// The oldest format version that has this command.
     pub fn form(&self) -> u8 {
         let newest = |placement: &Placement, elsewhere: bool| match placement {
             Placement::RootDirectory | Placement::WholeKey => 1 + u8::from(elsewhere),
@@ -206,7 +189,7 @@ impl Command {
         }
     }
 
-    /// Bytes of the inline body that it carries.
+    /// The size in bytes of the inline body that the command carries.
     fn body_len(&self) -> usize {
         use holdfast_wire::object::NewBody;
         match self {
@@ -223,186 +206,138 @@ impl Command {
     }
 }
 
-/// A change of nodes, map or buckets.
+/// A change to the state of the root group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RootCommand {
-    /// The first of all; later ones change nothing.
+    /// Bootstraps the cluster. Only the first such command has an effect.
     Genesis {
-        /// The cluster.
         cluster: ClusterId,
-        /// First nodes and map; its version is set by `apply`.
+        /// The initial nodes and shard map. `apply` sets the version.
         layout: Layout,
-        /// How many voters a group should have.
+        /// The replication factor: the number of voters that each group should have.
         replicas: u8,
     },
-    /// Reserves name and id: the bucket is `Creating`. Asked again by the same owner meanwhile, gives it again.
+    /// Reserves a name and an ID for a bucket in the state `Creating`. A retry by the same owner returns that bucket.
     CreateBucket {
-        /// The name.
         name: BucketName,
-        /// Access-key id of the owner.
+        /// The owner's access key ID.
         owner: String,
-        /// What of its keys is hashed.
+        /// Which part of each key is hashed to select a shard.
         placement: Placement,
-        /// First tags.
         tags: Vec<(String, String)>,
-        /// Whether it has Object Lock, and with it versioning.
+        /// Whether Object Lock, and therefore versioning, is enabled.
         lock: bool,
-        /// First documents.
+        /// The initial configuration documents.
         documents: Vec<(Document, String)>,
     },
     /// `Creating` → `Active`.
-    ActivateBucket {
-        /// The bucket.
-        bucket: BucketId,
-    },
+    ActivateBucket { bucket: BucketId },
     /// Changes an active bucket.
-    ChangeBucket {
-        /// The name.
-        name: BucketName,
-        /// What changes.
-        change: BucketChange,
-    },
-    /// `Active` → `Deleting`. A bucket that is already being deleted is given again, so that a deletion whose
-    /// coordinator died can be finished.
-    BeginDeleteBucket {
-        /// The name.
-        name: BucketName,
-    },
+    ChangeBucket { name: BucketName, change: BucketChange },
+    /// `Active` → `Deleting`. A bucket that is already being deleted is returned again, so that a deletion whose
+    /// coordinator crashed can be finished.
+    BeginDeleteBucket { name: BucketName },
     /// `Deleting` → `Active`.
-    AbandonDeleteBucket {
-        /// The bucket.
-        bucket: BucketId,
-    },
-    /// Forgets a bucket that is `Deleting` or `Creating`; an active one is busy.
-    RemoveBucket {
-        /// The bucket.
-        bucket: BucketId,
-    },
-    /// Gives a node an id and its place in the groups. A name that another node has means: replace that node.
-    Join {
-        /// Who joins.
-        node: NodeInfo,
-    },
-    /// Takes a node out of the cluster and its groups.
-    RemoveNode {
-        /// The node.
-        node: NodeId,
-    },
-    /// Says who is to vote in a group.
-    SetVoters {
-        /// The group.
-        group: GroupId,
-        /// The nodes.
-        voters: Vec<NodeId>,
-    },
-    /// A node's address or version has changed. Its name stays.
-    UpdateNode {
-        /// The node.
-        node: NodeInfo,
-    },
-    /// Moves a node's places to others, and gives it no new ones; or ends that.
+    AbandonDeleteBucket { bucket: BucketId },
+    /// Removes a bucket that is `Deleting` or `Creating`. An active bucket is rejected as busy.
+    RemoveBucket { bucket: BucketId },
+    /// Assigns a node an ID and adds it to groups. A node that joins under the name of another replaces that node.
+    Join { node: NodeInfo },
+    /// Removes a node from the cluster and from its groups.
+    RemoveNode { node: NodeId },
+    /// Sets the voters of a group.
+    SetVoters { group: GroupId, voters: Vec<NodeId> },
+    /// Updates a node's address or version. Its name does not change.
+    UpdateNode { node: NodeInfo },
+    /// Starts or cancels a drain, which moves a node's replicas to other nodes and assigns it no new ones.
     DrainNode {
-        /// The node.
         node: NodeId,
-        /// Whether it begins or ends.
+        /// `true` starts the drain and `false` cancels it.
         drain: bool,
     },
-    /// Changes whom the cluster knows, if it still is as the changes were made for.
+    /// Changes the identities, if they still have the expected version.
     ChangeIdentities {
-        /// The version that they were made for.
+        /// The version on which the changes are based.
         expect: u64,
-        /// All of them or none.
+        /// Applied atomically.
         changes: Vec<IdentityChange>,
     },
-    /// Draws the number of a round of sharing out a quota: the entry's log index.
+    /// Starts a quota round. Its number is the entry's log index.
     BeginRound,
-    /// Sets or removes another store, if they still are as the change was made for.
+    /// Sets or removes a remote, if the remotes still have the expected version.
     ChangeRemote {
-        /// The version that it was made for.
+        /// The version on which the change is based.
         expect: u64,
-        /// Its name.
         name: String,
-        /// What it is to be; `None` removes it.
+        /// `None` removes the remote.
         remote: Option<Remote>,
     },
-    /// Gives the next id to a shard that is to be split off another.
+    /// Starts a split and assigns the next ID to the new shard.
     PlanSplit {
-        /// The shard that is to be split.
+        /// The shard to split.
         group: GroupId,
-        /// The first point that the new one gets.
+        /// The first hash that belongs to the new shard.
         at: u64,
     },
-    /// There is no way back: the shard will split.
-    CutSplit {
-        /// The new shard.
-        child: GroupId,
-    },
-    /// The shard does not split after all.
-    DropSplit {
-        /// The new shard that there was to be.
-        child: GroupId,
-    },
-    /// The map shows both shards.
-    EndSplit {
-        /// The new shard.
-        child: GroupId,
-    },
-    /// Changes the move of a bucket.
-    ChangeMove(MoveChange),
+    /// Commits to the split, which can no longer be cancelled.
+    CutSplit { child: GroupId },
+    /// Cancels the split.
+    DropSplit { child: GroupId },
+    /// Completes the split by entering both shards in the shard map.
+    EndSplit { child: GroupId },
+    /// Changes the migration record of a bucket.
+    ChangeMove(MigrationChange),
 }
 
-/// What lifecycle rules made go.
+/// Counts of what lifecycle rules have expired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
-    /// Current objects, gone or covered by a delete marker.
+    /// Current objects that were deleted or got a delete marker.
     pub objects: u32,
-    /// Versions that were not current.
+    /// Noncurrent versions.
     pub versions: u32,
-    /// Delete markers.
+    /// Expired delete markers that were removed.
     pub markers: u32,
-    /// Open uploads.
+    /// Incomplete multipart uploads that were aborted.
     pub uploads: u32,
-    /// Whether there may be more that is due.
+    /// Whether more entries may be due.
     pub more: bool,
 }
 
-/// What became of an entry.
+/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
-    /// The entry carried no command, or one that says nothing to this group (a group that the map does not have).
+pub enum CommandOutcome {
+    /// The entry had no command, or its command did not apply (for example, to a group that is not in the shard map).
     None,
-    /// Of a write.
+    /// The result of [`Command::Write`].
     Written(WriteOutcome),
-    /// Of [`Command::InstallBucket`] and [`Command::RemoveBucket`].
+    /// The result of [`Command::InstallBucket`] and [`Command::RemoveBucket`].
     BucketInstalled {
         /// Whether the bucket has no objects in this shard. Open uploads do not count.
         empty: bool,
     },
-    /// The bucket as it is now.
+    /// The bucket after the command.
     Bucket(Bucket),
-    /// Root changed nothing.
+    /// The root group rejected the command and changed nothing.
     RootRefused(RootRefusal),
-    /// Of [`RootCommand::Join`].
-    Joined {
-        /// The node's id.
-        node: NodeId,
-    },
-    /// Of [`Command::Expire`].
+    /// The result of [`RootCommand::Join`].
+    Joined { node: NodeId },
+    /// The result of [`Command::Expire`].
     Expired(Expired),
-    /// Done, nothing to tell.
+    /// The command succeeded and has no result.
     Done,
-    /// Of [`Command::Quota`]: the shard as it is now.
+    /// The result of [`Command::Quota`].
     Shared {
-        /// What it holds.
+        /// The bucket's usage in this shard.
         usage: Usage,
-        /// What it may hold.
-        share: Share,
+        /// The bucket's limit in this shard.
+        share: QuotaShare,
     },
-    /// Of [`RootCommand::BeginRound`].
+    /// The result of [`RootCommand::BeginRound`].
     Round(u64),
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for CommandOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::None => f.write_str("nothing"),

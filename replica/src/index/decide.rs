@@ -1,48 +1,53 @@
-//! What an entry of the log changes, before any of it is written: a request that comes again changes nothing.
+//! Computes the changes of a log entry before any are written. A repeated request changes nothing.
 
 use bytes::Bytes;
 use holdfast_wire::id::{GroupId, RequestId};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::apply::{self, Changes, Draft, Place};
-use super::command::{Envelope, Outcome};
-use super::engine::Space;
+use super::apply::{self, Draft, EntryChanges, EntryContext};
+use super::command::{CommandOutcome, Envelope};
+use super::engine::KeySpace;
 use super::key::{self, Table};
-use super::record::Seen;
+use super::record::AppliedRequest;
 use super::requests::Requests;
 use super::resident::Resident;
-use super::rows::Rows;
-use super::{Entry, IndexError};
+use super::rows::GroupRows;
+use super::{CommittedEntry, IndexError};
 use crate::position::Position;
 
-/// What is to become of an entry.
+/// The outcome and the changes of an entry.
 pub struct Decided {
-    pub outcome: Outcome,
-    pub changes: Changes,
+    pub outcome: CommandOutcome,
+    pub changes: EntryChanges,
     /// The request to remember, with its time.
     pub entering: Option<(RequestId, u64)>,
-    /// How many of the oldest requests to forget.
+    /// How many of the oldest requests to evict.
     pub leaving: usize,
 }
 
 pub fn decide(
-    rows: Rows<'_>,
+    rows: GroupRows<'_>,
     resident: &Resident,
     requests: &Requests,
     group: GroupId,
     position: Position,
-    entry: &Entry<'_>,
+    entry: &CommittedEntry<'_>,
 ) -> Result<Decided, IndexError> {
     let bytes = match entry {
-        Entry::Command(bytes) => bytes,
-        Entry::Blank | Entry::Membership(_) => {
-            return Ok(Decided { outcome: Outcome::None, changes: Changes::default(), entering: None, leaving: 0 });
+        CommittedEntry::Command(bytes) => bytes,
+        CommittedEntry::Blank | CommittedEntry::Membership(_) => {
+            return Ok(Decided {
+                outcome: CommandOutcome::None,
+                changes: EntryChanges::default(),
+                entering: None,
+                leaving: 0,
+            });
         }
     };
     let envelope = Envelope::decode(bytes).map_err(|_| IndexError::Undecodable { index: position.index })?;
     let Envelope { request, now_ms, command } = envelope;
     let form = command.form();
-    let mut draft = Draft::new(Place { group, position, now_ms }, rows, resident);
+    let mut draft = Draft::new(EntryContext { group, position, now_ms }, rows, resident);
     let Some(request) = request else {
         let outcome = apply::apply(&mut draft, command)?;
         draft.need(form);
@@ -50,7 +55,7 @@ pub fn decide(
     };
     if let Some(first) = requests.find(request) {
         apply::name_blobs(&mut draft, &command)?;
-        let seen: Option<Seen> = rows.record(&key::request(first))?;
+        let seen: Option<AppliedRequest> = rows.record(&key::request(first))?;
         let outcome = seen.ok_or(IndexError::Corrupt { table: Table::Requests as u8 })?.outcome;
         return Ok(Decided { outcome, changes: draft.finish(), entering: None, leaving: 0 });
     }
@@ -61,16 +66,16 @@ pub fn decide(
         draft.remove(key::request(index));
         leaving += 1;
     }
-    let seen = Seen { request, at_ms: now_ms, outcome };
+    let seen = AppliedRequest { request, at_ms: now_ms, outcome };
     draft.put(key::request(position.index), &seen);
     Ok(Decided { outcome: seen.outcome, changes: draft.finish(), entering: Some((request, now_ms)), leaving })
 }
 
-/// The state hash behind an entry.
-pub fn chain(hash: u64, index: u64, changes: &Changes) -> u64 {
+/// Computes the state hash after an entry.
+pub fn chain(hash: u64, index: u64, changes: &EntryChanges) -> u64 {
     let mut hasher = Xxh3::with_seed(hash);
     hasher.update(&index.to_le_bytes());
-    let mut add = |space: Space, suffix: &[u8], value: Option<&Bytes>| {
+    let mut add = |space: KeySpace, suffix: &[u8], value: Option<&Bytes>| {
         hasher.update(&[space as u8, u8::from(value.is_some())]);
         hasher.update(&(suffix.len() as u32).to_le_bytes());
         hasher.update(suffix);
@@ -79,7 +84,7 @@ pub fn chain(hash: u64, index: u64, changes: &Changes) -> u64 {
             hasher.update(value);
         }
     };
-    changes.records.iter().for_each(|(suffix, value)| add(Space::Records, suffix, value.as_ref()));
-    changes.bodies.iter().for_each(|(number, value)| add(Space::Bodies, &number.to_le_bytes(), value.as_ref()));
+    changes.records.iter().for_each(|(suffix, value)| add(KeySpace::Records, suffix, value.as_ref()));
+    changes.bodies.iter().for_each(|(number, value)| add(KeySpace::Bodies, &number.to_le_bytes(), value.as_ref()));
     hasher.digest()
 }

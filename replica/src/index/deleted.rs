@@ -1,16 +1,16 @@
-//! Looks at what is kept of objects that are gone.
+//! Queries on deleted objects that are retained for undelete.
 
 use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted};
 
 use super::IndexError;
 use super::apply;
-use super::engine::{Space, behind};
-use super::key::{self, Expiry, Table, What};
+use super::engine::{KeySpace, behind};
+use super::key::{self, ExpiryKey, ExpiryKind, Table};
 use super::record;
-use super::rows::{Rows, read};
+use super::rows::{GroupRows, read};
 
-/// A page of them.
-pub fn page(rows: Rows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexError> {
+/// Lists one page of retained objects.
+pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::Deleted as u8 };
     let first = key::deleted_with(list.bucket, list.prefix.as_bytes());
     let from = match &list.after {
@@ -18,7 +18,7 @@ pub fn page(rows: Rows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexErro
         None => first.clone(),
     };
     let mut page = DeletedPage::default();
-    for row in rows.range(Space::Records, &from, &behind(&first)) {
+    for row in rows.range(KeySpace::Records, &from, &behind(&first)) {
         if page.deleted.len() == list.limit as usize {
             page.more = true;
             break;
@@ -41,15 +41,15 @@ pub fn page(rows: Rows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexErro
     Ok(page)
 }
 
-/// The time before which those went that must go for `bytes` to become free, oldest first; of the first `limit` at
-/// most. `None` if there are none.
-pub fn crowding(rows: Rows<'_>, bytes: u64, limit: usize) -> Result<Option<u64>, IndexError> {
+/// The deletion time before which retained objects must be purged, oldest first, to free `bytes`. Considers at most
+/// `limit` objects, and returns `None` if there are none.
+pub fn crowding(rows: GroupRows<'_>, bytes: u64, limit: usize) -> Result<Option<u64>, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let times = key::table(Table::DeletedAt);
     let (mut freed, mut before_ms) = (0, None);
-    for row in rows.range(Space::Records, &times, &behind(&times)).take(limit) {
-        let Expiry { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
-        let What::Version(name, seq) = what else { return Err(corrupt()) };
+    for row in rows.range(KeySpace::Records, &times, &behind(&times)).take(limit) {
+        let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
+        let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
         let suffix = key::deleted(bucket, &name, seq);
         let value = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         let (_, object) = read(&suffix, record::decode_deleted(&value))?;

@@ -1,5 +1,5 @@
-//! What lifecycle rules will make go: a walk along the expiry table, which stands in the order of time. Nothing is
-//! changed, and nothing else is searched.
+//! Previews lifecycle expirations by reading the expiry table, which is ordered by time. It changes nothing and scans
+//! no other table.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::due::{Due, DueKind};
@@ -9,21 +9,21 @@ use holdfast_wire::object::Object;
 
 use super::IndexError;
 use super::apply::due_of;
-use super::key::{self, Expiry, Table, What};
-use super::record::{self, UploadPlace};
-use super::rows::{Rows, read};
+use super::key::{self, ExpiryKey, ExpiryKind, Table};
+use super::record::{self, UploadPosition};
+use super::rows::{GroupRows, read};
 
-/// Rows that one look goes through, those of other buckets included.
+/// The maximum number of rows that one preview reads, including those of other buckets.
 const ROWS_MAX: usize = 200_000;
 
-/// What of `bucket` goes next, at most `limit`; and whether there is more.
-pub fn page(rows: Rows<'_>, bucket: &Bucket, limit: u32) -> Result<(Vec<Due>, bool), IndexError> {
+/// Returns the next expirations in `bucket`, at most `limit`, and whether there are more.
+pub fn page(rows: GroupRows<'_>, bucket: &Bucket, limit: u32) -> Result<(Vec<Due>, bool), IndexError> {
     let mut due = Vec::new();
     let Some(lifecycle) = &bucket.configuration.lifecycle else { return Ok((due, false)) };
     for (number, row) in rows.under(&key::table(Table::Expiry)).enumerate() {
         let suffix = row?.0;
         let corrupt = || IndexError::Corrupt { table: Table::Expiry as u8 };
-        let Expiry { time_ms, bucket: of, what } = key::read_expiry(&suffix).ok_or_else(corrupt)?;
+        let ExpiryKey { time_ms, bucket: of, what } = key::read_expiry(&suffix).ok_or_else(corrupt)?;
         if number == ROWS_MAX || due.len() == limit as usize {
             return Ok((due, true));
         }
@@ -31,24 +31,24 @@ pub fn page(rows: Rows<'_>, bucket: &Bucket, limit: u32) -> Result<(Vec<Due>, bo
             continue;
         }
         due.extend(match what {
-            What::Version(name, seq) => {
+            ExpiryKind::Version(name, seq) => {
                 let name = String::from_utf8(name).map_err(|_| corrupt())?;
                 let key = name.try_into().map_err(|_| corrupt())?;
                 version(rows, bucket, lifecycle, &key, seq, time_ms)?
             }
-            What::Upload(id) => upload(rows, bucket, lifecycle, id, time_ms)?,
+            ExpiryKind::Upload(id) => upload(rows, bucket, lifecycle, id, time_ms)?,
         });
     }
     Ok((due, false))
 }
 
-fn object(rows: Rows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
+fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
     rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
 }
 
-/// What the row of a version promises, unless the rules and the state of now say otherwise.
+/// The expiration that a version's row schedules, or `None` if the current rules and state no longer call for it.
 fn version(
-    rows: Rows<'_>,
+    rows: GroupRows<'_>,
     bucket: &Bucket,
     lifecycle: &Lifecycle,
     key: &ObjectKey,
@@ -84,8 +84,8 @@ fn version(
     Ok(Some(Due { due_ms, key: key.to_string(), what, size: found.summary.size, held }))
 }
 
-/// How many versions of the key are not current and newer.
-fn newer_than(rows: Rows<'_>, bucket: &Bucket, key: &[u8], seq: Seq) -> Result<u32, IndexError> {
+/// Counts the noncurrent versions of the key that are newer than `seq`.
+fn newer_than(rows: GroupRows<'_>, bucket: &Bucket, key: &[u8], seq: Seq) -> Result<u32, IndexError> {
     let mut newer = 0;
     for row in rows.under(&key::versions_of(bucket.id, key)) {
         let (suffix, value) = row?;
@@ -99,13 +99,13 @@ fn newer_than(rows: Rows<'_>, bucket: &Bucket, key: &[u8], seq: Seq) -> Result<u
 }
 
 fn upload(
-    rows: Rows<'_>,
+    rows: GroupRows<'_>,
     bucket: &Bucket,
     lifecycle: &Lifecycle,
     id: UploadId,
     time_ms: u64,
 ) -> Result<Option<Due>, IndexError> {
-    let place: Option<UploadPlace> = rows.record(&key::by_upload(Table::UploadIds, id))?;
+    let place: Option<UploadPosition> = rows.record(&key::by_upload(Table::UploadIds, id))?;
     let Some(place) = place.filter(|place| place.bucket == bucket.id) else { return Ok(None) };
     let Some(first_ms) = lifecycle.upload(place.key.as_str(), place.initiated_ms) else { return Ok(None) };
     let mut size = 0;

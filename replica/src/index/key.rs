@@ -1,9 +1,9 @@
-//! Keys: every table of the index, its stable id, and the one pair of functions that makes and reads its keys.
+//! Row keys: every table of the index, its stable ID, and the functions that encode and decode its keys.
 //!
 //! ```text
 //! group u32 BE | generation u32 BE | table u8 | rest by table
 //!
-//! generation 0 holds one row, table 00: which generation is in force. A snapshot's rows arrive under the next one.
+//! generation 0 holds one row, table 00: the active generation. A snapshot is installed under the next one.
 //!
 //! id  table        rest                                            value (see `record`)
 //! 01  Applied      –                                               position, state hash
@@ -11,39 +11,40 @@
 //! 03  Shard        –                                               hash range and epoch
 //! 04  Root         –                                               cluster, counters, layout
 //! 05  Buckets      bucket u64                                      bucket
-//! 06  Gone         bucket u64                                      (removed buckets; their placement from form 2 on)
+//! 06  Gone         bucket u64                                      (empty; from format 2 on, the placement)
 //! 07  Usage        bucket u64                                      objects, versions, bytes, uploads, bytes of parts
 //! 08  Requests     log index u64                                   request id, time, outcome
 //! 09  Identities   –                                               users, groups, roles, policies, keys (root)
 //! 0a  Allowances   bucket u64                                      round, the shard's share of the bucket's quota
 //! 0b  Kept         –                                               objects and bytes in Deleted
-//! 0c  Split        –                                               the shard's split that is planned
-//! 0d  Lineage      –                                               the shard that it was split off, and the one it split off last
-//! 0e  Splits       –                                               the next shard's id, the split that is under way (root)
-//! 0f  Form         –                                               the form of stored data that some row needs, if not 1
+//! 0c  Split        –                                               the shard's planned split
+//! 0d  Lineage      –                                               the shard's parent and its latest child
+//! 0e  Splits       –                                               next shard ID, split in progress (root)
+//! 0f  Form         –                                               the required format version, if not 1
 //! 10  Objects      bucket u64 | key                                summary, detail
 //! 11  Versions     bucket u64 | key escaped | ~group u32 | ~index u64   summary, detail (newest first)
 //! 12  Uploads      bucket u64 | key escaped | time u64 | upload    upload
 //! 13  UploadIds    upload u128                                     bucket, key, time
 //! 14  Parts        upload u128 | number u16                        part
-//! 15  Finished     upload u128                                     bucket, key, what Complete answered
+//! 15  Finished     upload u128                                     bucket, key, response to the completion
 //! 16  FinishedAt   time u64 | upload u128                          (empty)
 //! 17  Nulls        bucket u64 | key                                seq of the version `null` in Versions
-//! 20  Blobs        blob u128                                       references, bytes, since when in the trash
+//! 20  Blobs        blob u128                                       references, length, time of moving to the trash
 //! 21  Trash        time u64 | blob u128                            (empty)
-//! 22  Deleted      bucket u64 | key escaped | ~group u32 | ~index u64   since when and why, summary, detail (newest first)
+//! 22  Deleted      bucket u64 | key escaped | ~group u32 | ~index u64   time, cause, summary, detail (newest first)
 //! 23  DeletedAt    time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
 //! 30  Expiry       time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
 //!                  time u64 | bucket u64 | 01 | upload u128                           (empty)
-//! 31  Reindex      bucket u64                                      how far the rows of new rules are made
-//! 40  Bodies       number u64   (the other key space)              the bytes themselves: this id is their version
-//! 50  Remotes      –                                               other S3 stores (root)
-//! 51  Moves        bucket u64                                      the bucket's last move (root)
-//! 52  KeyStates    bucket u64 | key                                what was brought of a moving bucket's key, and what clients did to it
+//! 31  Reindex      bucket u64                                      progress of reindexing for new rules
+//! 40  Bodies       number u64   (the other key space)              raw bytes; the table ID is their version
+//! 50  Remotes      –                                               remotes (root)
+//! 51  Moves        bucket u64                                      the bucket's latest migration (root)
+//! 52  KeyStates    bucket u64 | key                                ingest progress and client writes of the key
 //! ```
-//! Numbers are big-endian, so that byte order is their order. A key that ends a row key stands there as it is: byte order
-//! is S3's UTF-8 order. Where something follows it, it is escaped: `00` → `00 ff`, then `00 00` ends it, which keeps the
-//! order, NULs included.
+//!
+//! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,
+//! so byte order is S3's UTF-8 order. If other fields follow, it is escaped (`00` → `00 ff`) and terminated by `00 00`,
+//! which preserves the order even for keys that contain NUL.
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 
@@ -51,39 +52,38 @@ use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Table {
-    /// How far the group has applied.
+    /// The group's applied position and state hash.
     Applied = 0x01,
-    /// The newest membership.
+    /// The newest Raft membership.
     Membership = 0x02,
-    /// What the shard holds.
+    /// The shard's hash range and epoch.
     Shard = 0x03,
-    /// Root's own state.
+    /// The state of the root group.
     Root = 0x04,
-    /// Buckets.
     Buckets = 0x05,
-    /// Buckets that were removed.
+    /// Tombstones of removed buckets.
     Gone = 0x06,
-    /// Usage counters.
+    /// Usage counters by bucket.
     Usage = 0x07,
-    /// Requests seen, by log index.
+    /// Applied requests by log index, for deduplication.
     Requests = 0x08,
-    /// Whom the cluster knows.
+    /// Users, groups, roles, policies and access keys.
     Identities = 0x09,
-    /// Shares of quotas.
+    /// The shard's share of each bucket's quota.
     Allowances = 0x0a,
-    /// How much is kept of what is gone.
+    /// The number and size of retained deleted objects.
     Kept = 0x0b,
-    /// The shard's split that is planned.
+    /// The shard's planned split.
     Split = 0x0c,
-    /// Where the shard comes from.
+    /// The shard's parent and its latest child.
     Lineage = 0x0d,
-    /// Splits of shards, in root.
+    /// The root group's record of shard splits.
     Splits = 0x0e,
-    /// Which form of stored data the group's rows need.
+    /// The format version that the group's rows require.
     Form = 0x0f,
-    /// Current objects.
+    /// The current version of each object.
     Objects = 0x10,
-    /// Versions that are not the current object: older ones, and delete markers.
+    /// Noncurrent versions and delete markers.
     Versions = 0x11,
     /// Open uploads in listing order.
     Uploads = 0x12,
@@ -95,27 +95,27 @@ pub enum Table {
     Finished = 0x15,
     /// Completed uploads by time.
     FinishedAt = 0x16,
-    /// Which of them is `null`.
+    /// Which row of [`Table::Versions`] is a key's `null` version.
     Nulls = 0x17,
-    /// Blob references.
+    /// Reference counts of blobs.
     Blobs = 0x20,
     /// Blobs without references, by time.
     Trash = 0x21,
-    /// Objects that are gone and can be brought back.
+    /// Deleted objects that are retained for undelete.
     Deleted = 0x22,
-    /// The same by time.
+    /// Retained objects by deletion time.
     DeletedAt = 0x23,
-    /// What lifecycle rules make go, by time.
+    /// Scheduled lifecycle checks by time.
     Expiry = 0x30,
-    /// Buckets whose rules have changed.
+    /// Reindexing progress of buckets whose lifecycle rules have changed.
     Reindex = 0x31,
-    /// Inline bodies.
+    /// Object data that is stored inline in the index.
     Bodies = 0x40,
-    /// Other S3 stores.
+    /// Remotes, which are other S3 stores.
     Remotes = 0x50,
-    /// Moves of buckets.
+    /// The latest migration of each bucket.
     Moves = 0x51,
-    /// Keys of moving buckets.
+    /// The migration state of each key in a bucket that is being migrated.
     KeyStates = 0x52,
 }
 
@@ -156,22 +156,22 @@ impl Table {
         Self::KeyStates,
     ];
 
-    /// That of a key without group and generation.
+    /// The table of a key without group and generation.
     pub fn of(suffix: &[u8]) -> Option<Self> {
         let id = suffix.first()?;
         Self::ALL.into_iter().find(|table| *table as u8 == *id)
     }
 }
 
-/// Bytes before the table id.
+/// The number of bytes before the table ID.
 pub const PREFIX: usize = 8;
 
-/// The first bytes of all keys of a group.
+/// The prefix of all keys of a group.
 pub fn group(group: GroupId) -> [u8; 4] {
     group.0.to_be_bytes()
 }
 
-/// The first bytes of all keys of a group in one generation.
+/// The prefix of all keys of a group in one generation.
 pub fn generation(group: GroupId, generation: u32) -> [u8; PREFIX] {
     let mut prefix = [0; PREFIX];
     prefix[..4].copy_from_slice(&group.0.to_be_bytes());
@@ -179,19 +179,19 @@ pub fn generation(group: GroupId, generation: u32) -> [u8; PREFIX] {
     prefix
 }
 
-/// The generation of a whole key.
+/// The generation of a full key.
 pub fn generation_of(key: &[u8]) -> Option<u32> {
     key.get(4..PREFIX).map(|bytes| u32::from_be_bytes(bytes.try_into().expect("4 bytes")))
 }
 
-/// The whole key of the row that says which generation is in force.
+/// The full key of the row that records the active generation.
 pub fn pointer(group: GroupId) -> Vec<u8> {
     let mut key = generation(group, 0).to_vec();
     key.push(0);
     key
 }
 
-/// A key without group and generation: table id and what follows it.
+/// A key without group and generation: the table ID and the bytes after it.
 pub type Suffix = Vec<u8>;
 
 fn suffix(table: Table, parts: &[&[u8]]) -> Suffix {
@@ -201,18 +201,18 @@ fn suffix(table: Table, parts: &[&[u8]]) -> Suffix {
     key
 }
 
-/// The key of a table's only row, or the beginning of all its keys.
+/// The key of a table's only row, or the prefix of all its keys.
 pub fn table(table: Table) -> Suffix {
     vec![table as u8]
 }
 
-/// A key of [`Table::Buckets`], [`Table::Gone`], [`Table::Usage`] or [`Table::Allowances`]; the beginning of all keys of one bucket in
-/// [`Table::Objects`], [`Table::Versions`] and [`Table::Uploads`].
+/// A key of [`Table::Buckets`], [`Table::Gone`], [`Table::Usage`] or [`Table::Allowances`], or the prefix of one
+/// bucket's keys in [`Table::Objects`], [`Table::Versions`] and [`Table::Uploads`].
 pub fn bucket(table: Table, bucket: BucketId) -> Suffix {
     suffix(table, &[&bucket.0.to_be_bytes()])
 }
 
-/// A key of [`Table::Objects`], or the beginning of the keys with a prefix.
+/// A key of [`Table::Objects`], or a prefix of such keys.
 pub fn object(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Objects, &[&bucket.0.to_be_bytes(), key])
 }
@@ -222,7 +222,7 @@ pub fn null(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Nulls, &[&bucket.0.to_be_bytes(), key])
 }
 
-/// A key of [`Table::KeyStates`], or the beginning of the keys with a prefix.
+/// A key of [`Table::KeyStates`], or a prefix of such keys.
 pub fn state(bucket: BucketId, key: &str) -> Suffix {
     suffix(Table::KeyStates, &[&bucket.0.to_be_bytes(), key.as_bytes()])
 }
@@ -243,27 +243,27 @@ pub fn deleted(bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
     newest_first(deleted_of(bucket, key), seq)
 }
 
-/// The beginning of the keys of all that is kept of one object key.
+/// The row prefix of all retained objects with this object key.
 pub fn deleted_of(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Deleted, &[&bucket.0.to_be_bytes(), &escape(key), &[0, 0]])
 }
 
-/// The beginning of the keys of all that is kept of object keys with a prefix.
+/// The row prefix of all retained objects whose key starts with `prefix`.
 pub fn deleted_with(bucket: BucketId, prefix: &[u8]) -> Suffix {
     suffix(Table::Deleted, &[&bucket.0.to_be_bytes(), &escape(prefix)])
 }
 
 /// A key of [`Table::DeletedAt`].
 pub fn deleted_at(time_ms: u64, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    at_time(Table::DeletedAt, time_ms, bucket, &What::Version(key.to_vec(), seq))
+    at_time(Table::DeletedAt, time_ms, bucket, &ExpiryKind::Version(key.to_vec(), seq))
 }
 
-/// The beginning of the keys of all versions of one object key.
+/// The row prefix of all versions of one object key.
 pub fn versions_of(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Versions, &[&bucket.0.to_be_bytes(), &escape(key), &[0, 0]])
 }
 
-/// The beginning of the version keys of all object keys with a prefix.
+/// The row prefix of the versions of all object keys that start with `prefix`.
 pub fn versions(bucket: BucketId, prefix: &[u8]) -> Suffix {
     suffix(Table::Versions, &[&bucket.0.to_be_bytes(), &escape(prefix)])
 }
@@ -300,10 +300,10 @@ fn unescape(escaped: &[u8]) -> Option<Vec<u8>> {
     Some(key)
 }
 
-/// What a row of [`Table::Expiry`] or [`Table::DeletedAt`] is about.
+/// The subject of a row of [`Table::Expiry`] or [`Table::DeletedAt`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
-    /// A version: its key and number.
+pub enum ExpiryKind {
+    /// A version, identified by its object key and sequence number.
     Version(Vec<u8>, Seq),
     /// An open upload.
     Upload(UploadId),
@@ -311,31 +311,29 @@ pub enum What {
 
 /// A row of [`Table::Expiry`] or [`Table::DeletedAt`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Expiry {
-    /// When it is looked at, Unix milliseconds.
+pub struct ExpiryKey {
+    /// The due time or deletion time, in Unix milliseconds.
     pub time_ms: u64,
-    /// The bucket.
     pub bucket: BucketId,
-    /// What in it.
-    pub what: What,
+    pub what: ExpiryKind,
 }
 
 /// A key of [`Table::Expiry`].
-pub fn expiry(time_ms: u64, bucket: BucketId, what: &What) -> Suffix {
+pub fn expiry(time_ms: u64, bucket: BucketId, what: &ExpiryKind) -> Suffix {
     at_time(Table::Expiry, time_ms, bucket, what)
 }
 
-fn at_time(table: Table, time_ms: u64, bucket: BucketId, what: &What) -> Suffix {
+fn at_time(table: Table, time_ms: u64, bucket: BucketId, what: &ExpiryKind) -> Suffix {
     let mut suffix = suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes()]);
     match what {
-        What::Version(key, seq) => {
+        ExpiryKind::Version(key, seq) => {
             suffix.push(0);
             suffix.extend_from_slice(&escape(key));
             suffix.extend_from_slice(&[0, 0]);
             suffix.extend_from_slice(&seq.group.0.to_be_bytes());
             suffix.extend_from_slice(&seq.index.to_be_bytes());
         }
-        What::Upload(id) => {
+        ExpiryKind::Upload(id) => {
             suffix.push(1);
             suffix.extend_from_slice(&id.0.to_be_bytes());
         }
@@ -349,7 +347,7 @@ pub fn expiry_from(time_ms: u64) -> Suffix {
 }
 
 /// The inverse of [`expiry`] and [`deleted_at`].
-pub fn read_expiry(suffix: &[u8]) -> Option<Expiry> {
+pub fn read_expiry(suffix: &[u8]) -> Option<ExpiryKey> {
     let (time, rest) = suffix.get(1..)?.split_first_chunk::<8>()?;
     let (bucket, rest) = rest.split_first_chunk::<8>()?;
     let what = match rest.split_first()? {
@@ -357,21 +355,24 @@ pub fn read_expiry(suffix: &[u8]) -> Option<Expiry> {
             let (rest, index) = rest.split_last_chunk::<8>()?;
             let (rest, group) = rest.split_last_chunk::<4>()?;
             let key = unescape(rest.strip_suffix(&[0, 0])?)?;
-            What::Version(key, Seq { group: GroupId(u32::from_be_bytes(*group)), index: u64::from_be_bytes(*index) })
+            ExpiryKind::Version(
+                key,
+                Seq { group: GroupId(u32::from_be_bytes(*group)), index: u64::from_be_bytes(*index) },
+            )
         }
-        (1, rest) => What::Upload(UploadId(u128::from_be_bytes(rest.try_into().ok()?))),
+        (1, rest) => ExpiryKind::Upload(UploadId(u128::from_be_bytes(rest.try_into().ok()?))),
         _ => return None,
     };
-    Some(Expiry { time_ms: u64::from_be_bytes(*time), bucket: BucketId(u64::from_be_bytes(*bucket)), what })
+    Some(ExpiryKey { time_ms: u64::from_be_bytes(*time), bucket: BucketId(u64::from_be_bytes(*bucket)), what })
 }
 
-/// What ends a version's row key: the two bytes that end the key, group and index.
+/// The bytes after the object key in a version's row key: terminator, group and index.
 const VERSION_TAIL: usize = 2 + 4 + 8;
 
-/// What ends an upload's row key: the two bytes that end the key, time and id.
+/// The bytes after the object key in an upload's row key: terminator, time and ID.
 const UPLOAD_TAIL: usize = 2 + 8 + 16;
 
-/// Bytes of an object's row key before the object's key: table and bucket.
+/// The bytes before the object key in an object's row key: table and bucket.
 pub const BEFORE_KEY: usize = 9;
 
 /// A key of [`Table::Requests`].
@@ -393,17 +394,17 @@ pub fn upload(bucket: BucketId, key: &str, initiated_ms: u64, upload: UploadId) 
     )
 }
 
-/// The beginning of the upload keys of all object keys with a prefix.
+/// The row prefix of the uploads of all object keys that start with `prefix`.
 pub fn uploads(bucket: BucketId, prefix: &[u8]) -> Suffix {
     suffix(Table::Uploads, &[&bucket.0.to_be_bytes(), &escape(prefix)])
 }
 
-/// The beginning of the upload keys of one object key.
+/// The row prefix of the uploads of one object key.
 pub fn uploads_of(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Uploads, &[&bucket.0.to_be_bytes(), &escape(key), &[0, 0]])
 }
 
-/// A key of [`Table::UploadIds`] or [`Table::Finished`]; the beginning of an upload's keys in [`Table::Parts`].
+/// A key of [`Table::UploadIds`] or [`Table::Finished`], or the prefix of an upload's keys in [`Table::Parts`].
 pub fn by_upload(table: Table, upload: UploadId) -> Suffix {
     suffix(table, &[&upload.0.to_be_bytes()])
 }

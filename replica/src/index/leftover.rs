@@ -1,35 +1,35 @@
-//! Rows of generations that are not in force: of snapshots that were replaced, or given up. They go a few at a time, so that
-//! nobody waits for them.
+//! Removes the rows of inactive generations, which replaced or aborted snapshots leave behind. They are removed in
+//! small batches, so that no request is delayed.
 
 use std::collections::VecDeque;
 
 use holdfast_wire::id::GroupId;
 use parking_lot::Mutex;
 
-use super::engine::{Durability, Engine, Mutation, Space, behind};
+use super::engine::{Durability, Engine, KeySpace, Mutation, behind};
 use super::key::{self, PREFIX};
 use super::{Index, IndexError};
 
-/// Rows removed at once. Bodies are long, and some engines hand over what they remove.
-const AT_ONCE: [(Space, usize); 2] = [(Space::Records, 128), (Space::Bodies, 64)];
+/// The number of rows removed per batch. Bodies are large, and some engines read the values that they remove.
+const BATCH_SIZES: [(KeySpace, usize); 2] = [(KeySpace::Records, 128), (KeySpace::Bodies, 64)];
 
-/// What is to be removed of a group.
+/// The obsolete generations of a group that are still to be removed.
 #[derive(Default)]
 pub(super) struct Leftovers(Mutex<VecDeque<Leftover>>);
 
-/// A generation, and how far its removal has come: what was removed is not looked at again.
+/// An obsolete generation and the progress of its removal, so that removed ranges are not scanned again.
 struct Leftover {
     prefix: [u8; PREFIX],
-    from: [Vec<u8>; AT_ONCE.len()],
+    from: [Vec<u8>; BATCH_SIZES.len()],
     /// Bytes of the keys and values removed so far.
     removed: u64,
 }
 
 impl Leftovers {
-    /// What the engine holds beside the generation in force, and the highest generation of all.
+    /// Finds the generations other than the active one, and returns them with the highest generation number in use.
     pub fn find(engine: &dyn Engine, group: GroupId, in_force: u32) -> Result<(Self, u32), IndexError> {
         let (found, mut highest) = (Self::default(), in_force);
-        for space in Space::ALL {
+        for space in KeySpace::ALL {
             let mut from = key::generation(group, 1).to_vec();
             let to = behind(&key::group(group));
             loop {
@@ -46,27 +46,27 @@ impl Leftovers {
         Ok((found, highest))
     }
 
-    /// And all those.
+    /// Adds all generations of `others`.
     pub fn take_over(&self, others: Self) {
         others.0.into_inner().into_iter().for_each(|leftover| self.add(leftover.prefix));
     }
 
-    /// Nobody needs the rows with this prefix any more.
+    /// Schedules the rows with this prefix for removal.
     pub fn add(&self, prefix: [u8; PREFIX]) {
         let mut all = self.0.lock();
         if all.iter().all(|leftover| leftover.prefix != prefix) {
-            all.push_back(Leftover { prefix, from: AT_ONCE.map(|_| prefix.to_vec()), removed: 0 });
+            all.push_back(Leftover { prefix, from: BATCH_SIZES.map(|_| prefix.to_vec()), removed: 0 });
         }
     }
 }
 
 impl Index {
-    /// Removes some of the rows that are not in force any more. Whether there may be others.
+    /// Removes one batch of obsolete rows. Returns whether there may be more.
     pub fn sweep(&self) -> Result<bool, IndexError> {
         let inner = &*self.0;
         let mut all = inner.leftovers.0.lock();
         let Some(Leftover { prefix, from, removed }) = all.front_mut() else { return Ok(false) };
-        for ((space, at_once), from) in AT_ONCE.into_iter().zip(from) {
+        for ((space, at_once), from) in BATCH_SIZES.into_iter().zip(from) {
             let rows = inner.engine.range(space, from, &behind(prefix)).take(at_once);
             let mut keys: Vec<Vec<u8>> = Vec::new();
             for row in rows {

@@ -1,14 +1,14 @@
-//! The state machine and its tables: pure decisions over an ordered key-value engine.
+//! The state machine and its tables: deterministic logic on top of an ordered key-value engine.
 //!
-//! [`Index`] is one group's: it takes committed entries in order, decides them ([`apply`]), writes what they change in one
-//! atomic batch together with how far it has come, and answers reads. The engine is shared by all groups of a node. What
-//! it holds is derived from the log: a tail that a power cut takes is applied again.
+//! Each group has one [`Index`]. It takes committed entries in order, computes their changes ([`apply`]), writes those
+//! in one atomic batch together with the applied position, and serves reads. All groups of a node share one engine. Its
+//! contents are derived from the log, so entries that are lost in a power failure are applied again.
 
-mod anew;
 pub mod apply;
 mod checkpoints;
 mod chunk;
 pub mod command;
+mod consistency;
 mod decide;
 mod deleted;
 mod due;
@@ -19,13 +19,13 @@ mod moving;
 mod names;
 mod page;
 mod reader;
+mod rebootstrap;
 mod reconcile;
 mod record;
 mod requests;
 mod resident;
 mod rows;
 mod snapshot;
-mod sound;
 mod split;
 mod tally;
 pub mod transplant;
@@ -43,83 +43,75 @@ use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, GroupId, Object
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Part, Upload};
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{ListObjects, ListPage, ListUploads, ListVersions, VersionPage};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::BucketUsage;
 use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::Xxh3;
 
-use self::apply::Changes;
-use self::command::Outcome;
+use self::apply::EntryChanges;
+use self::command::CommandOutcome;
 use self::decide::{Decided, chain, decide};
-use self::engine::{Durability, Engine, EngineError, Mutation, Space, Trouble};
+use self::engine::{Durability, Engine, EngineError, EngineOutage, KeySpace, Mutation};
 use self::key::{PREFIX, Suffix, Table};
 use self::leftover::Leftovers;
-use self::record::Progress;
+use self::record::ApplyProgress;
 use self::requests::Requests;
 use self::resident::Resident;
-use self::rows::Rows;
-use self::split::Halving;
+use self::rows::GroupRows;
+use self::split::SplitBuilder;
 use crate::position::Position;
 
 pub use apply::Effects;
-pub use names::{Name, Named};
+pub use names::{BlobReference, ReferenceKind};
 pub use page::UploadPage;
-pub use reader::Reader;
+pub use reader::IndexReader;
 pub use reconcile::reconcile_buckets;
-pub use record::{Kept, Lineage, Root, SplitUnderWay, Usage};
+pub use record::{ActiveSplit, Lineage, RetainedUsage, RootRecord, Usage};
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{is_in_force, middle};
 
-/// Why the index cannot go on. The node must stop: its state is rebuilt from log and peers, never guessed.
+/// A fatal index error. The node must stop, so that its state is rebuilt from the log and its peers, never guessed.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexError {
-    /// The engine failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// A row is not what its table says, or one that must be there is not.
-    #[error("a damaged or missing row in table {table:#04x} of the index")]
-    Corrupt {
-        /// The table's id.
-        table: u8,
-    },
-    /// A committed entry is no command of a known version.
-    #[error("log entry {index} is no command that this version knows")]
-    Undecodable {
-        /// Its log index.
-        index: u64,
-    },
-    /// An entry that is not behind the last one applied.
-    #[error("log entry {entry} was to be applied behind {applied}")]
+    /// A row cannot be decoded, or a required row is missing.
+    #[error("a row in table {table:#04x} of the index is corrupt or missing")]
+    Corrupt { table: u8 },
+    /// A committed entry is not a command of a known format version.
+    #[error("log entry {index} is not a command that this version supports")]
+    Undecodable { index: u64 },
+    /// An entry does not come after the last applied entry.
+    #[error("cannot apply log entry {entry} because entry {applied} is already applied")]
     OutOfOrder {
         /// The newest applied log index.
         applied: u64,
-        /// The entry's.
+        /// The log index of the rejected entry.
         entry: u64,
     },
-    /// What came is no snapshot, or not all of one.
-    #[error("a broken or incomplete snapshot")]
+    /// The received data is not a snapshot, or is incomplete.
+    #[error("the snapshot is corrupt or incomplete")]
     BrokenSnapshot,
 }
 
-/// How far a group has applied.
+/// The applied state of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     /// The newest applied entry.
     pub position: Option<Position>,
-    /// The newest membership, as the raft adapter encoded it; empty before there is one.
+    /// The newest membership, as the Raft adapter encoded it. Empty if there is none yet.
     pub membership: Bytes,
-    /// xxh3 chained over all changes: equal on all members that have applied the same entries.
+    /// An xxh3 hash chained over all changes. It is equal on all members that have applied the same entries.
     pub hash: u64,
 }
 
 /// A committed entry.
 #[derive(Clone, Debug)]
-pub enum Entry<'a> {
-    /// Nothing.
+pub enum CommittedEntry<'a> {
     Blank,
-    /// A membership, as the raft adapter encodes it.
+    /// A membership, as the Raft adapter encodes it.
     Membership(Bytes),
     /// The bytes of an [`Envelope`](command::Envelope).
     Command(&'a [u8]),
@@ -127,58 +119,64 @@ pub enum Entry<'a> {
 
 /// One group's state machine. Clones share it.
 #[derive(Clone)]
-pub struct Index(Arc<Inner>);
+pub struct Index(Arc<IndexInner>);
 
-struct Inner {
+struct IndexInner {
     engine: Arc<dyn Engine>,
     group: GroupId,
-    state: RwLock<State>,
-    /// Held while an entry is applied or a snapshot comes into force: there is one writer.
-    writer: Mutex<Writer>,
+    state: RwLock<IndexState>,
+    /// Held while an entry is applied or a snapshot is activated, so that there is only one writer.
+    writer: Mutex<IndexWriter>,
     generations: AtomicU32,
     leftovers: Leftovers,
-    /// The halves that are being made of it. Locked behind `writer`.
-    halving: Mutex<Option<Halving>>,
+    /// The preparation of a split, if one is in progress. Always locked after `writer`.
+    halving: Mutex<Option<SplitBuilder>>,
     newborn: Mutex<Option<Index>>,
     checkpoints: Mutex<checkpoints::Checkpoints>,
 }
 
-struct Writer {
+struct IndexWriter {
     requests: Requests,
-    /// Records that have changed since the halves last looked, while there are any.
+    /// While a split is being prepared: the records that have changed since its last view was taken.
     touched: Option<BTreeSet<Suffix>>,
 }
 
 #[derive(Clone)]
-struct State {
+struct IndexState {
     generation: u32,
-    progress: Progress,
+    progress: ApplyProgress,
     membership: Bytes,
     resident: Resident,
 }
 
 impl Index {
-    /// The group's state as the engine has it.
+    /// Loads the group's state from the engine.
     pub fn open(engine: Arc<dyn Engine>, group: GroupId) -> Result<Self, IndexError> {
-        let generation = match engine.get(Space::Records, &key::pointer(group))? {
+        let generation = match engine.get(KeySpace::Records, &key::pointer(group))? {
             Some(value) => record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })?,
             None => 1,
         };
         let (leftovers, highest) = Leftovers::find(&*engine, group, generation)?;
-        let state = State::load(&*engine, group, generation)?;
-        let requests = Requests::load(Rows::new(&*engine, key::generation(group, generation)))?;
+        let state = IndexState::load(&*engine, group, generation)?;
+        let requests = Requests::load(GroupRows::new(&*engine, key::generation(group, generation)))?;
         let index = Self::with(engine, group, state, requests, leftovers);
         index.0.generations.store(highest, Ordering::Relaxed);
         Ok(index)
     }
 
-    fn with(engine: Arc<dyn Engine>, group: GroupId, state: State, requests: Requests, leftovers: Leftovers) -> Self {
-        Self(Arc::new(Inner {
+    fn with(
+        engine: Arc<dyn Engine>,
+        group: GroupId,
+        state: IndexState,
+        requests: Requests,
+        leftovers: Leftovers,
+    ) -> Self {
+        Self(Arc::new(IndexInner {
             engine,
             group,
             generations: AtomicU32::new(state.generation),
             state: RwLock::new(state),
-            writer: Mutex::new(Writer { requests, touched: None }),
+            writer: Mutex::new(IndexWriter { requests, touched: None }),
             leftovers,
             halving: Mutex::default(),
             newborn: Mutex::default(),
@@ -186,20 +184,22 @@ impl Index {
         }))
     }
 
-    /// The group.
     pub fn group(&self) -> GroupId {
         self.0.group
     }
 
-    /// How far it has applied.
     pub fn applied(&self) -> Applied {
         let state = self.0.state.read();
         Applied { position: state.progress.position, membership: state.membership.clone(), hash: state.progress.hash }
     }
 
-    /// Applies a committed entry: one batch in the engine, buffered there (see [`persist`](Self::persist)). Reads that
-    /// start after this returns see it.
-    pub fn apply(&self, position: Position, entry: Entry<'_>) -> Result<(Outcome, Effects), IndexError> {
+    /// Applies a committed entry as one buffered batch (see [`persist`](Self::persist)). Reads that start after this
+    /// returns see the entry.
+    pub fn apply(
+        &self,
+        position: Position,
+        entry: CommittedEntry<'_>,
+    ) -> Result<(CommandOutcome, Effects), IndexError> {
         let inner = &*self.0;
         let mut writer = inner.writer.lock();
         let (decided, prefix, progress) = {
@@ -210,10 +210,10 @@ impl Index {
                 return Err(IndexError::OutOfOrder { applied: applied.index, entry: position.index });
             }
             let prefix = key::generation(inner.group, state.generation);
-            let rows = Rows::new(&*inner.engine, prefix);
+            let rows = GroupRows::new(&*inner.engine, prefix);
             let decided = decide(rows, &state.resident, &writer.requests, inner.group, position, &entry)?;
             let hash = chain(state.progress.hash, position.index, &decided.changes);
-            (decided, prefix, Progress { position: Some(position), hash })
+            (decided, prefix, ApplyProgress { position: Some(position), hash })
         };
         let Decided { outcome, changes, entering, leaving } = decided;
         if let Some(split) = changes.split {
@@ -222,10 +222,10 @@ impl Index {
             return Ok((outcome, effects));
         }
         let membership = match entry {
-            Entry::Membership(members) => Some(members),
-            Entry::Blank | Entry::Command(_) => None,
+            CommittedEntry::Membership(members) => Some(members),
+            CommittedEntry::Blank | CommittedEntry::Command(_) => None,
         };
-        let Changes { records, bodies, resident, effects, .. } = changes;
+        let EntryChanges { records, bodies, resident, effects, .. } = changes;
         if let Some(touched) = &mut writer.touched {
             touched.extend(records.keys().cloned());
         }
@@ -239,13 +239,13 @@ impl Index {
                 None => Mutation::Remove(space, key),
             });
         };
-        records.into_iter().for_each(|(suffix, value)| add(Space::Records, &suffix, value));
-        bodies.into_iter().for_each(|(number, value)| add(Space::Bodies, &key::body(number), value));
-        add(Space::Records, &key::table(Table::Applied), Some(record::encode(&progress)));
+        records.into_iter().for_each(|(suffix, value)| add(KeySpace::Records, &suffix, value));
+        bodies.into_iter().for_each(|(number, value)| add(KeySpace::Bodies, &key::body(number), value));
+        add(KeySpace::Records, &key::table(Table::Applied), Some(record::encode(&progress)));
         if let Some(members) = &membership {
-            add(Space::Records, &key::table(Table::Membership), Some(record::encode_opaque(members)));
+            add(KeySpace::Records, &key::table(Table::Membership), Some(record::encode_opaque(members)));
         }
-        if Fault::AppliedApart.is_planted() {
+        if PlantedBug::AppliedApart.is_planted() {
             inner.engine.write(batch.drain(..batch.len() - 1).collect(), Durability::Buffered)?;
         }
         inner.engine.write(batch, Durability::Buffered)?;
@@ -264,141 +264,139 @@ impl Index {
         Ok((outcome, effects))
     }
 
-    /// Everything applied so far survives a power cut when this returns.
+    /// Makes everything that has been applied so far durable.
     pub fn persist(&self) -> Result<(), IndexError> {
         Ok(self.0.engine.write(Vec::new(), Durability::Synced)?)
     }
 
-    /// The same before the process ends, if the disk has room for it.
+    /// Like [`persist`](Self::persist), but for shutdown: it does not wait for disk space.
     pub fn finish(&self) -> Result<(), IndexError> {
         Ok(self.0.engine.finish()?)
     }
 
-    /// What keeps the engine from answering.
-    pub fn trouble(&self) -> Option<Trouble> {
+    /// The failure that currently makes the engine unavailable, if any.
+    pub fn trouble(&self) -> Option<EngineOutage> {
         self.0.engine.trouble()
     }
 
-    /// A view of this moment, for several reads that belong together.
-    pub fn reader(&self) -> Reader {
+    /// Opens a point-in-time view, for several reads that must be consistent.
+    pub fn reader(&self) -> IndexReader {
         let inner = &*self.0;
-        // Under the lock the generation in force cannot be dropped before the view is taken.
+        // The lock keeps the active generation from being dropped before the view is taken.
         let state = inner.state.read();
         let prefix = key::generation(inner.group, state.generation);
-        Reader::new(inner.engine.snapshot().into(), prefix, state.resident.shard)
+        IndexReader::new(inner.engine.snapshot().into(), prefix, state.resident.shard)
     }
 
-    /// A bucket.
     pub fn bucket(&self, bucket: BucketId) -> Option<Arc<Bucket>> {
         self.0.state.read().resident.buckets.get(&bucket).cloned()
     }
 
-    /// What the shard holds; `None`: whatever it is asked for.
+    /// The shard's hash range. `None` means that it accepts every key.
     pub fn range(&self) -> Option<HashRange> {
         self.0.state.read().resident.shard.map(|shard| shard.range)
     }
 
-    /// Where the shard comes from, and what was split off it.
+    /// The shard's parent and its latest child.
     pub fn lineage(&self) -> Lineage {
         self.0.state.read().resident.lineage
     }
 
-    /// The shard's split that is planned.
+    /// The shard's planned split.
     pub fn planned(&self) -> Option<Split> {
         self.0.state.read().resident.split
     }
 
-    /// The split of a shard that is under way (root).
-    pub fn split_under_way(&self) -> Option<SplitUnderWay> {
+    /// The shard split that is in progress (root).
+    pub fn split_under_way(&self) -> Option<ActiveSplit> {
         self.0.state.read().resident.splits.under_way
     }
 
-    /// Whether all these points of the hash space are this shard's by now.
+    /// Whether all of these hashes currently belong to this shard.
     pub fn covers(&self, points: &[u64]) -> bool {
         let shard = self.0.state.read().resident.shard;
         shard.is_none_or(|shard| points.iter().all(|point| shard.range.contains(*point)))
     }
 
-    /// A bucket, by name.
     pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
         let state = self.0.state.read();
         state.resident.names.get(name).and_then(|id| state.resident.buckets.get(id)).cloned()
     }
 
-    /// All buckets, by name.
+    /// All buckets, sorted by name.
     pub fn buckets(&self) -> Vec<Arc<Bucket>> {
         let state = self.0.state.read();
         state.resident.names.values().filter_map(|id| state.resident.buckets.get(id)).cloned().collect()
     }
 
-    /// Whom the cluster knows; nobody in shards.
+    /// The cluster's identities. Empty in shards.
     pub fn identities(&self) -> Arc<Identities> {
         self.0.state.read().resident.identities.clone()
     }
 
-    /// Other stores that the cluster knows; none in shards.
+    /// The cluster's remotes. Empty in shards.
     pub fn remotes(&self) -> Arc<Remotes> {
         self.0.state.read().resident.remotes.clone()
     }
 
-    /// Root's own state; `None` in shards and before genesis.
-    pub fn root(&self) -> Option<Arc<Root>> {
+    /// The state of the root group. `None` in shards and before genesis.
+    pub fn root(&self) -> Option<Arc<RootRecord>> {
         self.0.state.read().resident.root.clone()
     }
 
-    /// Nodes and map (root); empty before genesis.
+    /// The nodes and the shard map (root). Empty before genesis.
     pub fn layout(&self) -> Layout {
         self.root().map_or_else(Layout::default, |root| root.layout.clone())
     }
 
-    /// The cluster (root); `None` before genesis.
+    /// The cluster ID (root). `None` before genesis.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.root().and_then(|root| root.cluster)
     }
 
-    /// What a bucket holds in this shard.
+    /// A bucket's usage in this shard.
     pub fn usage(&self, bucket: BucketId) -> Usage {
         self.0.state.read().resident.usage.get(&bucket).copied().unwrap_or_default()
     }
 
-    /// What the shard holds of every bucket.
+    /// The usage of every bucket in this shard.
     pub fn usages(&self) -> Vec<BucketUsage> {
         let state = self.0.state.read();
         state.resident.usage.iter().map(|(bucket, usage)| BucketUsage { bucket: *bucket, usage: *usage }).collect()
     }
 
-    /// What is kept of objects that are gone.
-    pub fn kept(&self) -> Kept {
+    /// The number and size of retained deleted objects.
+    pub fn kept(&self) -> RetainedUsage {
         self.0.state.read().resident.kept
     }
 
-    /// See [`Reader::object`].
+    /// See [`IndexReader::object`].
     pub fn object(&self, bucket: BucketId, key: &ObjectKey) -> Result<Option<Object>, IndexError> {
         self.reader().object(bucket, key)
     }
 
-    /// See [`Reader::inline_body`]. `None` when the object has changed since its record was read: read it again, or read
-    /// both through one [`Reader`].
+    /// See [`IndexReader::inline_body`]. Returns `None` if the object has changed since its record was read. In that
+    /// case, read the record again, or read both through one [`IndexReader`].
     pub fn inline_body(&self, number: u64) -> Result<Option<Bytes>, IndexError> {
         self.reader().inline_body(number)
     }
 
-    /// See [`Reader::list`].
+    /// See [`IndexReader::list`].
     pub fn list(&self, list: &ListObjects) -> Result<ListPage, IndexError> {
         self.reader().list(list)
     }
 
-    /// See [`Reader::list_versions`].
+    /// See [`IndexReader::list_versions`].
     pub fn list_versions(&self, list: &ListVersions) -> Result<VersionPage, IndexError> {
         self.reader().list_versions(list)
     }
 
-    /// See [`Reader::list_uploads`].
+    /// See [`IndexReader::list_uploads`].
     pub fn list_uploads(&self, list: &ListUploads) -> Result<UploadPage, IndexError> {
         self.reader().list_uploads(list)
     }
 
-    /// See [`Reader::list_parts`].
+    /// See [`IndexReader::list_parts`].
     pub fn list_parts(
         &self,
         bucket: BucketId,
@@ -410,17 +408,17 @@ impl Index {
         self.reader().list_parts(bucket, key, upload, after, limit)
     }
 
-    /// See [`Reader::blobs`].
+    /// See [`IndexReader::blobs`].
     pub fn blobs(&self, after: Option<BlobId>, limit: usize) -> Result<Vec<(BlobId, u64)>, IndexError> {
         self.reader().blobs(after, limit)
     }
 
-    /// See [`Reader::references`].
+    /// See [`IndexReader::references`].
     pub fn references(&self, blob: BlobId) -> Result<u64, IndexError> {
         self.reader().references(blob)
     }
 
-    /// See [`Reader::trash`].
+    /// See [`IndexReader::trash`].
     pub fn trash(
         &self,
         after: Option<(u64, BlobId)>,
@@ -430,15 +428,15 @@ impl Index {
         self.reader().trash(after, before_ms, limit)
     }
 
-    /// The group's state, frozen.
+    /// Takes a point-in-time snapshot of the group's state.
     pub fn snapshot(&self) -> IndexSnapshot {
-        // No entry is half applied: rows and progress are of the same moment.
+        // With no entry half applied, the rows match the applied position.
         let _writer = self.0.writer.lock();
         IndexSnapshot::new(self.reader(), self.applied())
     }
 
-    /// A digest of all that the group's state is, and the place up to which it is applied. `None` if nothing is applied
-    /// yet, or if it cannot be read.
+    /// Returns the applied log index and a digest of the group's entire state. Returns `None` if nothing has been
+    /// applied yet or the state cannot be read.
     pub fn digest(&self) -> Option<(u64, u64)> {
         let snapshot = self.snapshot();
         let place = snapshot.applied().position?.index;
@@ -449,18 +447,18 @@ impl Index {
         Some((place, hash.digest()))
     }
 
-    /// Begins to take in a snapshot; the group goes on as it is until [`Installer::finish`].
+    /// Starts installing a snapshot. The group keeps its current state until [`Installer::finish`].
     pub fn install(&self) -> Installer {
         let generation = self.0.generations.fetch_add(1, Ordering::Relaxed) + 1;
         Installer::new(self.clone(), generation)
     }
 
-    /// Forgets everything of the group, on disk when this returns; [`sweep`](Self::sweep) then removes the rows.
+    /// Durably resets the group to an empty state. [`sweep`](Self::sweep) then removes the old rows.
     pub fn clear(&self) -> Result<(), IndexError> {
         let generation = self.0.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        let state = State {
+        let state = IndexState {
             generation,
-            progress: Progress::default(),
+            progress: ApplyProgress::default(),
             membership: Bytes::new(),
             resident: Resident::default(),
         };

@@ -1,48 +1,45 @@
-//! The entries that name stored bytes: finding them, and removing them in a restore or salvage.
+//! Finds the entries that reference stored data, and removes them during a restore or salvage.
 
 use std::collections::BTreeSet;
 
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey, UploadId};
-use holdfast_wire::object::{Part, Piece, Source, Summary};
+use holdfast_wire::object::{Part, Piece, PieceSource, Summary};
 
-use super::engine::{Space, behind};
+use super::engine::{KeySpace, behind};
 use super::key::{self, Table};
-use super::record::{self, UploadPlace};
-use super::rows::{Rows, read};
-use super::{Index, IndexError, Reader, apply};
+use super::record::{self, UploadPosition};
+use super::rows::{GroupRows, read};
+use super::{Index, IndexError, IndexReader, apply};
 
-/// Rows read from one view, and removed in one batch.
+/// The number of rows that are read from one view and removed in one batch.
 const PAGE: usize = if cfg!(test) { 2 } else { 500 };
 
-/// The tables of such entries. Removing a version can make an older one the current object, so current objects come later.
+/// The tables of such entries. Removing a version can make an older one current, so current objects come later.
 const TABLES: [Table; 4] = [Table::Versions, Table::Objects, Table::Deleted, Table::UploadIds];
 
-/// An entry that names bytes.
+/// An entry that references stored data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Name {
-    /// Its bucket.
+pub struct BlobReference {
     pub bucket: BucketId,
-    /// Its key.
     pub key: ObjectKey,
-    /// Its kind.
-    pub named: Named,
+    pub named: ReferenceKind,
 }
 
-/// The kinds of entries that name bytes.
+/// The kinds of entries that reference stored data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Named {
+pub enum ReferenceKind {
     /// A version of an object, current or not.
     Version(Box<Summary>),
     /// A deleted or overwritten object that can still be undeleted.
     Deleted(Box<Summary>),
-    /// An open upload, by its parts.
+    /// An open upload, which references data through its parts.
     Upload(UploadId),
 }
 
-impl Reader {
-    /// Every entry that names one of `blobs`. Reads every row.
-    pub fn names_of(&self, blobs: &BTreeSet<BlobId>) -> Result<Vec<Name>, IndexError> {
-        let wanted = |piece: &Piece| matches!(piece.source, Source::Blob(blob) if blobs.contains(&blob));
+impl IndexReader {
+    /// Finds every entry that references one of `blobs`. Scans all rows.
+    pub fn names_of(&self, blobs: &BTreeSet<BlobId>) -> Result<Vec<BlobReference>, IndexError> {
+        let wanted = |piece: &Piece| matches!(piece.source, PieceSource::Blob(blob) if blobs.contains(&blob));
         let mut names = Vec::new();
         for table in TABLES {
             for row in self.rows().under(&key::table(table)) {
@@ -56,19 +53,19 @@ impl Reader {
 }
 
 impl Index {
-    /// Removes for good every entry for which `chosen` holds, given its bucket and bytes, and reports it to `removed`. Locks
-    /// and the bucket's state protect nothing. Reads every row; only for an index on which no group runs.
+    /// Permanently removes every entry for whose bucket and data `chosen` returns `true`, and reports it to `removed`.
+    /// It ignores Object Lock and the bucket's state, and scans all rows. No group may be running on the index.
     pub fn remove_where(
         &self,
         now_ms: u64,
         chosen: impl Fn(BucketId, &[Piece]) -> bool,
-        mut removed: impl FnMut(Name),
+        mut removed: impl FnMut(BlobReference),
     ) -> Result<(), IndexError> {
         for table in TABLES {
             let mut next = Some(key::table(table));
             while let Some(from) = next.take() {
                 let (reader, mut names) = (self.reader(), Vec::new());
-                for row in reader.rows().range(Space::Records, &from, &behind(&key::table(table))).take(PAGE) {
+                for row in reader.rows().range(KeySpace::Records, &from, &behind(&key::table(table))).take(PAGE) {
                     let (suffix, value) = row?;
                     let (name, pieces) = decode(reader.rows(), table, &suffix, &value)?;
                     names.extend(chosen(name.bucket, &pieces).then_some(name));
@@ -84,21 +81,26 @@ impl Index {
     }
 }
 
-fn decode(rows: Rows<'_>, table: Table, suffix: &[u8], value: &[u8]) -> Result<(Name, Vec<Piece>), IndexError> {
+fn decode(
+    rows: GroupRows<'_>,
+    table: Table,
+    suffix: &[u8],
+    value: &[u8],
+) -> Result<(BlobReference, Vec<Piece>), IndexError> {
     let corrupt = || IndexError::Corrupt { table: table as u8 };
     if table == Table::UploadIds {
         let upload = UploadId(key::read_id(suffix).ok_or_else(corrupt)?);
-        let UploadPlace { bucket, key, .. } = read(suffix, record::decode(value))?;
+        let UploadPosition { bucket, key, .. } = read(suffix, record::decode(value))?;
         let mut pieces = Vec::new();
         for row in rows.under(&key::by_upload(Table::Parts, upload)) {
             let (suffix, value) = row?;
             pieces.extend(read::<Part>(&suffix, record::decode(&value))?.pieces);
         }
-        return Ok((Name { bucket, key, named: Named::Upload(upload) }, pieces));
+        return Ok((BlobReference { bucket, key, named: ReferenceKind::Upload(upload) }, pieces));
     }
     let (object, named): (_, fn(_) -> _) = match table {
-        Table::Deleted => (read(suffix, record::decode_deleted(value))?.1, Named::Deleted),
-        _ => (read(suffix, record::decode_object(value))?, Named::Version),
+        Table::Deleted => (read(suffix, record::decode_deleted(value))?.1, ReferenceKind::Deleted),
+        _ => (read(suffix, record::decode_object(value))?, ReferenceKind::Version),
     };
     let key = match table {
         Table::Objects => suffix.get(key::BEFORE_KEY..).map(<[u8]>::to_vec),
@@ -106,5 +108,5 @@ fn decode(rows: Rows<'_>, table: Table, suffix: &[u8], value: &[u8]) -> Result<(
     };
     let key = key.and_then(|key| String::from_utf8(key).ok()?.parse().ok()).ok_or_else(corrupt)?;
     let bucket = key::read_bucket(suffix).ok_or_else(corrupt)?;
-    Ok((Name { bucket, key, named: named(Box::new(object.summary)) }, object.detail.pieces))
+    Ok((BlobReference { bucket, key, named: named(Box::new(object.summary)) }, object.detail.pieces))
 }

@@ -1,4 +1,4 @@
-//! Reading one group: a frozen view, so that several reads speak of one moment.
+//! Reads from one group through a point-in-time view, so that several reads are consistent.
 
 use std::sync::Arc;
 
@@ -10,70 +10,71 @@ use holdfast_wire::id::{BlobId, BucketId, ObjectKey, UploadId};
 use holdfast_wire::object::{Object, Part, Upload};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{GetObject, ListObjects, ListPage, ListUploads, ListVersions, NotRead, VersionPage};
-use holdfast_wire::usage::Share;
+use holdfast_wire::usage::QuotaShare;
 
 use super::IndexError;
-use super::apply::AT_ONCE;
+use super::apply::BATCH_SIZE;
+use super::consistency;
 use super::deleted;
 use super::due;
-use super::engine::{Space, View, behind};
+use super::engine::{EngineView, KeySpace, behind};
 use super::key::{self, PREFIX, Table};
 use super::page::{self, UploadPage};
-use super::record::{self, Allowance, BlobRow, Lineage, Progress, Shard};
-use super::rows::{Rows, read};
-use super::sound;
+use super::record::{self, ApplyProgress, BlobRow, Lineage, QuotaAllowance, ShardRecord};
+use super::rows::{GroupRows, read};
 use super::versions;
 
-/// One group as it was when the reader was made. An object's inline body is there as long as the reader.
+/// One group's state when the reader was created. An object's inline body stays readable for the reader's lifetime.
 #[derive(Clone)]
-pub struct Reader {
-    view: Arc<dyn View>,
+pub struct IndexReader {
+    view: Arc<dyn EngineView>,
     prefix: [u8; PREFIX],
-    shard: Option<Shard>,
+    shard: Option<ShardRecord>,
 }
 
-impl Reader {
-    pub(super) fn new(view: Arc<dyn View>, prefix: [u8; PREFIX], shard: Option<Shard>) -> Self {
+impl IndexReader {
+    pub(super) fn new(view: Arc<dyn EngineView>, prefix: [u8; PREFIX], shard: Option<ShardRecord>) -> Self {
         Self { view, prefix, shard }
     }
 
-    /// Whether the key lived here: what is not found elsewhere is not missing.
+    /// Whether the key belongs to this shard in this view. If not, failing to find it does not mean that it is absent.
     pub fn holds(&self, bucket: &Bucket, key: &ObjectKey) -> bool {
         self.shard.is_none_or(|shard| shard.holds(bucket, key))
     }
 
-    /// What the shard held; `None`: whatever it was asked for.
+    /// The shard's hash range in this view. `None` means that it accepts every key.
     pub fn range(&self) -> Option<HashRange> {
         self.shard.map(|shard| shard.range)
     }
 
-    /// Where the shard came from, and what was split off it.
+    /// The shard's parent and its latest child.
     pub fn lineage(&self) -> Result<Lineage, IndexError> {
         Ok(self.rows().record(&key::table(Table::Lineage))?.unwrap_or_default())
     }
 
-    pub(super) fn rows(&self) -> Rows<'_> {
-        Rows::new(&*self.view, self.prefix)
+    pub(super) fn rows(&self) -> GroupRows<'_> {
+        GroupRows::new(&*self.view, self.prefix)
     }
 
-    /// An object.
+    /// The current object of a key.
     pub fn object(&self, bucket: BucketId, key: &ObjectKey) -> Result<Option<Object>, IndexError> {
         let suffix = key::object(bucket, key.as_str().as_bytes());
         self.rows().get(&suffix)?.map(|value| read(&suffix, record::decode_object(&value))).transpose()
     }
 
-    /// The version that a read asks for, or how it ends without one.
+    /// Finds the version that a read requests, or the reason why there is none.
     pub fn find(&self, get: &GetObject) -> Result<Result<Object, NotRead>, IndexError> {
         versions::find(self.rows(), get)
     }
 
-    /// The log index up to which this view goes; 0 for an empty group.
+    /// The applied log index of this view, or 0 for an empty group.
     pub fn applied(&self) -> Result<u64, IndexError> {
-        let progress: Option<Progress> = self.rows().record(&key::table(Table::Applied))?;
+        let progress: Option<ApplyProgress> = self.rows().record(&key::table(Table::Applied))?;
         Ok(progress.and_then(|progress| progress.position).map_or(0, |position| position.index))
     }
 
-    /// The inline body of that number ([`Source::Inline`](holdfast_wire::object::Source)). Numbers are never reused.
+    /// The inline body of that number ([`PieceSource::Inline`](holdfast_wire::object::PieceSource)). Numbers are never
+    /// reused.
     pub fn inline_body(&self, number: u64) -> Result<Option<Bytes>, IndexError> {
         self.rows().body(number)
     }
@@ -105,60 +106,60 @@ impl Reader {
         page::parts(self.rows(), bucket, key, upload, after, limit)
     }
 
-    /// Whether lifecycle rules are to look at something at `now_ms`.
+    /// Whether a lifecycle check is due at `now_ms`.
     pub fn is_due(&self, now_ms: u64) -> Result<bool, IndexError> {
         let to = key::expiry_from(now_ms.saturating_add(1));
-        let first = self.rows().range(Space::Records, &key::table(Table::Expiry), &to).next();
+        let first = self.rows().range(KeySpace::Records, &key::table(Table::Expiry), &to).next();
         Ok(first.transpose()?.is_some())
     }
 
-    /// What a bucket's rules will make go, in the order of their times, at most `limit`; and whether there is more.
+    /// Returns a bucket's next lifecycle expirations in time order, at most `limit`, and whether there are more.
     pub fn due(&self, bucket: &Bucket, limit: u32) -> Result<(Vec<Due>, bool), IndexError> {
         due::page(self.rows(), bucket, limit)
     }
 
-    /// Objects that are gone and kept.
+    /// A page of deleted objects that are retained for undelete.
     pub fn deleted(&self, list: &ListDeleted) -> Result<DeletedPage, IndexError> {
         deleted::page(self.rows(), list)
     }
 
-    /// What does not fit together, a sentence each, at most a few; nothing in a sound index. Reads all rows.
+    /// Checks the tables for consistency and describes the first few problems. Scans all rows.
     pub fn unsound(&self) -> Result<Vec<String>, IndexError> {
-        sound::problems(self.rows())
+        consistency::problems(self.rows())
     }
 
-    /// Whether something is kept that went before that time, Unix milliseconds.
+    /// Whether any retained object was deleted before `before_ms` (Unix milliseconds).
     pub fn is_forgettable(&self, before_ms: u64) -> Result<bool, IndexError> {
         let to = key::timed_from(Table::DeletedAt, before_ms);
-        let first = self.rows().range(Space::Records, &key::table(Table::DeletedAt), &to).next();
+        let first = self.rows().range(KeySpace::Records, &key::table(Table::DeletedAt), &to).next();
         Ok(first.transpose()?.is_some())
     }
 
-    /// The time before which objects went that must be forgotten for `bytes` to become free, oldest first; of as many
-    /// as one command forgets.
+    /// The deletion time before which retained objects must be purged, oldest first, to free `bytes`. Considers only as
+    /// many objects as one command purges.
     pub fn crowding(&self, bytes: u64) -> Result<Option<u64>, IndexError> {
-        deleted::crowding(self.rows(), bytes, AT_ONCE)
+        deleted::crowding(self.rows(), bytes, BATCH_SIZE)
     }
 
-    /// Whether not all that a bucket held before its rules is in the expiry index yet.
+    /// Whether a bucket is still being reindexed for its lifecycle rules.
     pub fn indexing(&self, bucket: BucketId) -> Result<bool, IndexError> {
         Ok(self.rows().get(&key::bucket(Table::Reindex, bucket))?.is_some())
     }
 
-    /// How far a bucket may grow in this shard; nothing before its quota has been shared out.
-    pub fn share(&self, bucket: BucketId) -> Result<Share, IndexError> {
-        let allowance: Option<Allowance> = self.rows().record(&key::bucket(Table::Allowances, bucket))?;
+    /// A bucket's quota share in this shard. It is zero until the quota has been distributed.
+    pub fn share(&self, bucket: BucketId) -> Result<QuotaShare, IndexError> {
+        let allowance: Option<QuotaAllowance> = self.rows().record(&key::bucket(Table::Allowances, bucket))?;
         Ok(allowance.unwrap_or_default().share)
     }
 
-    /// A bucket whose lifecycle rules have changed and do not see yet all that it holds.
+    /// Finds a bucket whose lifecycle rules have changed and that is not yet fully reindexed.
     pub fn unindexed(&self) -> Result<Option<BucketId>, IndexError> {
         let Some(row) = self.rows().under(&key::table(Table::Reindex)).next() else { return Ok(None) };
         let bucket = key::read_number(&row?.0).ok_or(IndexError::Corrupt { table: Table::Reindex as u8 })?;
         Ok(Some(BucketId(bucket)))
     }
 
-    /// Blobs that something names, with their bytes, in order of their ids behind `after`.
+    /// Lists referenced blobs with their lengths, in ID order, starting after `after`.
     pub fn blobs(&self, after: Option<BlobId>, limit: usize) -> Result<Vec<(BlobId, u64)>, IndexError> {
         let from = after.map_or_else(
             || key::table(Table::Blobs),
@@ -169,7 +170,7 @@ impl Reader {
             },
         );
         let mut blobs = Vec::new();
-        for row in self.rows().range(Space::Records, &from, &behind(&key::table(Table::Blobs))) {
+        for row in self.rows().range(KeySpace::Records, &from, &behind(&key::table(Table::Blobs))) {
             if blobs.len() == limit {
                 break;
             }
@@ -183,19 +184,19 @@ impl Reader {
         Ok(blobs)
     }
 
-    /// How many objects and parts name a blob.
+    /// The number of objects and parts that reference a blob.
     pub fn references(&self, blob: BlobId) -> Result<u64, IndexError> {
         let row: Option<BlobRow> = self.rows().record(&key::blob(blob))?;
         Ok(row.map_or(0, |row| row.references))
     }
 
-    /// Whether the index has a row for a blob: something names it, or it is in the trash.
+    /// Whether the index has a row for a blob, which means that it is referenced or in the trash.
     pub fn knows(&self, blob: BlobId) -> Result<bool, IndexError> {
         Ok(self.rows().get(&key::blob(blob))?.is_some())
     }
 
-    /// Blobs that nothing has named since before that time (Unix milliseconds), oldest first, each with the time since
-    /// when; those behind `after`.
+    /// Lists blobs that were moved to the trash before `before_ms` (Unix milliseconds), each with that time. The list
+    /// is ordered oldest first and starts after `after`.
     pub fn trash(
         &self,
         after: Option<(u64, BlobId)>,
@@ -204,7 +205,7 @@ impl Reader {
     ) -> Result<Vec<(u64, BlobId)>, IndexError> {
         let from = after.map_or(key::table(Table::Trash), |(ms, id)| key::timed(Table::Trash, ms, id.0));
         self.rows()
-            .range(Space::Records, &from, &key::timed_from(Table::Trash, before_ms))
+            .range(KeySpace::Records, &from, &key::timed_from(Table::Trash, before_ms))
             .map(|row| {
                 let (ms, id) = key::read_timed(&row?.0).ok_or(IndexError::Corrupt { table: Table::Trash as u8 })?;
                 Ok((ms, BlobId(id)))

@@ -1,7 +1,8 @@
-//! Makes root and the shards agree on the buckets after a restore or salvage, which takes each group from another moment.
+//! Reconciles the buckets of the root group and the shards after a restore or salvage, which recovers each group from a
+//! different point in time.
 //!
-//! Bucket ids only grow. So a bucket that a shard has and root lacks was deleted if root has given out its id, and was created
-//! after root's copy ends otherwise.
+//! Bucket IDs only increase. A bucket that a shard has and root lacks was therefore deleted if root has already
+//! assigned its ID. Otherwise it was created after root's copy was taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,11 +11,11 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
 
 use super::key::{self, Table};
-use super::record::Root;
+use super::record::RootRecord;
 use super::{Index, IndexError, apply};
 
-/// Gives root the newest state of every bucket, and removes deleted buckets from the shards with all their contents. On disk
-/// when this returns. Repeating it does no harm; only for indexes on which no group runs.
+/// Gives root the newest state of every bucket, and removes deleted buckets and their contents from the shards.
+/// Idempotent and durable on return. No group may be running on the indexes.
 pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<(), IndexError> {
     let mut next = root.root().ok_or(IndexError::Corrupt { table: Table::Root as u8 })?.next_bucket;
     let live = live(root.buckets(), shards.iter().flat_map(Index::buckets), next);
@@ -38,7 +39,7 @@ pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<
             let (suffix, _) = row?;
             let id = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Gone as u8 })?;
             next = next.max(BucketId(id.0 + 1));
-            // The deletion has not reached root. This row would make the shard refuse the bucket for ever.
+            // The deletion has not reached root. This row would make the shard reject the bucket forever.
             if live.contains_key(&id) {
                 shard.edit(now_ms, |draft| {
                     draft.remove(suffix.to_vec());
@@ -50,13 +51,13 @@ pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<
     let next_bucket = live.keys().map(|id| BucketId(id.0 + 1)).fold(next, BucketId::max);
     root.edit(now_ms, |draft| {
         live.values().for_each(|bucket| draft.put_bucket((**bucket).clone()));
-        draft.put_root(Root { next_bucket, ..draft.root() });
+        draft.put_root(RootRecord { next_bucket, ..draft.root() });
         Ok(())
     })?;
     root.persist()
 }
 
-/// The newest copy of each bucket that is not known to be deleted. Root has given out all ids below `next`.
+/// The newest copy of each bucket that is not known to be deleted. Root has assigned all IDs below `next`.
 fn live(
     of_root: Vec<Arc<Bucket>>,
     of_shards: impl Iterator<Item = Arc<Bucket>>,
@@ -66,7 +67,7 @@ fn live(
     for copy in of_shards {
         let newer = match by_name.get(&copy.name) {
             Some(known) if known.id == copy.id => copy.revision > known.revision,
-            // A name is given out again only after its bucket was deleted.
+            // A name is reused only after its bucket was deleted.
             known => copy.id >= next && known.is_none_or(|known| known.id < copy.id),
         };
         if newer {

@@ -1,105 +1,103 @@
-//! Values: the records of every table and their bytes.
+//! Row values: the records of every table and their encoding.
 //!
 //! ```text
 //! every record   01 | postcard(fields in the order of the struct)
-//! Objects, Versions  01 | postcard(Summary) | postcard(Detail)  listings decode the first alone
-//! Membership     01 | as the raft adapter encoded it
-//! Deleted        01 | postcard(since when, why) | postcard(Summary) | postcard(Detail)
+//! Objects, Versions  01 | postcard(Summary) | postcard(Detail)  listings decode only the summary
+//! Membership     01 | as the Raft adapter encoded it
+//! Deleted        01 | postcard(deletion time, cause) | postcard(Summary) | postcard(Detail)
 //! Trash, FinishedAt, DeletedAt, Gone   01
 //! Bodies         the bytes themselves, no version byte (their table id is the version)
 //! ```
-//! The first byte is the record's version. Postcard: varint LEB128 for integers above `u8`, `u128` ids included, lengths
-//! before strings and sequences, one byte of 0 or 1 before an option, an enum's variant number before its fields.
+//!
+//! The first byte is the record's version. Postcard encodes integers wider than `u8`, including `u128` IDs, as LEB128
+//! varints. It puts a length before strings and sequences, a byte of 0 or 1 before an option, and the variant index
+//! before an enum's fields.
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::Why;
+use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId, Seq, VersionId};
 use holdfast_wire::object::{Checksum, Detail, Object, Summary};
 use holdfast_wire::placement::{self, HashRange, ShardMap};
 use holdfast_wire::split::Split;
-use holdfast_wire::usage::Share;
+use holdfast_wire::usage::QuotaShare;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::command::Outcome;
+use super::command::CommandOutcome;
 use crate::position::Position;
 
-pub use holdfast_wire::deleted::Kept;
+pub use holdfast_wire::deleted::RetainedUsage;
 pub use holdfast_wire::usage::Usage;
 
 /// The version of every record.
 const VERSION: u8 = 1;
-/// The value of rows whose key says everything.
+/// The value of marker rows, whose key carries all of their information.
 pub const MARK: Bytes = Bytes::from_static(&[VERSION]);
 
-/// Bytes that are no record of a known version.
+/// The bytes are the index record is corrupt or has an unknown version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a record of a known version")]
-pub struct NotARecord;
+#[error("the index record is corrupt or has an unknown version")]
+pub struct RecordDecodeError;
 
-/// How far a group has applied, as stored. The newest row of all: written with every entry.
+/// A group's applied position and state hash. This row is written with every entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
-    /// The newest applied entry.
+pub struct ApplyProgress {
     pub position: Option<Position>,
-    /// xxh3 chained over all mutations: equal on all members that have applied the same entries.
+    /// An xxh3 hash chained over all mutations. It is equal on all members that have applied the same entries.
     pub hash: u64,
 }
 
-/// What a shard holds.
+/// The part of the hash space that a shard owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shard {
-    /// Points of the hash space.
+pub struct ShardRecord {
     pub range: HashRange,
-    /// Of its entry in the map.
+    /// The epoch of the shard's entry in the shard map.
     pub epoch: Epoch,
 }
 
-impl Shard {
-    /// Whether a key lives there.
+impl ShardRecord {
+    /// Whether a key belongs to this shard.
     pub fn holds(&self, bucket: &Bucket, key: &ObjectKey) -> bool {
         self.range.contains(placement::hash(bucket.id, bucket.placement, key))
     }
 }
 
-/// Root's own state.
+/// The state of the root group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Root {
-    /// The cluster; `None` before genesis.
+pub struct RootRecord {
+    /// `None` before genesis.
     pub cluster: Option<ClusterId>,
-    /// How many voters a group should have.
+    /// The replication factor: the number of voters that each group should have.
     pub replicas: u8,
-    /// The next node's id.
     pub next_node: NodeId,
-    /// The next bucket's id.
     pub next_bucket: BucketId,
-    /// Nodes and map.
+    /// The nodes and the shard map.
     pub layout: Layout,
 }
 
-impl Default for Root {
+impl Default for RootRecord {
     fn default() -> Self {
         Self { cluster: None, replicas: 0, next_node: NodeId(1), next_bucket: BucketId(1), layout: Layout::default() }
     }
 }
 
-/// How far a bucket may grow in this shard: its share of the bucket's quota.
+/// This shard's share of a bucket's quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Allowance {
-    /// Root's log index of the round that set it: older rounds are not heard.
+pub struct QuotaAllowance {
+    /// The root log index of the round that set the share. Older rounds are ignored.
     pub round: u64,
-    /// What the shard may hold; [`u64::MAX`]: no bound.
-    pub share: Share,
+    /// The bucket's limit in this shard. [`u64::MAX`] means unlimited.
+    pub share: QuotaShare,
 }
 
-/// Where a shard comes from, and what came of it.
+/// A shard's parent and its latest child.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// The shard that it was split off, and by which entry there.
+    /// The shard that this one was split from, and the position of the split in that shard's log.
     pub parent: Option<(GroupId, Position)>,
-    /// The last that was split off it.
+    /// The shard that was most recently split from this one.
     pub child: Option<GroupId>,
 }
 
@@ -110,113 +108,97 @@ impl Lineage {
     }
 }
 
-/// Root: splits of shards, one at a time.
+/// The root group's record of shard splits. Only one split runs at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Splits {
-    /// No shard had this id or a higher one.
+    /// No shard has ever had this ID or a higher one.
     pub next: GroupId,
-    /// The one that is under way.
-    pub under_way: Option<SplitUnderWay>,
+    pub under_way: Option<ActiveSplit>,
 }
 
 impl Splits {
-    /// The id of the next new shard: higher than any that there was or was to be.
+    /// The ID of the next new shard. It is higher than that of any shard that has existed or was planned.
     pub fn next_child(&self, map: &ShardMap) -> GroupId {
         self.next.max(GroupId(map.groups.last().map_or(0, |place| place.group.0) + 1))
     }
 }
 
-/// A split of a shard.
+/// A shard split that is in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SplitUnderWay {
-    /// Which, and where.
+pub struct ActiveSplit {
     pub split: Split,
-    /// Root's log index since when there is no way back; 0: it is still prepared.
+    /// The root log index at which the split was committed, or 0 while it is being prepared.
     pub round: u64,
 }
 
 /// A request that was applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
-    /// Its id.
+pub struct AppliedRequest {
     pub request: RequestId,
-    /// The time its entry carried, Unix milliseconds.
+    /// The time of its entry, in Unix milliseconds.
     pub at_ms: u64,
-    /// What it got.
-    pub outcome: Outcome,
+    pub outcome: CommandOutcome,
 }
 
-/// Where an open upload stands in the listing order.
+/// The fields that locate an open upload in the listing order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UploadPlace {
-    /// The bucket.
+pub struct UploadPosition {
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// Unix milliseconds.
+    /// In Unix milliseconds.
     pub initiated_ms: u64,
 }
 
-/// A completed upload, so that Complete can be repeated.
+/// A completed upload and its response, kept so that CompleteMultipartUpload can be retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finished {
-    /// The bucket.
+pub struct FinishedUpload {
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// What Complete answered.
     pub seq: Seq,
-    /// What Complete answered.
     pub etag: String,
-    /// What Complete answered, Unix milliseconds.
+    /// In Unix milliseconds.
     pub modified_ms: u64,
-    /// What Complete answered.
     pub checksum: Option<Checksum>,
-    /// What Complete answered.
     pub version: Option<VersionId>,
 }
 
-/// How far the expiry rows of a bucket's new rules are made.
+/// The progress of building the expiry rows for a bucket's new lifecycle rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reindex {
-    /// Which of the tables that hold what may go.
+    /// The table being scanned, as an index into the list of tables whose entries can expire.
     pub table: u8,
-    /// Up to and with this row; empty: from its beginning.
+    /// The last row that was processed. Empty at the start of the table.
     pub after: Vec<u8>,
 }
 
-/// What names a blob.
+/// The reference count of a blob.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRow {
-    /// Objects and parts that name it.
+    /// The number of objects and parts that reference the blob.
     pub references: u64,
-    /// Its bytes.
+    /// The blob's length in bytes.
     pub len: u64,
-    /// Since when nothing names it, Unix milliseconds.
+    /// When the blob became unreferenced, in Unix milliseconds.
     pub trashed_ms: Option<u64>,
 }
 
-/// How an object went that is kept.
+/// When and why a retained object was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leaving {
-    /// When, Unix milliseconds.
+pub struct DeletionRecord {
+    /// In Unix milliseconds.
     pub since_ms: u64,
-    /// Why.
-    pub why: Why,
+    pub why: DeletionCause,
 }
 
-/// The bytes of a record.
 pub fn encode<T: Serialize>(record: &T) -> Bytes {
     postcard::to_extend(record, vec![VERSION]).expect("a record is always encodable").into()
 }
 
-/// The record behind `bytes`.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, NotARecord> {
-    let (record, rest) = postcard::take_from_bytes(body(bytes)?).map_err(|_| NotARecord)?;
-    if rest.is_empty() { Ok(record) } else { Err(NotARecord) }
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError> {
+    let (record, rest) = postcard::take_from_bytes(body(bytes)?).map_err(|_| RecordDecodeError)?;
+    if rest.is_empty() { Ok(record) } else { Err(RecordDecodeError) }
 }
 
-/// The bytes of an object's record.
 pub fn encode_object(object: &Object) -> Bytes {
     let mut bytes = Vec::with_capacity(192);
     bytes.push(VERSION);
@@ -224,15 +206,13 @@ pub fn encode_object(object: &Object) -> Bytes {
     postcard::to_extend(&object.detail, bytes).expect("a detail is always encodable").into()
 }
 
-/// The object behind `bytes`.
-pub fn decode_object(bytes: &[u8]) -> Result<Object, NotARecord> {
-    let (summary, rest) = postcard::take_from_bytes::<Summary>(body(bytes)?).map_err(|_| NotARecord)?;
-    let (detail, rest) = postcard::take_from_bytes::<Detail>(rest).map_err(|_| NotARecord)?;
-    if rest.is_empty() { Ok(Object { summary, detail }) } else { Err(NotARecord) }
+pub fn decode_object(bytes: &[u8]) -> Result<Object, RecordDecodeError> {
+    let (summary, rest) = postcard::take_from_bytes::<Summary>(body(bytes)?).map_err(|_| RecordDecodeError)?;
+    let (detail, rest) = postcard::take_from_bytes::<Detail>(rest).map_err(|_| RecordDecodeError)?;
+    if rest.is_empty() { Ok(Object { summary, detail }) } else { Err(RecordDecodeError) }
 }
 
-/// The bytes of an object that is gone.
-pub fn encode_deleted(leaving: Leaving, object: &Object) -> Bytes {
+pub fn encode_deleted(leaving: DeletionRecord, object: &Object) -> Bytes {
     let mut bytes = Vec::with_capacity(192);
     bytes.push(VERSION);
     let bytes = postcard::to_extend(&leaving, bytes).expect("two numbers are always encodable");
@@ -240,20 +220,19 @@ pub fn encode_deleted(leaving: Leaving, object: &Object) -> Bytes {
     postcard::to_extend(&object.detail, bytes).expect("a detail is always encodable").into()
 }
 
-/// The object that is gone behind `bytes`.
-pub fn decode_deleted(bytes: &[u8]) -> Result<(Leaving, Object), NotARecord> {
-    let (leaving, rest) = postcard::take_from_bytes::<Leaving>(body(bytes)?).map_err(|_| NotARecord)?;
-    let (summary, rest) = postcard::take_from_bytes::<Summary>(rest).map_err(|_| NotARecord)?;
-    let (detail, rest) = postcard::take_from_bytes::<Detail>(rest).map_err(|_| NotARecord)?;
-    if rest.is_empty() { Ok((leaving, Object { summary, detail })) } else { Err(NotARecord) }
+pub fn decode_deleted(bytes: &[u8]) -> Result<(DeletionRecord, Object), RecordDecodeError> {
+    let (leaving, rest) = postcard::take_from_bytes::<DeletionRecord>(body(bytes)?).map_err(|_| RecordDecodeError)?;
+    let (summary, rest) = postcard::take_from_bytes::<Summary>(rest).map_err(|_| RecordDecodeError)?;
+    let (detail, rest) = postcard::take_from_bytes::<Detail>(rest).map_err(|_| RecordDecodeError)?;
+    if rest.is_empty() { Ok((leaving, Object { summary, detail })) } else { Err(RecordDecodeError) }
 }
 
-/// What a listing shows of the object behind `bytes`.
-pub fn decode_summary(bytes: &[u8]) -> Result<Summary, NotARecord> {
-    postcard::take_from_bytes(body(bytes)?).map(|(summary, _)| summary).map_err(|_| NotARecord)
+/// Decodes only the summary of an object's record, which is all that a listing needs.
+pub fn decode_summary(bytes: &[u8]) -> Result<Summary, RecordDecodeError> {
+    postcard::take_from_bytes(body(bytes)?).map(|(summary, _)| summary).map_err(|_| RecordDecodeError)
 }
 
-/// The bytes of a record whose content somebody else encoded.
+/// Encodes a record whose content is already serialized.
 pub fn encode_opaque(content: &[u8]) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + content.len());
     bytes.push(VERSION);
@@ -262,14 +241,14 @@ pub fn encode_opaque(content: &[u8]) -> Bytes {
 }
 
 /// The inverse of [`encode_opaque`].
-pub fn decode_opaque(bytes: &Bytes) -> Result<Bytes, NotARecord> {
+pub fn decode_opaque(bytes: &Bytes) -> Result<Bytes, RecordDecodeError> {
     body(bytes)?;
     Ok(bytes.slice(1..))
 }
 
-fn body(bytes: &[u8]) -> Result<&[u8], NotARecord> {
+fn body(bytes: &[u8]) -> Result<&[u8], RecordDecodeError> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => Ok(rest),
-        _ => Err(NotARecord),
+        _ => Err(RecordDecodeError),
     }
 }

@@ -1,5 +1,5 @@
-//! Requests seen: a repeated one gets the first outcome. Which are forgotten depends on the entries alone, so that all
-//! members forget the same.
+//! Request deduplication: a repeated request gets the first outcome. Eviction depends only on the log entries, so all
+//! members evict the same requests.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -8,54 +8,53 @@ use holdfast_wire::id::RequestId;
 
 use super::IndexError;
 use super::key::{self, Table};
-use super::record::{self, Seen};
-use super::rows::{Rows, read};
+use super::record::{self, AppliedRequest};
+use super::rows::{GroupRows, read};
 
-/// So many are always kept.
+/// The minimum number of requests that are kept.
 pub const KEEP: usize = 4096;
-/// Those younger than this are kept, milliseconds.
+/// Requests younger than this many milliseconds are kept.
 pub const KEEP_MS: u64 = 60_000;
-/// So many are kept at most.
+/// The maximum number of requests that are kept.
 pub const MAX: usize = 1_000_000;
-/// An entry forgets at most so many, so that the entry after a pause is not a long one.
-pub const FORGET_AT_ONCE: usize = 64;
-/// Requests in a [`Page`]: as many as a hash table of 2¹⁵ places takes.
+/// The maximum number of requests that one entry evicts, so that the first entry after a pause is not slow.
+pub const EVICT_BATCH_SIZE: usize = 64;
+/// The number of requests in a [`RequestPage`]: the capacity of a hash table with 2¹⁵ slots.
 const PAGE: usize = 7 << 12;
 
-/// Requests seen, by id and in order of their entries. The outcomes are in [`Table::Requests`].
+/// Applied requests, by ID and in log order. Their outcomes are in [`Table::Requests`].
 ///
-/// In pages, so that memory goes back after a burst, and a clone for the other half of a split copies none of them.
+/// They are stored in pages, so that memory is freed after a burst and the clone for a split copies no requests.
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
     /// All but the last are full.
-    pages: VecDeque<Arc<Page>>,
-    /// So many of the first page are forgotten.
+    pages: VecDeque<Arc<RequestPage>>,
+    /// The number of evicted requests in the first page.
     forgotten: usize,
     len: usize,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Page {
-    /// Places in `order`.
+struct RequestPage {
+    /// Indexes into `order`.
     by_id: HashMap<RequestId, usize>,
-    /// Log index and time.
+    /// The log index and time of each request.
     order: Vec<(u64, u64)>,
 }
 
 impl Requests {
-    /// Reads them from the table.
-    pub fn load(rows: Rows<'_>) -> Result<Self, IndexError> {
+    pub fn load(rows: GroupRows<'_>) -> Result<Self, IndexError> {
         let mut requests = Self::default();
         for row in rows.under(&key::table(Table::Requests)) {
             let (suffix, value) = row?;
             let index = key::read_number(&suffix).ok_or(IndexError::Corrupt { table: Table::Requests as u8 })?;
-            let seen: Seen = read(&suffix, record::decode(&value))?;
+            let seen: AppliedRequest = read(&suffix, record::decode(&value))?;
             requests.enter(index, seen.request, seen.at_ms);
         }
         Ok(requests)
     }
 
-    /// The log index of the entry that brought this request.
+    /// The log index of the entry that first carried this request.
     pub fn find(&self, request: RequestId) -> Option<u64> {
         self.pages.iter().enumerate().rev().find_map(|(number, page)| {
             let place = *page.by_id.get(&request)?;
@@ -63,14 +62,14 @@ impl Requests {
         })
     }
 
-    /// The log indexes that are forgotten when a request enters at this time, oldest first.
+    /// The log indexes of the requests to evict when one is added at `at_ms`, oldest first.
     pub fn leaving(&self, at_ms: u64) -> impl Iterator<Item = u64> + '_ {
         let with_new = self.len + 1;
         self.pages
             .iter()
             .flat_map(|page| &page.order)
             .skip(self.forgotten)
-            .take(FORGET_AT_ONCE)
+            .take(EVICT_BATCH_SIZE)
             .enumerate()
             .take_while(move |(before, (_, entered_ms))| {
                 let left = with_new - before;
@@ -79,7 +78,7 @@ impl Requests {
             .map(|(_, (index, _))| *index)
     }
 
-    /// Forgets the oldest.
+    /// Evicts the oldest `count` requests.
     pub fn forget(&mut self, count: usize) {
         self.len -= count;
         self.forgotten += count;
@@ -87,12 +86,12 @@ impl Requests {
         self.forgotten %= PAGE;
     }
 
-    /// Remembers one.
+    /// Records an applied request.
     pub fn enter(&mut self, index: u64, request: RequestId, at_ms: u64) {
         if self.pages.back().is_none_or(|page| page.order.len() == PAGE) {
             self.pages.push_back(Arc::default());
         }
-        let page = Arc::make_mut(self.pages.back_mut().expect("there is one with room"));
+        let page = Arc::make_mut(self.pages.back_mut().expect("the last page has room"));
         page.by_id.insert(request, page.order.len());
         page.order.push((index, at_ms));
         self.len += 1;
@@ -115,7 +114,7 @@ mod tests {
         assert_eq!(filled(KEEP, 0).leaving(KEEP_MS).collect::<Vec<_>>(), [0]);
         assert_eq!(filled(KEEP, 0).leaving(KEEP_MS - 1).count(), 0);
         assert_eq!(filled(KEEP + 9, 0).leaving(KEEP_MS).count(), 10);
-        assert_eq!(filled(KEEP + 1000, 0).leaving(KEEP_MS).count(), FORGET_AT_ONCE);
+        assert_eq!(filled(KEEP + 1000, 0).leaving(KEEP_MS).count(), EVICT_BATCH_SIZE);
         assert_eq!(filled(KEEP + 9, 1000).leaving(0).count(), 0, "a clock that went back forgets nothing");
     }
 

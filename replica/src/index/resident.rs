@@ -1,4 +1,4 @@
-//! The small tables, kept in memory as well: what every entry and every read needs.
+//! An in-memory copy of the small tables that every entry and every read needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,68 +11,56 @@ use holdfast_wire::split::Split;
 
 use super::IndexError;
 use super::key::{self, Table};
-use super::record::{self, Kept, Lineage, Root, Shard, Splits, Usage};
-use super::rows::{Rows, read};
+use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
+use super::rows::{GroupRows, read};
 
-/// Buckets, usage, and what the group is.
+/// A group's buckets, usage and metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resident {
-    /// Buckets by id.
     pub buckets: BTreeMap<BucketId, Arc<Bucket>>,
-    /// Bucket ids by name.
     pub names: BTreeMap<BucketName, BucketId>,
-    /// Usage by bucket.
     pub usage: BTreeMap<BucketId, Usage>,
-    /// What is kept of objects that are gone.
-    pub kept: Kept,
-    /// What the shard holds; `None`: whatever it is asked for.
-    pub shard: Option<Shard>,
-    /// Root's own state; `None` before genesis and in shards.
-    pub root: Option<Arc<Root>>,
-    /// Whom the cluster knows; nobody in shards.
+    /// The number and size of retained deleted objects.
+    pub kept: RetainedUsage,
+    /// The shard's hash range and epoch. `None` means that it accepts every key.
+    pub shard: Option<ShardRecord>,
+    /// The state of the root group. `None` before genesis and in shards.
+    pub root: Option<Arc<RootRecord>>,
+    /// Empty in shards.
     pub identities: Arc<Identities>,
-    /// The form of stored data that the rows need.
+    /// The format version that the rows require.
     pub form: u8,
-    /// The shard's split that is planned.
+    /// The shard's planned split.
     pub split: Option<Split>,
-    /// Where the shard comes from.
+    /// The shard's parent and its latest child.
     pub lineage: Lineage,
-    /// Splits of shards; none in shards.
+    /// The root group's record of splits. Empty in shards.
     pub splits: Splits,
-    /// Other stores that the cluster knows; none in shards.
+    /// Empty in shards.
     pub remotes: Arc<Remotes>,
 }
 
-/// What an entry changes of it.
+/// An entry's changes to [`Resident`]. A field that is `None` is unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResidentChanges {
-    /// Buckets set or removed.
+    /// Changed buckets; `None` removes one.
     pub buckets: BTreeMap<BucketId, Option<Arc<Bucket>>>,
-    /// Usage set or removed.
+    /// Changed usage counters; `None` removes a bucket's counters.
     pub usage: BTreeMap<BucketId, Option<Usage>>,
-    /// What is kept now of objects that are gone.
-    pub kept: Option<Kept>,
-    /// The shard's new range.
-    pub shard: Option<Shard>,
-    /// Root's new state.
-    pub root: Option<Arc<Root>>,
-    /// Whom the cluster knows now.
+    pub kept: Option<RetainedUsage>,
+    pub shard: Option<ShardRecord>,
+    pub root: Option<Arc<RootRecord>>,
     pub identities: Option<Arc<Identities>>,
-    /// The form that the rows need now.
     pub form: Option<u8>,
-    /// The split that is planned now, if one is.
+    /// `Some(None)` clears the planned split.
     pub split: Option<Option<Split>>,
-    /// Where the shard comes from.
     pub lineage: Option<Lineage>,
-    /// How shards are split now.
     pub splits: Option<Splits>,
-    /// The other stores that the cluster knows now.
     pub remotes: Option<Arc<Remotes>>,
 }
 
 impl Resident {
-    /// Reads it from the tables.
-    pub fn load(rows: Rows<'_>) -> Result<Self, IndexError> {
+    pub fn load(rows: GroupRows<'_>) -> Result<Self, IndexError> {
         let mut changes = ResidentChanges {
             kept: rows.record(&key::table(Table::Kept))?,
             shard: rows.record(&key::table(Table::Shard))?,
@@ -100,7 +88,7 @@ impl Resident {
         Ok(resident)
     }
 
-    /// Takes over what an entry changed.
+    /// Applies an entry's changes.
     pub fn adopt(&mut self, changes: ResidentChanges) {
         for (id, bucket) in changes.buckets {
             if let Some(old) = self.buckets.remove(&id) {

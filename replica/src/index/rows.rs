@@ -1,46 +1,45 @@
-//! One group's rows in one generation, seen through a view of the engine: keys without their prefix, typed failures.
+//! The rows of one group and generation in a view of the engine, with keys stripped of their prefix and typed errors.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::IndexError;
-use super::engine::{Space, View};
+use super::engine::{EngineView, KeySpace};
 use super::key::{self, PREFIX};
-use super::record::{self, NotARecord};
+use super::record::{self, RecordDecodeError};
 
-/// One group's rows.
 #[derive(Clone, Copy)]
-pub struct Rows<'a> {
-    view: &'a dyn View,
+pub struct GroupRows<'a> {
+    view: &'a dyn EngineView,
     prefix: [u8; PREFIX],
 }
 
 /// A row: key without group and generation, and value.
-pub type Row = Result<(Bytes, Bytes), IndexError>;
+pub type GroupRow = Result<(Bytes, Bytes), IndexError>;
 
-impl<'a> Rows<'a> {
-    /// The rows under `prefix`, as [`key::generation`] makes it.
-    pub fn new(view: &'a dyn View, prefix: [u8; PREFIX]) -> Self {
+impl<'a> GroupRows<'a> {
+    /// Selects the rows under `prefix`, which comes from [`key::generation`].
+    pub fn new(view: &'a dyn EngineView, prefix: [u8; PREFIX]) -> Self {
         Self { view, prefix }
     }
 
-    /// The value of a record's key.
+    /// Reads the raw value of a record.
     pub fn get(&self, suffix: &[u8]) -> Result<Option<Bytes>, IndexError> {
-        Ok(self.view.get(Space::Records, &self.whole(suffix))?)
+        Ok(self.view.get(KeySpace::Records, &self.whole(suffix))?)
     }
 
-    /// A record.
+    /// Reads and decodes a record.
     pub fn record<T: DeserializeOwned>(&self, suffix: &[u8]) -> Result<Option<T>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode(&value))).transpose()
     }
 
-    /// An inline body.
+    /// Reads an inline body.
     pub fn body(&self, number: u64) -> Result<Option<Bytes>, IndexError> {
-        Ok(self.view.get(Space::Bodies, &self.whole(&key::body(number)))?)
+        Ok(self.view.get(KeySpace::Bodies, &self.whole(&key::body(number)))?)
     }
 
     /// Rows with `from <= key < to`, in order.
-    pub fn range(self, space: Space, from: &[u8], to: &[u8]) -> impl Iterator<Item = Row> + Send + use<'a> {
+    pub fn range(self, space: KeySpace, from: &[u8], to: &[u8]) -> impl Iterator<Item = GroupRow> + Send + use<'a> {
         let to = if to.is_empty() { super::engine::behind(&self.prefix) } else { self.whole(to) };
         let rows = self.view.range(space, &self.whole(from), &to);
         rows.map(|row| {
@@ -50,8 +49,8 @@ impl<'a> Rows<'a> {
     }
 
     /// Records whose keys start with `prefix`, in order.
-    pub fn under(self, prefix: &[u8]) -> impl Iterator<Item = Row> + Send + use<'a> {
-        self.range(Space::Records, prefix, &super::engine::behind(prefix))
+    pub fn under(self, prefix: &[u8]) -> impl Iterator<Item = GroupRow> + Send + use<'a> {
+        self.range(KeySpace::Records, prefix, &super::engine::behind(prefix))
     }
 
     fn whole(&self, suffix: &[u8]) -> Vec<u8> {
@@ -62,7 +61,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// A decoded record, or the failure that names its table.
-pub fn read<T>(suffix: &[u8], decoded: Result<T, NotARecord>) -> Result<T, IndexError> {
-    decoded.map_err(|NotARecord| IndexError::Corrupt { table: suffix.first().copied().unwrap_or(0) })
+/// Converts a decoding failure into an error that names the row's table.
+pub fn read<T>(suffix: &[u8], decoded: Result<T, RecordDecodeError>) -> Result<T, IndexError> {
+    decoded.map_err(|RecordDecodeError| IndexError::Corrupt { table: suffix.first().copied().unwrap_or(0) })
 }

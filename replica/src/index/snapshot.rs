@@ -1,60 +1,59 @@
-//! Snapshots of a group: its rows in chunks, and their way into another node's engine.
+//! Snapshots of a group: reading its rows in chunks, and installing them in another node's engine.
 //!
-//! The row of [`Table::Applied`] comes last, once: rows without it are no snapshot. Received rows go into the engine
-//! under a generation of their own, in batches of bounded size; one synced batch then puts that generation in force. A
-//! crash before it leaves the old state, a crash behind it the new one.
+//! The row of [`Table::Applied`] comes last and exactly once, so a snapshot without it is incomplete. Received rows are
+//! written under a new generation, in batches of limited size, and one synced batch then activates that generation. A
+//! crash before that batch leaves the old state, and a crash after it leaves the new one.
 
 use bytes::Bytes;
 
 use super::chunk::{self, put_row};
-use super::engine::{Durability, Mutation, Space};
+use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, PREFIX, Suffix, Table};
-use super::reader::Reader;
-use super::record::{self, Progress};
+use super::reader::IndexReader;
+use super::record::{self, ApplyProgress};
 use super::requests::Requests;
 use super::resident::Resident;
-use super::rows::{Rows, read};
-use super::{Applied, Index, IndexError, State};
+use super::rows::{GroupRows, read};
+use super::{Applied, Index, IndexError, IndexState};
 
-/// A chunk ends with the row that makes it this long, bytes.
+/// A chunk ends with the row that brings it to this many bytes.
 const CHUNK: usize = 1 << 20;
-/// Received rows are written in batches of so many bytes.
+/// Received rows are written in batches of this many bytes.
 const BATCH: usize = 1 << 20;
 
-/// A group's state, frozen.
+/// A point-in-time view of a group's state.
 pub struct IndexSnapshot {
-    reader: Reader,
+    reader: IndexReader,
     applied: Applied,
 }
 
 impl IndexSnapshot {
-    pub(super) fn new(reader: Reader, applied: Applied) -> Self {
+    pub(super) fn new(reader: IndexReader, applied: Applied) -> Self {
         Self { reader, applied }
     }
 
-    /// What it holds.
+    /// The applied state that the snapshot covers.
     pub fn applied(&self) -> &Applied {
         &self.applied
     }
 
-    /// Reads of it.
-    pub fn reader(&self) -> &Reader {
+    pub fn reader(&self) -> &IndexReader {
         &self.reader
     }
 
-    /// Its rows, for [`Installer::push`]. Read as they are asked for; after an error there are no more.
+    /// Reads the rows lazily, in chunks for [`Installer::push`]. The iterator ends after an error.
     pub fn chunks(&self) -> impl Iterator<Item = Result<Bytes, IndexError>> + Send + use<> {
-        Chunks { reader: self.reader.clone(), next: Some((Space::Records, Vec::new())) }
+        SnapshotChunks { reader: self.reader.clone(), next: Some((KeySpace::Records, Vec::new())) }
     }
 }
 
-struct Chunks {
-    reader: Reader,
+struct SnapshotChunks {
+    reader: IndexReader,
     /// Where the next chunk starts.
-    next: Option<(Space, Suffix)>,
+    next: Option<(KeySpace, Suffix)>,
 }
 
-impl Iterator for Chunks {
+impl Iterator for SnapshotChunks {
     type Item = Result<Bytes, IndexError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -63,8 +62,8 @@ impl Iterator for Chunks {
     }
 }
 
-impl Chunks {
-    fn chunk(&mut self, mut space: Space, mut from: Suffix) -> Result<Bytes, IndexError> {
+impl SnapshotChunks {
+    fn chunk(&mut self, mut space: KeySpace, mut from: Suffix) -> Result<Bytes, IndexError> {
         let applied = key::table(Table::Applied);
         let mut chunk = chunk::begin(CHUNK + (CHUNK >> 2));
         loop {
@@ -82,18 +81,18 @@ impl Chunks {
                 }
             }
             match space {
-                Space::Records => (space, from) = (Space::Bodies, Vec::new()),
-                Space::Bodies => break,
+                KeySpace::Records => (space, from) = (KeySpace::Bodies, Vec::new()),
+                KeySpace::Bodies => break,
             }
         }
         if let Some(value) = self.reader.rows().get(&applied)? {
-            put_row(&mut chunk, Space::Records, &applied, &value);
+            put_row(&mut chunk, KeySpace::Records, &applied, &value);
         }
         Ok(chunk.freeze())
     }
 }
 
-/// A snapshot on its way in. Dropped unfinished, it leaves the group as it is.
+/// A snapshot that is being installed. Dropping it unfinished leaves the group unchanged.
 pub struct Installer {
     index: Index,
     generation: u32,
@@ -110,20 +109,20 @@ impl Installer {
         Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, form: 1 }
     }
 
-    /// Takes a chunk. After an error the snapshot must be given up.
+    /// Adds a chunk. After an error, the installation must be abandoned.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), IndexError> {
         for row in chunk::rows(chunk)? {
             let (space, suffix, value) = row?;
-            // Nothing comes behind the last row.
+            // No row may follow the final `Applied` row.
             if self.applied.is_some() {
                 return Err(IndexError::BrokenSnapshot);
             }
             let bytes = suffix.len() + value.len();
-            if space == Space::Records && suffix[..] == key::table(Table::Applied)[..] {
+            if space == KeySpace::Records && suffix[..] == key::table(Table::Applied)[..] {
                 self.applied = Some(value);
                 continue;
             }
-            if space == Space::Records && suffix[..] == key::table(Table::Form)[..] {
+            if space == KeySpace::Records && suffix[..] == key::table(Table::Form)[..] {
                 self.form = read(&suffix, record::decode(&value))?;
             }
             self.batch_bytes += bytes;
@@ -136,20 +135,20 @@ impl Installer {
         Ok(())
     }
 
-    /// The form of stored data that the rows taken so far need.
+    /// The format version that the rows received so far require.
     pub fn form(&self) -> u8 {
         self.form
     }
 
-    /// Puts the snapshot in force, on disk when this returns. Says what the group has applied now.
+    /// Durably activates the snapshot and returns the group's new applied state.
     pub fn finish(mut self) -> Result<Applied, IndexError> {
         let value = self.applied.take().ok_or(IndexError::BrokenSnapshot)?;
         let applied_key = key::table(Table::Applied);
-        self.batch.push(Mutation::Put(Space::Records, self.whole(&applied_key), value));
+        self.batch.push(Mutation::Put(KeySpace::Records, self.whole(&applied_key), value));
         let inner = &self.index.0;
         inner.engine.write(std::mem::take(&mut self.batch), Durability::Buffered)?;
-        let state = State::load(&*inner.engine, inner.group, self.generation)?;
-        let requests = Requests::load(Rows::new(&*inner.engine, self.prefix))?;
+        let state = IndexState::load(&*inner.engine, inner.group, self.generation)?;
+        let requests = Requests::load(GroupRows::new(&*inner.engine, self.prefix))?;
         self.index.replace(state, requests)?;
         Ok(self.index.applied())
     }
@@ -171,11 +170,11 @@ impl Drop for Installer {
 }
 
 impl Index {
-    /// Puts another generation in force, synced, and leaves the one that was to be swept.
-    pub(super) fn replace(&self, state: State, requests: Requests) -> Result<(), IndexError> {
+    /// Durably activates another generation, and schedules the previous one for removal.
+    pub(super) fn replace(&self, state: IndexState, requests: Requests) -> Result<(), IndexError> {
         let inner = &self.0;
         let mut writer = inner.writer.lock();
-        let pointer = Mutation::Put(Space::Records, key::pointer(inner.group), record::encode(&state.generation));
+        let pointer = Mutation::Put(KeySpace::Records, key::pointer(inner.group), record::encode(&state.generation));
         inner.engine.write(vec![pointer], Durability::Synced)?;
         let old = std::mem::replace(&mut *inner.state.write(), state).generation;
         writer.requests = requests;
@@ -186,20 +185,20 @@ impl Index {
     }
 }
 
-impl State {
-    /// The state that a generation's rows hold.
+impl IndexState {
+    /// Loads the state from a generation's rows.
     pub(super) fn load(
-        view: &dyn super::engine::View,
+        view: &dyn super::engine::EngineView,
         group: holdfast_wire::id::GroupId,
         generation: u32,
     ) -> Result<Self, IndexError> {
-        let rows = Rows::new(view, key::generation(group, generation));
+        let rows = GroupRows::new(view, key::generation(group, generation));
         let (progress, membership) = progress(rows)?;
         Ok(Self { generation, progress, membership, resident: Resident::load(rows)? })
     }
 }
 
-fn progress(rows: Rows<'_>) -> Result<(Progress, Bytes), IndexError> {
+fn progress(rows: GroupRows<'_>) -> Result<(ApplyProgress, Bytes), IndexError> {
     let membership = key::table(Table::Membership);
     let members = match rows.get(&membership)? {
         Some(value) => read(&membership, record::decode_opaque(&value))?,

@@ -1,30 +1,28 @@
-//! What a row counts for: in its bucket's usage, in what is kept, and as a name of bytes.
+//! What a row contributes to its bucket's usage, to the counters of retained objects, and to data references.
 
 use bytes::Bytes;
-use holdfast_wire::deleted::Kept;
+use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::id::{BucketId, UploadId};
 use holdfast_wire::object::{Part, Piece};
 use holdfast_wire::usage::Usage;
 
 use super::IndexError;
 use super::key::{self, Table};
-use super::record::{self, UploadPlace};
-use super::rows::{Rows, read};
+use super::record::{self, UploadPosition};
+use super::rows::{GroupRows, read};
 
-/// What one row counts for.
+/// The contribution of one row.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// In which bucket, and what.
     pub usage: Option<(BucketId, Usage)>,
-    /// Of what is kept.
-    pub kept: Kept,
-    /// The bytes that it names.
+    pub kept: RetainedUsage,
+    /// The data that the row references.
     pub pieces: Vec<Piece>,
 }
 
 impl Tally {
-    /// Of a row among `rows`.
-    pub fn of(rows: Rows<'_>, suffix: &[u8], value: &Bytes) -> Result<Self, IndexError> {
+    /// Computes the contribution of a row that belongs to `rows`.
+    pub fn of(rows: GroupRows<'_>, suffix: &[u8], value: &Bytes) -> Result<Self, IndexError> {
         let bucket = || key::read_bucket(suffix).ok_or(IndexError::Corrupt { table: suffix[0] });
         Ok(match Table::of(suffix) {
             Some(table @ (Table::Objects | Table::Versions)) => {
@@ -35,7 +33,7 @@ impl Tally {
                 Self { usage: Some((bucket()?, usage)), pieces: object.detail.pieces, ..Self::default() }
             }
             Some(Table::UploadIds) => {
-                let place: UploadPlace = read(suffix, record::decode(value))?;
+                let place: UploadPosition = read(suffix, record::decode(value))?;
                 Self { usage: Some((place.bucket, Usage { uploads: 1, ..Usage::default() })), ..Self::default() }
             }
             Some(Table::Parts) => {
@@ -47,20 +45,20 @@ impl Tally {
             Some(Table::Deleted) => {
                 let (_, object) = read(suffix, record::decode_deleted(value))?;
                 let bytes = object.detail.pieces.iter().map(|piece| piece.len).sum();
-                Self { kept: Kept { objects: 1, bytes }, pieces: object.detail.pieces, ..Self::default() }
+                Self { kept: RetainedUsage { objects: 1, bytes }, pieces: object.detail.pieces, ..Self::default() }
             }
             _ => Self::default(),
         })
     }
 }
 
-/// Where the upload stands to which a row of [`Table::Parts`] belongs.
-pub fn upload_of_part(rows: Rows<'_>, suffix: &[u8]) -> Result<UploadPlace, IndexError> {
+/// Looks up the upload to which a row of [`Table::Parts`] belongs.
+pub fn upload_of_part(rows: GroupRows<'_>, suffix: &[u8]) -> Result<UploadPosition, IndexError> {
     let corrupt = IndexError::Corrupt { table: Table::Parts as u8 };
     let Some(upload) = key::read_upload_of_part(suffix) else { return Err(corrupt) };
     upload_place(rows, upload)?.ok_or(corrupt)
 }
 
-fn upload_place(rows: Rows<'_>, upload: UploadId) -> Result<Option<UploadPlace>, IndexError> {
+fn upload_place(rows: GroupRows<'_>, upload: UploadId) -> Result<Option<UploadPosition>, IndexError> {
     rows.record(&key::by_upload(Table::UploadIds, upload))
 }

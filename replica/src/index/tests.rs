@@ -1,10 +1,10 @@
-//! The index as a whole, on both engines.
+//! Tests of the whole index, on both engines.
 
-use holdfast_wire::object::{NewBody, Source};
+use holdfast_wire::object::{NewBody, PieceSource};
 use holdfast_wire::request::ListFrom;
 
 use super::command::{Command, Envelope};
-use super::engine::Memory;
+use super::engine::MemoryEngine;
 use super::*;
 
 mod cost;
@@ -30,7 +30,7 @@ use support::*;
 
 #[test]
 fn a_put_can_be_read() {
-    let index = shard(Arc::new(Memory::new()));
+    let index = shard(Arc::new(MemoryEngine::new()));
     let mut log = Log::default();
     log.apply(&index, 5, Command::InstallBucket(bucket(1)));
     log.apply(&index, 7, put("a", inline("hello")));

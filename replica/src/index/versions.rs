@@ -1,6 +1,6 @@
-//! Reading versions: the one that a request names, and pages of all of them.
+//! Reads versions: the one that a request specifies, or a page of all versions.
 //!
-//! Current objects and other versions stand in two tables, both in the order of keys: a page walks both at once.
+//! Current objects and other versions are in two tables, both in key order, so a listing merges the two.
 
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, GroupId, Seq, VersionId};
@@ -10,12 +10,12 @@ use holdfast_wire::request::{GetObject, ListFrom, ListVersions, ListedVersion, N
 use super::IndexError;
 use super::engine::behind;
 use super::key::{self, BEFORE_KEY, Table};
-use super::page::{Walk, common_prefix, just_behind, text};
+use super::page::{RowCursor, common_prefix, just_behind, text};
 use super::record;
-use super::rows::{Row, Rows, read};
+use super::rows::{GroupRow, GroupRows, read};
 
-/// The version that a read asks for, or how it ends without one.
-pub fn find(rows: Rows<'_>, get: &GetObject) -> Result<Result<Object, NotRead>, IndexError> {
+/// Finds the version that a read requests, or the reason why there is none.
+pub fn find(rows: GroupRows<'_>, get: &GetObject) -> Result<Result<Object, NotRead>, IndexError> {
     let bytes = get.key.as_str().as_bytes();
     let current = object(rows, &key::object(get.bucket, bytes))?;
     let at = |seq| object(rows, &key::version(get.bucket, bytes, seq));
@@ -62,22 +62,22 @@ pub fn find(rows: Rows<'_>, get: &GetObject) -> Result<Result<Object, NotRead>, 
     })
 }
 
-fn object(rows: Rows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
+fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
     rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
 }
 
-/// A page of versions. A limit of 0 gives an empty page with nothing more.
-pub fn page(rows: Rows<'_>, list: &ListVersions) -> Result<VersionPage, IndexError> {
+/// Lists a page of versions. A limit of 0 returns an empty page that is not truncated.
+pub fn page(rows: GroupRows<'_>, list: &ListVersions) -> Result<VersionPage, IndexError> {
     let mut page = VersionPage::default();
     if list.limit == 0 {
         return Ok(page);
     }
-    let mut walk = Both::new(rows, list)?;
+    let mut walk = MergedVersions::new(rows, list)?;
     let mut last: Option<String> = None;
     while let Some((key, summary)) = walk.next()? {
         let marker = walk.after.as_ref();
         if marker.is_some_and(|(text, seq)| key == *text && summary.seq >= *seq) {
-            // At the marker or before it: passed over, but the next one of its key is not the newest.
+            // Skip versions up to the marker, but remember that the key's next version is not its latest.
             last = Some(key);
             continue;
         }
@@ -100,19 +100,19 @@ pub fn page(rows: Rows<'_>, list: &ListVersions) -> Result<VersionPage, IndexErr
     Ok(page)
 }
 
-/// Both tables, merged: keys in order, of each the newest first.
-struct Both<'a> {
-    objects: Walk<'a>,
-    versions: Walk<'a>,
-    /// What the walks show next.
+/// Merges both tables in key order, with each key's newest version first.
+struct MergedVersions<'a> {
+    objects: RowCursor<'a>,
+    versions: RowCursor<'a>,
+    /// The next row of each table.
     object: Option<(String, Bytes)>,
     version: Option<(String, Bytes)>,
-    /// The page begins behind this version.
+    /// The page begins after this version.
     after: Option<(String, Seq)>,
 }
 
-impl<'a> Both<'a> {
-    fn new(rows: Rows<'a>, list: &ListVersions) -> Result<Self, IndexError> {
+impl<'a> MergedVersions<'a> {
+    fn new(rows: GroupRows<'a>, list: &ListVersions) -> Result<Self, IndexError> {
         let (bucket, prefix) = (list.bucket, list.prefix.as_bytes());
         let (first_object, first_version) = (key::object(bucket, prefix), key::versions(bucket, prefix));
         let mut after = None;
@@ -127,7 +127,7 @@ impl<'a> Both<'a> {
                 let seq = match list.after_version {
                     None => None,
                     Some(VersionId::Of(seq)) => Some(seq),
-                    // One that is gone by now: rather show the others of its key again than leave one out.
+                    // If that version no longer exists, repeating the key's other versions is better than omitting one.
                     Some(VersionId::Null) => {
                         let newer_than_all = Seq { group: GroupId(u32::MAX), index: u64::MAX };
                         Some(seq_of_null(rows, bucket, bytes)?.unwrap_or(newer_than_all))
@@ -142,8 +142,8 @@ impl<'a> Both<'a> {
                 }
             }
         };
-        let objects = Walk::new(rows, object.max(first_object.clone()), behind(&first_object));
-        let versions = Walk::new(rows, version.max(first_version.clone()), behind(&first_version));
+        let objects = RowCursor::new(rows, object.max(first_object.clone()), behind(&first_object));
+        let versions = RowCursor::new(rows, version.max(first_version.clone()), behind(&first_version));
         let mut both = Self { objects, versions, object: None, version: None, after };
         both.object = object_row(both.objects.next())?;
         both.version = version_row(both.versions.next())?;
@@ -163,7 +163,7 @@ impl<'a> Both<'a> {
         Ok(Some((key, read(&[table as u8], record::decode_summary(&value))?)))
     }
 
-    /// Passes over all keys that start with `common`.
+    /// Skips all keys that start with `common`.
     fn skip(&mut self, bucket: BucketId, common: &str) -> Result<(), IndexError> {
         let inside = |shown: &Option<(String, Bytes)>| shown.as_ref().is_some_and(|(key, _)| key.starts_with(common));
         if inside(&self.object) {
@@ -178,7 +178,7 @@ impl<'a> Both<'a> {
     }
 }
 
-fn seq_of_null(rows: Rows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Seq>, IndexError> {
+fn seq_of_null(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Seq>, IndexError> {
     if let Some(current) = object(rows, &key::object(bucket, key))?
         && !current.summary.versioned
     {
@@ -187,14 +187,14 @@ fn seq_of_null(rows: Rows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Se
     rows.record(&key::null(bucket, key))
 }
 
-type Shown = Result<Option<(String, Bytes)>, IndexError>;
+type ListedRow = Result<Option<(String, Bytes)>, IndexError>;
 
-fn object_row(row: Option<Row>) -> Shown {
+fn object_row(row: Option<GroupRow>) -> ListedRow {
     let Some((suffix, value)) = row.transpose()? else { return Ok(None) };
     Ok(Some((text(&suffix[BEFORE_KEY..])?, value)))
 }
 
-fn version_row(row: Option<Row>) -> Shown {
+fn version_row(row: Option<GroupRow>) -> ListedRow {
     let Some((suffix, value)): Option<(Bytes, Bytes)> = row.transpose()? else { return Ok(None) };
     let key = key::read_version_key(&suffix).ok_or(IndexError::Corrupt { table: Table::Versions as u8 })?;
     Ok(Some((text(&key)?, value)))

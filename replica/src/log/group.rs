@@ -7,24 +7,24 @@ use holdfast_wire::id::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::memory::Memory;
-use super::queue::{Done, Op, What};
+use super::memory::InMemoryLog;
+use super::queue::{DurableCallback, Op, OpKind};
 use super::record::{BODY_MAX, ENTRY_HEAD, HEADER};
-use super::{LogEntry, Owner, read};
+use super::{LogEntry, WriterGuard, read};
 use crate::position::{Ballot, Position};
 
-/// Told about the entries of one append right after they are durable, before their own callback.
+/// Called with the entries of one append as soon as they are durable, before the append's own callback.
 pub type DurableListener = Arc<dyn Fn(&[LogEntry]) + Send + Sync>;
 
-/// What the log knows of a group.
-pub struct Group {
+/// A group's state in the log.
+pub struct LogGroup {
     pub id: GroupId,
-    pub memory: Mutex<Memory>,
+    pub memory: Mutex<InMemoryLog>,
     pub listener: Mutex<Option<DurableListener>>,
 }
 
-impl Group {
-    pub fn new(id: GroupId, memory: Memory) -> Arc<Self> {
+impl LogGroup {
+    pub fn new(id: GroupId, memory: InMemoryLog) -> Arc<Self> {
         Arc::new(Self { id, memory: Mutex::new(memory), listener: Mutex::new(None) })
     }
 }
@@ -40,22 +40,21 @@ pub struct GroupLogState {
     pub committed: Option<Position>,
 }
 
-/// One group's part of the log; cheap to clone. All writes of one group must come from one task at a time; they reach
-/// the disk in the order of the calls, together with those of all other groups.
+/// One group's part of the log. It is cheap to clone. Only one task at a time may write to a group. Writes reach the
+/// disk in call order, together with those of all other groups.
 #[derive(Clone)]
 pub struct GroupLog {
-    pub(super) group: Arc<Group>,
-    pub(super) owner: Arc<Owner>,
+    pub(super) group: Arc<LogGroup>,
+    pub(super) owner: Arc<WriterGuard>,
 }
 
 impl GroupLog {
-    /// The group.
     pub fn id(&self) -> GroupId {
         self.group.id
     }
 
-    /// Adds entries behind the last one. They are readable on return; `done` is called once they are durable, in the
-    /// order of the calls, or with the error that ended the log. Entries that do not follow the last one are refused.
+    /// Appends entries, which are readable on return. `done` is called in call order, once they are durable or with the
+    /// error that stopped the log. Entries that do not directly follow the last one are rejected.
     pub fn append(&self, entries: Vec<LogEntry>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
         let mut memory = self.group.memory.lock();
         let mut expected = None;
@@ -67,7 +66,7 @@ impl GroupLog {
             if !follows || bytes > BODY_MAX {
                 drop(memory);
                 let refusal =
-                    if follows { "the entries are too long" } else { "the entry does not follow the last one" };
+                    if follows { "the entries are too large" } else { "the entry does not follow the last one" };
                 return done(Err(io::Error::new(io::ErrorKind::InvalidInput, refusal)));
             }
             expected = Some(index + 1);
@@ -75,7 +74,7 @@ impl GroupLog {
         for entry in &entries {
             memory.append(entry);
         }
-        self.push(memory, What::Entries(entries), Some(Box::new(done)));
+        self.push(memory, OpKind::Entries(entries), Some(Box::new(done)));
     }
 
     /// Saves the vote: readable at once, durable on return.
@@ -84,7 +83,7 @@ impl GroupLog {
             let mut memory = self.group.memory.lock();
             memory.ballot = Some(ballot);
             let (done, result) = channel();
-            self.push(memory, What::Ballot(ballot), Some(done));
+            self.push(memory, OpKind::Ballot(ballot), Some(done));
             result
         };
         wait(result).await
@@ -95,36 +94,36 @@ impl GroupLog {
         self.group.memory.lock().ballot
     }
 
-    /// Removes all entries behind `keep`, all if it is `None`. Takes its place in the order of writes; durable with
-    /// whatever is written next, or after [`flushed`](Self::flushed).
+    /// Removes all entries after `keep`, or all entries if it is `None`. The truncation is ordered with other writes
+    /// and becomes durable with the next one, or after [`flushed`](Self::flushed).
     pub fn truncate_after(&self, keep: Option<Position>) {
         let mut memory = self.group.memory.lock();
         if memory.truncate_after(keep) {
             let last = memory.last();
-            self.push(memory, What::Truncate(last), None);
+            self.push(memory, OpKind::Truncate(last), None);
         }
     }
 
-    /// Removes all entries up to `upto`, which may lie behind the last one. Takes its place in the order of writes;
-    /// files go when that is durable and nobody needs them any more.
+    /// Removes all entries up to `upto`, which may be beyond the last entry. The purge is ordered with other writes.
+    /// Segments are released once it is durable and no group needs them.
     pub fn purge(&self, upto: Position) {
         let mut memory = self.group.memory.lock();
         if memory.purge(upto) {
-            self.push(memory, What::Purge(upto), None);
+            self.push(memory, OpKind::Purge(upto), None);
         }
     }
 
-    /// Saves what is known to be committed. Readable at once, durable with whatever is written next.
+    /// Saves the commit position. It is readable at once and becomes durable with the next write.
     pub fn save_committed(&self, committed: Option<Position>) {
         let mut memory = self.group.memory.lock();
         memory.committed = committed;
-        self.push(memory, What::Committed(committed), None);
+        self.push(memory, OpKind::Committed(committed), None);
     }
 
-    /// Returns when everything this group was told before is durable.
+    /// Waits until all earlier writes of this group are durable.
     pub async fn flushed(&self) -> io::Result<()> {
         let (done, result) = channel();
-        self.push(self.group.memory.lock(), What::Flush, Some(done));
+        self.push(self.group.memory.lock(), OpKind::Flush, Some(done));
         wait(result).await
     }
 
@@ -134,28 +133,28 @@ impl GroupLog {
         GroupLogState { purged: memory.purged, last: memory.last(), committed: memory.committed }
     }
 
-    /// Index of the first entry; of the next one if there is none.
+    /// The index of the first entry, or of the next one if the log is empty.
     pub fn first_index(&self) -> u64 {
         self.group.memory.lock().range().0
     }
 
-    /// Bytes of log files that the group's entries take.
+    /// The bytes that the group's entries occupy in log segments.
     pub fn retained_bytes(&self) -> u64 {
         self.group.memory.lock().written.bytes()
     }
 
-    /// Where entry `index` stands, if it is there.
+    /// The position of entry `index`, if the log has it.
     pub fn position(&self, index: u64) -> Option<Position> {
         self.group.memory.lock().position(index)
     }
 
-    /// Whether a read from `index` on needs no file.
+    /// Whether all entries from `index` on can be read from memory.
     pub fn is_cached(&self, index: u64) -> bool {
         self.group.memory.lock().is_cached(index)
     }
 
-    /// The entries of `from..to` that are there, in order and without holes, up to `max_bytes` of payload but at least
-    /// one. Blocks on a file unless [`is_cached`](Self::is_cached); fails if a file does not hold what was written.
+    /// Reads the existing entries of `from..to`, in order and without gaps, up to `max_bytes` of payload but at least
+    /// one. Blocks on file I/O unless [`is_cached`](Self::is_cached), and fails if a segment is corrupt.
     pub fn read(&self, from: u64, to: u64, max_bytes: Option<usize>) -> io::Result<Vec<LogEntry>> {
         loop {
             let (planned, seen) = {
@@ -167,7 +166,7 @@ impl GroupLog {
                 Ok(entries) => return Ok(entries),
                 Err(error) => error,
             };
-            // Entries that were removed in the meantime may have lost their file; then look again.
+            // If entries were removed in the meantime, their segment may be gone, so retry.
             let memory = self.group.memory.lock();
             if (memory.range().0, memory.truncations()) == seen {
                 return Err(error);
@@ -175,9 +174,9 @@ impl GroupLog {
         }
     }
 
-    /// Reads entries from `from` on back from their files, cached or not, up to `max_bytes` of payload but at least one;
-    /// nothing when there are none. Blocks; fails as [`read`](Self::read) does.
-    pub fn reread(&self, from: u64, max_bytes: usize) -> io::Result<Option<Reread>> {
+    /// Reads entries from `from` on from their segments, bypassing the cache, up to `max_bytes` of payload but at least
+    /// one. Returns `None` if there are none. Blocks, and fails like [`read`](Self::read).
+    pub fn reread(&self, from: u64, max_bytes: usize) -> io::Result<Option<RereadEntries>> {
         loop {
             let (planned, seen) = {
                 let memory = self.group.memory.lock();
@@ -187,7 +186,11 @@ impl GroupLog {
                 Ok(entries) => {
                     let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
                     let count = entries.len() as u64;
-                    return Ok(entries.last().map(|last| Reread { next: last.position.index + 1, count, bytes }));
+                    return Ok(entries.last().map(|last| RereadEntries {
+                        next: last.position.index + 1,
+                        count,
+                        bytes,
+                    }));
                 }
                 Err(error) => error,
             };
@@ -198,14 +201,14 @@ impl GroupLog {
         }
     }
 
-    /// Has `listener` told of this group's entries right after they are durable. It is called from the writer's task
-    /// and must not block.
+    /// Sets a listener that is called with this group's entries as soon as they are durable. It runs on the writer's
+    /// task and must not block.
     pub fn set_durable_listener(&self, listener: DurableListener) {
         *self.group.listener.lock() = Some(listener);
     }
 
-    /// The queue is entered before the memory is unlocked: both have the same order.
-    fn push(&self, memory: parking_lot::MutexGuard<'_, Memory>, what: What, done: Option<Done>) {
+    /// Enqueues the operation before unlocking the memory, so that both see operations in the same order.
+    fn push(&self, memory: parking_lot::MutexGuard<'_, InMemoryLog>, what: OpKind, done: Option<DurableCallback>) {
         let op = Op { group: self.group.clone(), what, done };
         if memory.forgotten {
             drop(memory);
@@ -219,25 +222,24 @@ impl GroupLog {
         {
             let mut memory = self.group.memory.lock();
             memory.forgotten = true;
-            let op = Op { group: self.group.clone(), what: What::Forget, done: Some(done) };
+            let op = Op { group: self.group.clone(), what: OpKind::Forget, done: Some(done) };
             self.owner.shared.queue.push(op, memory);
         }
         wait(result).await
     }
 }
 
-/// Entries that were read back.
+/// A summary of the entries that were read from disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reread {
-    /// The index behind the last of them.
+pub struct RereadEntries {
+    /// The index after the last entry.
     pub next: u64,
-    /// How many.
     pub count: u64,
-    /// Bytes of their payloads.
+    /// The total size of their payloads.
     pub bytes: u64,
 }
 
-fn channel() -> (Done, oneshot::Receiver<io::Result<()>>) {
+fn channel() -> (DurableCallback, oneshot::Receiver<io::Result<()>>) {
     let (done, result) = oneshot::channel();
     (Box::new(move |told| drop(done.send(told))), result)
 }

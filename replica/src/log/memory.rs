@@ -1,68 +1,66 @@
-//! What one group has in the log, in memory. Pure: callers lock it and do the waiting.
+//! The in-memory state of one group's log. This module is pure; callers do the locking and waiting.
 //!
-//! Two views of the same thing: what the group was *told* (readable at once), and what is *written* (durable, with
-//! places in files), which follows behind in the order of the log.
+//! It has two views: the *accepted* state, which is readable at once, and the *written* state, which is durable, has
+//! file locations, and follows the first in log order.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::record::{Restated, entry_bytes};
-use super::{LogEntry, Place};
+use super::record::{GroupCheckpoint, entry_bytes};
+use super::{LogEntry, RecordLocation};
 use crate::position::{Ballot, Position};
 
 /// Consecutive entries of one leader, up to the next run.
 #[derive(Clone, Copy, Debug)]
-struct Run {
+struct LeaderRun {
     from: u64,
     position: Position,
 }
 
-/// The entries of a group, its vote and its marks.
+/// A group's entries, vote, and purge and commit positions.
 #[derive(Default)]
-pub struct Memory {
+pub struct InMemoryLog {
     pub ballot: Option<Ballot>,
     pub purged: Option<Position>,
     pub committed: Option<Position>,
     first: u64,
     next: u64,
-    runs: VecDeque<Run>,
+    runs: VecDeque<LeaderRun>,
     /// Payloads of the last entries.
     cache: VecDeque<Bytes>,
     /// Entries from here on must stay in the cache.
     unwritten: u64,
     truncations: u64,
-    /// The group left this node; nothing more is written for it.
+    /// The group has left this node, so nothing more is written for it.
     pub forgotten: bool,
-    pub written: Written,
+    pub written: DurableState,
 }
 
 /// The durable view.
 #[derive(Default)]
-pub struct Written {
+pub struct DurableState {
     pub ballot: Option<Ballot>,
     pub purged: Option<Position>,
     pub committed: Option<Position>,
     pub last: Option<Position>,
     first: u64,
-    places: VecDeque<Place>,
+    places: VecDeque<RecordLocation>,
     truncations: u64,
     bytes: u64,
 }
 
-/// One entry to read.
-pub enum Planned {
-    /// In memory.
+/// Where to read one entry from.
+pub enum PlannedRead {
     Cached(LogEntry),
-    /// In a file.
-    Stored(Position, Place),
+    Stored(Position, RecordLocation),
 }
 
-impl Memory {
-    /// What recovery found.
-    pub fn recovered(state: Restated, entries: impl Iterator<Item = (Position, Place)>) -> Self {
-        let Restated { ballot, purged, committed, last, first } = state;
-        let written = Written { ballot, purged, committed, last, first, ..Written::default() };
+impl InMemoryLog {
+    /// Builds the state from the result of recovery.
+    pub fn recovered(state: GroupCheckpoint, entries: impl Iterator<Item = (Position, RecordLocation)>) -> Self {
+        let GroupCheckpoint { ballot, purged, committed, last, first } = state;
+        let written = DurableState { ballot, purged, committed, last, first, ..DurableState::default() };
         let mut memory = Self { ballot, purged, committed, first, next: first, written, ..Self::default() };
         for (position, place) in entries {
             memory.note(position);
@@ -73,7 +71,7 @@ impl Memory {
         memory
     }
 
-    /// Whether nothing was ever written here.
+    /// Whether nothing was ever written for this group.
     pub fn is_blank(&self) -> bool {
         self.ballot.is_none() && self.last().is_none() && self.committed.is_none()
     }
@@ -82,12 +80,12 @@ impl Memory {
         self.first == self.next
     }
 
-    /// Index of the first entry, and of the one behind the last.
+    /// The half-open range of entry indexes.
     pub fn range(&self) -> (u64, u64) {
         (self.first, self.next)
     }
 
-    /// How often the end was cut.
+    /// The number of truncations so far.
     pub fn truncations(&self) -> u64 {
         self.truncations
     }
@@ -97,7 +95,7 @@ impl Memory {
         if self.is_empty() { self.purged } else { self.position(self.next - 1) }
     }
 
-    /// The position of an entry that is there.
+    /// The position of an entry, if the log has it.
     pub fn position(&self, index: u64) -> Option<Position> {
         if !(self.first..self.next).contains(&index) {
             return None;
@@ -107,19 +105,19 @@ impl Memory {
     }
 
     fn note(&mut self, position: Position) {
-        let same = |run: &Run| (run.position.term, run.position.node) == (position.term, position.node);
+        let same = |run: &LeaderRun| (run.position.term, run.position.node) == (position.term, position.node);
         if !self.runs.back().is_some_and(same) {
-            self.runs.push_back(Run { from: position.index, position });
+            self.runs.push_back(LeaderRun { from: position.index, position });
         }
         self.next = position.index + 1;
     }
 
-    /// Whether `index` may come next: directly behind the last entry, or anywhere in a log that never had one.
+    /// Whether `index` may be appended: directly after the last entry, or anywhere if the log has never had one.
     pub fn follows(&self, index: u64) -> bool {
         index == self.next || (self.is_empty() && self.purged.is_none())
     }
 
-    /// Adds an entry; it must follow.
+    /// Appends an entry, which must follow the last one.
     pub fn append(&mut self, entry: &LogEntry) {
         let index = entry.position.index;
         if self.is_empty() {
@@ -131,7 +129,7 @@ impl Memory {
         self.cache.push_back(entry.payload.clone());
     }
 
-    /// Removes the entries behind `keep`; whether there were any.
+    /// Removes the entries after `keep`. Returns whether there were any.
     pub fn truncate_after(&mut self, keep: Option<Position>) -> bool {
         let next = keep.map_or(self.first, |position| position.index + 1).max(self.first);
         if next >= self.next {
@@ -148,7 +146,7 @@ impl Memory {
         true
     }
 
-    /// Removes the entries up to `upto`; whether that is news.
+    /// Removes the entries up to `upto`. Returns whether the purge position advanced.
     pub fn purge(&mut self, upto: Position) -> bool {
         if self.purged.is_some_and(|purged| purged.index >= upto.index) {
             return false;
@@ -179,15 +177,15 @@ impl Memory {
         self.cached_from() <= index.max(self.first)
     }
 
-    /// Drops cached payloads up to `upto` as far as they can be read from a file.
+    /// Evicts cached payloads up to `upto`, as far as they can be read from a segment.
     pub fn evict(&mut self, upto: u64) {
         let end = (upto + 1).min(self.unwritten);
         let count = end.saturating_sub(self.cached_from()) as usize;
         self.cache.drain(..count.min(self.cache.len()));
     }
 
-    /// Where to find the entries of `from..to` that are there, up to `max` payload bytes but at least one.
-    pub fn plan(&self, from: u64, to: u64, max: usize) -> Vec<Planned> {
+    /// Locates the existing entries of `from..to`, up to `max` payload bytes but at least one entry.
+    pub fn plan(&self, from: u64, to: u64, max: usize) -> Vec<PlannedRead> {
         let (from, to) = (from.max(self.first), to.min(self.next));
         let mut planned = Vec::with_capacity(to.saturating_sub(from).min(1024) as usize);
         let mut left = max;
@@ -200,10 +198,10 @@ impl Memory {
             let position = Position { index, ..self.runs[run].position };
             let (len, one) = if index >= cached_from {
                 let payload = &self.cache[(index - cached_from) as usize];
-                (payload.len(), Planned::Cached(LogEntry { position, payload: payload.clone() }))
+                (payload.len(), PlannedRead::Cached(LogEntry { position, payload: payload.clone() }))
             } else {
                 let place = self.written.places[(index - self.written.first) as usize];
-                (place.len as usize, Planned::Stored(position, place))
+                (place.len as usize, PlannedRead::Stored(position, place))
             };
             if len > left && !planned.is_empty() {
                 break;
@@ -214,9 +212,9 @@ impl Memory {
         planned
     }
 
-    /// The same of what is durable, in a file though it be cached: to read again what was written. Nothing while a
-    /// truncation is under way.
-    pub fn plan_stored(&self, from: u64, max: usize) -> Vec<Planned> {
+    /// Like [`plan`](Self::plan), but locates only durable entries, and in their segments even if they are cached, so
+    /// that they can be verified. Returns nothing while a truncation is in progress.
+    pub fn plan_stored(&self, from: u64, max: usize) -> Vec<PlannedRead> {
         if self.written.truncations != self.truncations {
             return Vec::new();
         }
@@ -234,38 +232,38 @@ impl Memory {
                 break;
             }
             left = left.saturating_sub(place.len as usize);
-            planned.push(Planned::Stored(Position { index, ..self.runs[run].position }, place));
+            planned.push(PlannedRead::Stored(Position { index, ..self.runs[run].position }, place));
         }
         planned
     }
 
-    /// Called when something of this group became durable: what of it may leave the cache from now on.
+    /// Called when a write of this group has become durable. Allows the written entries to be evicted from the cache.
     pub fn settle(&mut self) {
-        // While a truncation is under way, an index may mean different entries in the two views.
+        // While a truncation is in progress, an index may refer to different entries in the two views.
         if self.written.truncations == self.truncations {
             self.unwritten = self.unwritten.max(self.written.next().min(self.next));
         }
     }
 }
 
-impl Written {
+impl DurableState {
     fn next(&self) -> u64 {
         self.first + self.places.len() as u64
     }
 
-    /// Payload and record bytes of the entries.
+    /// The size of the entries in bytes, including record overhead.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// What a new segment says of the group.
-    pub fn restated(&self) -> Restated {
+    /// The state of the group to record at the start of a new segment.
+    pub fn restated(&self) -> GroupCheckpoint {
         let Self { ballot, purged, committed, last, first, .. } = *self;
-        Restated { ballot, purged, committed, last, first }
+        GroupCheckpoint { ballot, purged, committed, last, first }
     }
 
-    /// An entry became durable.
-    pub fn append(&mut self, position: Position, place: Place) {
+    /// Records that an entry has become durable.
+    pub fn append(&mut self, position: Position, place: RecordLocation) {
         if self.places.is_empty() {
             self.first = position.index;
         }
@@ -274,8 +272,8 @@ impl Written {
         self.last = Some(position);
     }
 
-    /// A truncation became durable: the places that nobody needs any more.
-    pub fn truncate_after(&mut self, keep: Option<Position>) -> Vec<Place> {
+    /// Records that a truncation has become durable. Returns the locations that are no longer needed.
+    pub fn truncate_after(&mut self, keep: Option<Position>) -> Vec<RecordLocation> {
         self.truncations += 1;
         let next = keep.map_or(self.first, |position| position.index + 1).max(self.first);
         let count = (next - self.first).min(self.places.len() as u64) as usize;
@@ -284,8 +282,8 @@ impl Written {
         self.drop_bytes(gone.into())
     }
 
-    /// A purge became durable: the places that nobody needs any more.
-    pub fn purge(&mut self, upto: Position) -> Vec<Place> {
+    /// Records that a purge has become durable. Returns the locations that are no longer needed.
+    pub fn purge(&mut self, upto: Position) -> Vec<RecordLocation> {
         self.purged = Some(upto);
         let count = (upto.index + 1).saturating_sub(self.first).min(self.places.len() as u64) as usize;
         let gone = self.places.drain(..count).collect();
@@ -296,12 +294,12 @@ impl Written {
         self.drop_bytes(gone)
     }
 
-    /// The group is gone: all its places.
-    pub fn forget(&mut self) -> Vec<Place> {
+    /// Clears the state of a removed group. Returns all of its locations.
+    pub fn forget(&mut self) -> Vec<RecordLocation> {
         std::mem::take(self).places.into()
     }
 
-    fn drop_bytes(&mut self, gone: Vec<Place>) -> Vec<Place> {
+    fn drop_bytes(&mut self, gone: Vec<RecordLocation>) -> Vec<RecordLocation> {
         self.bytes -= gone.iter().map(|place| entry_bytes(place.len as usize)).sum::<u64>();
         gone
     }

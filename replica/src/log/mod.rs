@@ -1,13 +1,15 @@
-//! The node's write-ahead log: one for all groups.
+//! The node's write-ahead log, which all groups share. It guarantees the following:
 //!
-//! What it promises: what it was told in some order reaches the disk in that order, votes and entries of all groups in
-//! one stream; a `done` is called after the fdatasync that covers it, never before; everything queued at one moment
-//! shares one write and one fdatasync. After a power cut all that was `done` is there. A torn tail, which nobody was
-//! told about, is cut silently; any other damage makes [`Log::open`] fail with [`LogError::Corrupt`]. The first failed
-//! write or sync ends the log for good: every `done` from then on gets the error, and [`Log::failed`] returns.
+//! - The votes and entries of all groups reach the disk as one stream, in the order in which they were submitted.
+//! - A `done` callback runs only after the fdatasync that covers its write, so that write survives a power failure.
+//! - All operations that are queued at the same time share one write and one fdatasync (group commit).
+//! - A torn tail, which was never acknowledged, is dropped silently. Any other damage makes [`Log::open`] fail with
+//!   [`LogError::Corrupt`].
+//! - The first failed write or sync stops the log permanently. Every later `done` gets the error, and [`Log::failed`]
+//!   returns.
 //!
-//! It knows nothing of openraft. `record` is the byte layout, `recover` reads it back, `memory` is what a group has,
-//! `queue` is what waits, `writer` is the one task that writes.
+//! The log does not depend on openraft. `record` defines the byte layout, `recover` reads it back, `memory` holds each
+//! group's state, `queue` holds pending operations, and `writer` is the only task that writes.
 
 mod error;
 mod group;
@@ -29,18 +31,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_wire::histogram::Counts;
+use holdfast_wire::histogram::HistogramCounts;
 use holdfast_wire::id::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::group::Group;
-use self::memory::Memory;
-use self::queue::Queue;
+use self::group::LogGroup;
+use self::memory::InMemoryLog;
+use self::queue::WriteQueue;
 use self::segment::Segment;
-use self::writer::Writer;
+use self::writer::LogWriter;
 use crate::file::{Files, is_full};
 use crate::position::Position;
 
@@ -50,32 +52,31 @@ pub use self::group::{DurableListener, GroupLog, GroupLogState};
 /// One entry of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Where it stands.
     pub position: Position,
-    /// What it says.
     pub payload: Bytes,
 }
 
-/// Where an entry's record is.
+/// The location of an entry's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct RecordLocation {
     generation: u64,
     offset: u32,
-    /// Bytes of the payload.
+    /// The payload length in bytes.
     len: u32,
 }
 
-/// Sizes of a log.
+/// The configuration of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct LogOptions {
-    /// Bytes of a full-grown segment; the first ones are smaller, so that a new log takes little space and time.
+    /// The full size of a segment in bytes. The first segments are smaller, so that a new log is small and quick to
+    /// create.
     pub segment_bytes: u64,
-    /// Bytes of recent payloads that are kept in memory, over all groups.
+    /// The size in bytes of the cache of recent payloads, shared by all groups.
     pub cache_bytes: u64,
-    /// Bytes of disk below which [`Log::has_room`] says no, although votes and deletes are still written.
+    /// The free disk space in bytes below which [`Log::has_room`] returns `false`. Votes and deletes are still written.
     pub reserve_bytes: u64,
-    /// A number that differs between clusters and nodes (any hash of their ids): with it a payload cannot be made to
-    /// look like a record of this log. It must stay the same over the log's life.
+    /// A number that differs between clusters and nodes, such as a hash of their IDs. It prevents a payload from being
+    /// crafted to look like a record of this log. It must never change for an existing log.
     pub salt: u64,
 }
 
@@ -85,35 +86,35 @@ impl Default for LogOptions {
     }
 }
 
-/// What a log has done since it was opened, and what it holds.
+/// A log's activity since it was opened, and its current size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStats {
-    /// fdatasyncs of batches.
+    /// The number of fdatasync calls for batches.
     pub syncs: u64,
-    /// Bytes of batches, padding included.
+    /// The bytes written in batches, including padding.
     pub bytes_written: u64,
-    /// Entries written.
+    /// The number of entries written.
     pub entries: u64,
-    /// Microseconds that a write and its fdatasync take, moving average over about 16 batches.
+    /// The duration of a write and its fdatasync in microseconds, as a moving average over about 16 batches.
     pub sync_micros: u64,
-    /// How long each took.
-    pub took: Counts,
-    /// Segments that hold something, and those that wait for their use.
+    /// A histogram of these durations.
+    pub took: HistogramCounts,
+    /// The number of segments, including spares.
     pub segments: u64,
-    /// Bytes of these segments.
+    /// The total size of these segments.
     pub retained_bytes: u64,
 }
 
-/// Why a log has ended.
+/// The error that stopped a log.
 #[derive(Clone, Debug)]
-pub struct Failure {
+pub struct LogFailure {
     kind: io::ErrorKind,
     text: Arc<str>,
 }
 
-impl Failure {
+impl LogFailure {
     fn new(error: &io::Error) -> Self {
-        Self { kind: error.kind(), text: format!("the log has failed and is not tried again: {error}").into() }
+        Self { kind: error.kind(), text: format!("the write-ahead log has failed permanently: {error}").into() }
     }
 
     /// The failure as an error.
@@ -122,68 +123,68 @@ impl Failure {
     }
 }
 
-struct Held {
+struct LiveSegment {
     segment: Arc<Segment>,
-    /// Entries in it that are neither truncated nor purged.
+    /// The number of its entries that are neither truncated nor purged.
     live: u64,
 }
 
 /// What the writer and the handles share.
-struct Shared {
+struct LogShared {
     files: Arc<dyn Files>,
     dir: PathBuf,
     options: LogOptions,
-    queue: Queue,
-    groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
-    segments: Mutex<BTreeMap<u64, Held>>,
+    queue: WriteQueue,
+    groups: Mutex<BTreeMap<GroupId, Arc<LogGroup>>>,
+    segments: Mutex<BTreeMap<u64, LiveSegment>>,
     stats: Mutex<LogStats>,
-    room: Mutex<Room>,
-    /// When the disk was last asked for its free space, and that was plenty.
+    room: Mutex<LogSpace>,
+    /// When a check last found plenty of free disk space.
     plenty: Mutex<Option<Instant>>,
-    failed: watch::Sender<Option<Failure>>,
+    failed: watch::Sender<Option<LogFailure>>,
 }
 
-/// Free bytes beyond reserve and segments at which the disk has plenty, and for how long that is believed: no disk
-/// writes that much in that time.
-const PLENTY: u64 = 2 << 30;
-const PLENTY_FOR: Duration = Duration::from_millis(100);
+/// The free space, beyond the reserve and the segments, that counts as plenty, and how long that result is cached. No
+/// disk can write that much in that time.
+const AMPLE_SPACE_BYTES: u64 = 2 << 30;
+const AMPLE_SPACE_TTL: Duration = Duration::from_millis(100);
 
-/// What the writer says about space.
+/// The space that the writer has available.
 #[derive(Clone, Copy, Default)]
-struct Room {
+struct LogSpace {
     /// Bytes left in the current segment.
     left: u64,
-    /// Whether another one is ready.
+    /// Whether a spare segment is ready.
     spare: bool,
 }
 
-impl Shared {
+impl LogShared {
     fn segment(&self, generation: u64) -> Option<Arc<Segment>> {
         self.segments.lock().get(&generation).map(|held| held.segment.clone())
     }
 }
 
-/// Ends the writer when the last handle goes.
-struct Owner {
-    shared: Arc<Shared>,
+/// Stops the writer when the last handle is dropped.
+struct WriterGuard {
+    shared: Arc<LogShared>,
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Drop for Owner {
+impl Drop for WriterGuard {
     fn drop(&mut self) {
         self.shared.queue.close();
     }
 }
 
-/// The write-ahead log of a node; cheap to clone. When the last handle goes, the writer writes what still waits and
-/// ends; [`close`](Self::close) waits for that.
+/// The write-ahead log of a node. It is cheap to clone. When the last handle is dropped, the writer finishes the
+/// pending operations and exits; [`close`](Self::close) waits for that.
 #[derive(Clone)]
 pub struct Log {
-    owner: Arc<Owner>,
+    owner: Arc<WriterGuard>,
 }
 
 impl Log {
-    /// Reads the log in `dir` back, or starts a new one there. Returns when it is ready to be written.
+    /// Recovers the log in `dir`, or creates a new one. Returns when the log is ready for writes.
     pub async fn open(files: Arc<dyn Files>, dir: PathBuf, mut options: LogOptions) -> Result<Self, LogError> {
         options.segment_bytes = options.segment_bytes.clamp(4 * record::BLOCK, 1 << 30);
         let lane = files.lane("log");
@@ -197,7 +198,7 @@ impl Log {
         };
         let mut segments = BTreeMap::new();
         for (generation, segment) in recovered.segments {
-            segments.insert(generation, Held { segment, live: 0 });
+            segments.insert(generation, LiveSegment { segment, live: 0 });
         }
         let mut groups = BTreeMap::new();
         for (id, group) in recovered.groups {
@@ -205,13 +206,13 @@ impl Log {
             let entries = entries.inspect(|(_, place)| {
                 segments.get_mut(&place.generation).expect("places lie in segments that were read").live += 1;
             });
-            groups.insert(id, Group::new(id, Memory::recovered(group.state, entries)));
+            groups.insert(id, LogGroup::new(id, InMemoryLog::recovered(group.state, entries)));
         }
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LogShared {
             files,
             dir,
             options,
-            queue: Queue::default(),
+            queue: WriteQueue::default(),
             groups: Mutex::new(groups),
             segments: Mutex::new(segments),
             stats: Mutex::default(),
@@ -219,39 +220,38 @@ impl Log {
             room: Mutex::default(),
             failed: watch::Sender::new(None),
         });
-        let found = writer::Found { spares: recovered.spares, end: recovered.end, batch: recovered.batch };
-        let writer = Writer::start(shared.clone(), lane, found).await.map_err(|source| match source.kind() {
+        let found = writer::RecoveredFiles { spares: recovered.spares, end: recovered.end, batch: recovered.batch };
+        let writer = LogWriter::start(shared.clone(), lane, found).await.map_err(|source| match source.kind() {
             kind if is_full(kind) => LogError::NoSpace { dir: shared.dir.clone() },
             _ => LogError::Io { dir: shared.dir.clone(), source },
         })?;
         let writer = tokio::spawn(writer.run());
-        Ok(Self { owner: Arc::new(Owner { shared, writer: Mutex::new(Some(writer)) }) })
+        Ok(Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::new(Some(writer)) }) })
     }
 
-    fn shared(&self) -> &Shared {
+    fn shared(&self) -> &LogShared {
         &self.owner.shared
     }
 
     /// One group's part of the log, empty if it is new.
     pub fn group(&self, id: GroupId) -> GroupLog {
         let mut groups = self.shared().groups.lock();
-        let group = groups.entry(id).or_insert_with(|| Group::new(id, Memory::default())).clone();
+        let group = groups.entry(id).or_insert_with(|| LogGroup::new(id, InMemoryLog::default())).clone();
         GroupLog { group, owner: self.owner.clone() }
     }
 
-    /// The groups that have a vote, entries or marks here.
+    /// The groups that have a vote, entries, or a purge or commit position in this log.
     pub fn groups(&self) -> Vec<GroupId> {
         let groups = self.shared().groups.lock();
         groups.values().filter(|group| !group.memory.lock().is_blank()).map(|group| group.id).collect()
     }
 
-    /// Removes everything of a group, durably on return. Handles that still exist refuse to write.
+    /// Durably removes all state of a group. Writes through existing handles fail afterwards.
     pub async fn forget_group(&self, id: GroupId) -> io::Result<()> {
         let Some(group) = self.shared().groups.lock().remove(&id) else { return Ok(()) };
         GroupLog { group, owner: self.owner.clone() }.forget().await
     }
 
-    /// What the log has done and holds.
     pub fn stats(&self) -> LogStats {
         let mut stats = *self.shared().stats.lock();
         let segments = self.shared().segments.lock();
@@ -260,18 +260,19 @@ impl Log {
         stats
     }
 
-    /// Whether `bytes` more of entries can be accepted without touching what is kept for votes, deletes and membership.
-    /// Leaders ask this before they propose; it is a promise of space for what a caller appends soon, not a reservation.
+    /// Whether `bytes` of further entries fit without using the space that is reserved for votes, deletes and
+    /// membership changes. Leaders check this before they propose. It holds for an append that follows soon, but
+    /// reserves nothing.
     pub fn has_room(&self, bytes: u64) -> bool {
         let shared = self.shared();
         let options = &shared.options;
-        // A disk with a lot of free space is not asked again for every entry.
+        // Avoid querying the free space for every entry while there is plenty.
         let mut plenty = shared.plenty.lock();
-        if plenty.is_some_and(|asked| asked.elapsed() < PLENTY_FOR) {
+        if plenty.is_some_and(|asked| asked.elapsed() < AMPLE_SPACE_TTL) {
             return true;
         }
         let Ok(space) = shared.files.space(&shared.dir) else { return false };
-        if space.free > options.reserve_bytes + 4 * options.segment_bytes + PLENTY {
+        if space.free > options.reserve_bytes + 4 * options.segment_bytes + AMPLE_SPACE_BYTES {
             *plenty = Some(Instant::now());
             return true;
         }
@@ -283,7 +284,7 @@ impl Log {
         (room.spare && room.left >= wanted) || space.free - options.reserve_bytes >= 2 * options.segment_bytes + wanted
     }
 
-    /// Returns once a write or sync has failed: the process must end. Pending for ever otherwise.
+    /// Resolves once a write or sync has failed, after which the process must exit. Otherwise it never resolves.
     pub fn failed(&self) -> impl Future<Output = io::Error> + Send + 'static {
         let mut failed = self.shared().failed.subscribe();
         async move {
@@ -298,7 +299,7 @@ impl Log {
         }
     }
 
-    /// Writes what waits, refuses everything else, and returns when the writer has ended.
+    /// Writes the pending operations, rejects new ones, and waits for the writer to exit.
     pub async fn close(self) {
         self.shared().queue.close();
         let writer = self.owner.writer.lock().take();

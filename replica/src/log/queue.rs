@@ -1,4 +1,4 @@
-//! What waits to be written, in the order in which it will stand in the log.
+//! The queue of pending operations, in log order.
 
 use std::collections::VecDeque;
 use std::io;
@@ -7,54 +7,51 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::group::Group;
+use super::group::LogGroup;
 use super::record::{SMALL_RECORD, entry_bytes};
-use super::{Failure, LogEntry};
+use super::{LogEntry, LogFailure};
 use crate::gather::gather;
 use crate::position::{Ballot, Position};
 
-/// Called when something is durable, or will never be.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+/// Called when an operation is durable or has failed.
+pub type DurableCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// One thing to write.
+/// A pending write.
 pub struct Op {
-    /// The group it belongs to.
-    pub group: Arc<Group>,
-    /// What to write.
-    pub what: What,
-    /// Whom to tell.
-    pub done: Option<Done>,
+    pub group: Arc<LogGroup>,
+    pub what: OpKind,
+    pub done: Option<DurableCallback>,
 }
 
-/// What to write.
-pub enum What {
-    /// Entries, each following the one before.
+/// The kinds of operations.
+pub enum OpKind {
+    /// Consecutive entries.
     Entries(Vec<LogEntry>),
     /// A vote.
     Ballot(Ballot),
-    /// The new end.
+    /// Removes the entries after this position.
     Truncate(Option<Position>),
-    /// The new beginning.
+    /// Removes the entries up to this position.
     Purge(Position),
-    /// What is known to be committed; never written for its own sake.
+    /// The commit position. It never triggers a batch on its own.
     Committed(Option<Position>),
-    /// The group leaves.
+    /// Removes the group.
     Forget,
-    /// Nothing: only asks to be told.
+    /// Writes nothing, and completes when all earlier operations are durable.
     Flush,
 }
 
 impl Op {
-    /// The bytes it takes in a batch, at most.
+    /// An upper bound on the operation's size in a batch, in bytes.
     pub fn bytes(&self) -> u64 {
         match &self.what {
-            What::Entries(entries) => entries.iter().map(|entry| entry_bytes(entry.payload.len())).sum(),
-            What::Flush => 0,
+            OpKind::Entries(entries) => entries.iter().map(|entry| entry_bytes(entry.payload.len())).sum(),
+            OpKind::Flush => 0,
             _ => SMALL_RECORD,
         }
     }
 
-    /// Tells whoever waits for it.
+    /// Calls the operation's callback, if it has one.
     pub fn complete(self, result: io::Result<()>) {
         if let Some(done) = self.done {
             done(result);
@@ -63,24 +60,24 @@ impl Op {
 }
 
 #[derive(Default)]
-struct Waiting {
+struct PendingOps {
     ops: VecDeque<Op>,
     bytes: u64,
     urgent: bool,
     closed: bool,
-    failed: Option<Failure>,
+    failed: Option<LogFailure>,
 }
 
 /// The queue of one log.
 #[derive(Default)]
-pub struct Queue {
-    waiting: Mutex<Waiting>,
+pub struct WriteQueue {
+    waiting: Mutex<PendingOps>,
     wake: Notify,
 }
 
-impl Queue {
-    /// Puts `op` behind all others and releases `order`, the lock that decided on the place. After a failure or
-    /// [`close`](Self::close) the op is told so at once.
+impl WriteQueue {
+    /// Enqueues `op` and then releases `order`, the lock that determined its position. After a failure or
+    /// [`close`](Self::close), the operation fails immediately.
     pub fn push<T>(&self, op: Op, order: T) {
         let mut waiting = self.waiting.lock();
         if let Some(error) = waiting.refusal() {
@@ -95,13 +92,13 @@ impl Queue {
         }
     }
 
-    /// Bytes that wait.
+    /// The total size of the pending operations.
     pub fn bytes(&self) -> u64 {
         self.waiting.lock().bytes
     }
 
-    /// Everything that waits, up to `max` bytes but at least one thing, as soon as something is worth a batch and nobody
-    /// adds to it any more; `None` after [`close`](Self::close), when nothing is left.
+    /// Takes the pending operations, up to `max` bytes but at least one. It waits until one of them requires a batch
+    /// and no more are arriving. Returns `None` after [`close`](Self::close), once the queue is empty.
     pub async fn next(&self, max: u64) -> Option<Vec<Op>> {
         loop {
             {
@@ -115,20 +112,20 @@ impl Queue {
             }
             self.wake.notified().await;
         }
-        // A sync costs the same for one as for many.
+        // A sync costs the same for one operation as for many.
         gather(|| self.waiting.lock().ops.len()).await;
         let mut waiting = self.waiting.lock();
         (!waiting.ops.is_empty()).then(|| waiting.take(max))
     }
 
-    /// Refuses everything from now on; what waits is still written.
+    /// Rejects new operations. Pending ones are still written.
     pub fn close(&self) {
         self.waiting.lock().closed = true;
         self.wake.notify_one();
     }
 
-    /// Refuses everything from now on, and what waits as well.
-    pub fn fail(&self, failure: &Failure) {
+    /// Fails all pending and future operations.
+    pub fn fail(&self, failure: &LogFailure) {
         let ops = {
             let mut waiting = self.waiting.lock();
             waiting.failed = Some(failure.clone());
@@ -140,7 +137,7 @@ impl Queue {
     }
 }
 
-impl Waiting {
+impl PendingOps {
     fn refusal(&self) -> Option<io::Error> {
         if let Some(failure) = &self.failed {
             return Some(failure.error());
@@ -151,14 +148,14 @@ impl Waiting {
     fn push(&mut self, op: Op) {
         self.bytes += op.bytes();
         match (&op.what, self.ops.back_mut()) {
-            (What::Committed(new), Some(Op { group, what: What::Committed(old), .. }))
+            (OpKind::Committed(new), Some(Op { group, what: OpKind::Committed(old), .. }))
                 if Arc::ptr_eq(group, &op.group) =>
             {
                 self.bytes -= SMALL_RECORD;
                 *old = *new;
                 return;
             }
-            (What::Committed(_), _) => {}
+            (OpKind::Committed(_), _) => {}
             _ => self.urgent = true,
         }
         self.ops.push_back(op);

@@ -1,9 +1,9 @@
 //! The byte layout of the log.
 //!
 //! ```text
-//! segment   batch, zeros up to a multiple of 4096, batch, zeros, …; behind the last batch zeros or an earlier life's bytes
+//! segment   batch, zeros up to a multiple of 4096, batch, zeros, …; then zeros, or old bytes in a recycled file
 //! batch     records, the last one flagged; one write and one fdatasync
-//! record     0  u32  CRC-32C of all that follows, xor a mask made of the segment's generation
+//! record     0  u32  CRC-32C of all that follows, xor a mask derived from the segment's generation
 //!            4  u32  length of the body
 //!            8  u64  number of the batch
 //!           16  u32  group
@@ -13,8 +13,8 @@
 //!           24  body
 //! ```
 //!
-//! All numbers are little-endian. No batch shares a page with another one: a page that holds synced bytes is never
-//! written again. The mask makes bytes of a segment's earlier life invalid in its next one.
+//! All numbers are little-endian. Batches never share a page, so a page that holds synced bytes is never rewritten. The
+//! mask invalidates old records when a segment file is recycled.
 
 use std::ops::Deref;
 
@@ -30,11 +30,11 @@ use crate::position::{Ballot, Position};
 pub const VERSION: u32 = 1;
 /// Batches start at multiples of this.
 pub const BLOCK: u64 = 4096;
-/// Bytes of a record before its body.
+/// The size of a record header in bytes.
 pub const HEADER: usize = 24;
-/// Bytes of an entry's body before its payload.
+/// The size in bytes of an entry's body without its payload.
 pub const ENTRY_HEAD: usize = POSITION;
-/// The longest body.
+/// The maximum size of a body in bytes.
 pub const BODY_MAX: usize = 1 << 30;
 
 const POSITION: usize = 24;
@@ -45,12 +45,12 @@ pub fn padded(len: u64) -> u64 {
     len.next_multiple_of(BLOCK)
 }
 
-/// What a segment's checksums are mixed with. Two generations that are less than 2^32 apart have different masks.
+/// The value that a segment's checksums are XORed with. Generations less than 2^32 apart have different masks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mask(u32);
 
 impl Mask {
-    /// The mask of one segment. `salt` differs between logs, so that nobody can forge a record inside a payload.
+    /// The mask of one segment. `salt` differs between logs, so that a record cannot be forged inside a payload.
     pub fn new(generation: u64, salt: u64) -> Self {
         Self((generation as u32).wrapping_mul(0x9e37_79b1) ^ salt as u32 ^ (salt >> 32) as u32)
     }
@@ -58,23 +58,22 @@ impl Mask {
 
 /// The first record of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Start {
-    /// Format of the segment.
+pub struct SegmentStart {
+    /// The segment's format version.
     pub version: u32,
     /// The segment before this one; 0 if this is the first.
     pub previous: u64,
-    /// Where that one ends, in bytes.
+    /// The byte offset at which the previous segment ends.
     pub previous_end: u64,
-    /// The last batch in it.
+    /// The last batch in the previous segment.
     pub previous_batch: u64,
-    /// Bytes that the file had when the segment was started.
+    /// The file's size in bytes when the segment was started.
     pub len: u64,
 }
 
-/// What a group had when a segment was started.
+/// A group's state at the start of a segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Restated {
-    /// Its vote.
+pub struct GroupCheckpoint {
     pub ballot: Option<Ballot>,
     /// The last entry purged.
     pub purged: Option<Position>,
@@ -82,61 +81,61 @@ pub struct Restated {
     pub committed: Option<Position>,
     /// The last entry, purged or not.
     pub last: Option<Position>,
-    /// Index of the first entry; behind `last` if there is none.
+    /// The index of the first entry, or the index after `last` if there are no entries.
     pub first: u64,
 }
 
-/// A decoded record body. An entry's payload stays where it is.
+/// A decoded record body. An entry's payload is not copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Body {
+pub enum RecordBody {
     /// Starts a segment; the restated groups follow in the same batch.
-    Start(Start),
+    Start(SegmentStart),
     /// Restates a group.
-    Restated(Restated),
+    Restated(GroupCheckpoint),
     /// An entry at this position; its payload fills the rest of the body.
     Entry(Position),
     /// A vote.
     Ballot(Ballot),
-    /// All entries behind this position are gone.
+    /// Removes all entries after this position.
     Truncate(Option<Position>),
-    /// All entries up to this position are gone.
+    /// Removes all entries up to this position.
     Purge(Position),
-    /// Known to be committed.
+    /// The commit position.
     Committed(Option<Position>),
     /// The group left this node.
     Forget,
     /// Proves that everything before it was synced.
     Mark,
-    /// The log was opened again: the number before this batch's may stand on a torn batch and is skipped.
+    /// The log was reopened. The batch number before this one is skipped, because a torn batch may have used it.
     Resume,
 }
 
-impl Body {
+impl RecordBody {
     fn kind(&self) -> u8 {
         match self {
-            Body::Start(_) => 1,
-            Body::Restated(_) => 2,
-            Body::Entry(_) => 3,
-            Body::Ballot(_) => 4,
-            Body::Truncate(_) => 5,
-            Body::Purge(_) => 6,
-            Body::Committed(_) => 7,
-            Body::Forget => 8,
-            Body::Mark => 9,
-            Body::Resume => 10,
+            RecordBody::Start(_) => 1,
+            RecordBody::Restated(_) => 2,
+            RecordBody::Entry(_) => 3,
+            RecordBody::Ballot(_) => 4,
+            RecordBody::Truncate(_) => 5,
+            RecordBody::Purge(_) => 6,
+            RecordBody::Committed(_) => 7,
+            RecordBody::Forget => 8,
+            RecordBody::Mark => 9,
+            RecordBody::Resume => 10,
         }
     }
 
     fn put(&self, out: &mut Vec<u8>) {
         match *self {
-            Body::Start(start) => {
+            RecordBody::Start(start) => {
                 out.put_u32_le(start.version);
                 out.put_u64_le(start.previous);
                 out.put_u64_le(start.previous_end);
                 out.put_u64_le(start.previous_batch);
                 out.put_u64_le(start.len);
             }
-            Body::Restated(state) => {
+            RecordBody::Restated(state) => {
                 out.put_u8(state.ballot.is_some() as u8);
                 put_ballot(out, state.ballot.unwrap_or_default());
                 for position in [state.purged, state.committed, state.last] {
@@ -144,17 +143,17 @@ impl Body {
                 }
                 out.put_u64_le(state.first);
             }
-            Body::Ballot(ballot) => put_ballot(out, ballot),
-            Body::Entry(position) | Body::Purge(position) => put_position(out, position),
-            Body::Truncate(position) | Body::Committed(position) => put_optional(out, position),
-            Body::Forget | Body::Mark | Body::Resume => {}
+            RecordBody::Ballot(ballot) => put_ballot(out, ballot),
+            RecordBody::Entry(position) | RecordBody::Purge(position) => put_position(out, position),
+            RecordBody::Truncate(position) | RecordBody::Committed(position) => put_optional(out, position),
+            RecordBody::Forget | RecordBody::Mark | RecordBody::Resume => {}
         }
     }
 
     fn parse(kind: u8, mut bytes: &[u8]) -> Option<Self> {
         let bytes = &mut bytes;
         let body = match kind {
-            1 => Body::Start(Start {
+            1 => RecordBody::Start(SegmentStart {
                 version: bytes.try_get_u32_le().ok()?,
                 previous: bytes.try_get_u64_le().ok()?,
                 previous_end: bytes.try_get_u64_le().ok()?,
@@ -164,7 +163,7 @@ impl Body {
             2 => {
                 let voted = bytes.try_get_u8().ok()? != 0;
                 let ballot = get_ballot(bytes)?;
-                Body::Restated(Restated {
+                RecordBody::Restated(GroupCheckpoint {
                     ballot: voted.then_some(ballot),
                     purged: get_optional(bytes)?,
                     committed: get_optional(bytes)?,
@@ -172,14 +171,14 @@ impl Body {
                     first: bytes.try_get_u64_le().ok()?,
                 })
             }
-            3 => Body::Entry(get_position(bytes)?),
-            4 => Body::Ballot(get_ballot(bytes)?),
-            5 => Body::Truncate(get_optional(bytes)?),
-            6 => Body::Purge(get_position(bytes)?),
-            7 => Body::Committed(get_optional(bytes)?),
-            8 => Body::Forget,
-            9 => Body::Mark,
-            10 => Body::Resume,
+            3 => RecordBody::Entry(get_position(bytes)?),
+            4 => RecordBody::Ballot(get_ballot(bytes)?),
+            5 => RecordBody::Truncate(get_optional(bytes)?),
+            6 => RecordBody::Purge(get_position(bytes)?),
+            7 => RecordBody::Committed(get_optional(bytes)?),
+            8 => RecordBody::Forget,
+            9 => RecordBody::Mark,
+            10 => RecordBody::Resume,
             _ => return None,
         };
         Some(body)
@@ -225,18 +224,18 @@ fn get_ballot(bytes: &mut &[u8]) -> Option<Ballot> {
     })
 }
 
-/// The bytes that a body without payload takes at most, header included: what a batch must count with.
+/// The maximum size of a record without payload, including its header. Used to size batches.
 pub const SMALL_RECORD: u64 = (HEADER + 101) as u64;
 
-/// The bytes an entry takes in the log.
+/// The size of an entry in the log, in bytes.
 pub fn entry_bytes(payload: usize) -> u64 {
     (HEADER + ENTRY_HEAD + payload) as u64
 }
 
-/// Builds one batch in a buffer that is used again and again.
+/// Builds one batch in a reusable buffer.
 pub struct Encoder {
     bytes: Vec<u8>,
-    /// Where the batch begins in `bytes`: where memory is [`ALIGNED`], as long as there was room for all of it.
+    /// The offset of the batch in `bytes`. It is [`ALIGNED`] in memory unless the buffer had to grow.
     begin: usize,
     mask: Mask,
     batch: u64,
@@ -244,8 +243,8 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// A batch with this number and at most `room` bytes, if it is to be written past the page cache; `bytes` is cleared
-    /// first.
+    /// Starts the batch with this number, reusing `bytes`. It must stay within `room` bytes to be aligned for direct
+    /// I/O.
     pub fn new(mut bytes: Vec<u8>, room: u64, mask: Mask, batch: u64) -> Self {
         bytes.clear();
         bytes.reserve(padded(room) as usize + ALIGNED);
@@ -275,43 +274,43 @@ impl Encoder {
     }
 
     /// Adds a record without payload.
-    pub fn put(&mut self, group: GroupId, body: Body) {
+    pub fn put(&mut self, group: GroupId, body: RecordBody) {
         self.begin(group, body.kind());
         body.put(&mut self.bytes);
     }
 
-    /// Adds an entry and says where in the batch its record begins. This is the one copy that the log makes of a payload.
+    /// Adds an entry and returns its offset in the batch. This is the only copy that the log makes of a payload.
     pub fn put_entry(&mut self, group: GroupId, entry: &LogEntry) -> usize {
-        let body = Body::Entry(entry.position);
+        let body = RecordBody::Entry(entry.position);
         let start = self.begin(group, body.kind());
         body.put(&mut self.bytes);
         self.bytes.extend_from_slice(&entry.payload);
         start - self.begin
     }
 
-    /// The finished batch, padded to whole blocks; empty if nothing was put in.
-    pub fn finish(mut self) -> Batch {
+    /// Finishes the batch and pads it to whole blocks. It is empty if nothing was added.
+    pub fn finish(mut self) -> EncodedBatch {
         self.seal(LAST);
         let len = padded((self.bytes.len() - self.begin) as u64) as usize;
         self.bytes.resize(self.begin + len, 0);
-        Batch { bytes: self.bytes, begin: self.begin }
+        EncodedBatch { bytes: self.bytes, begin: self.begin }
     }
 }
 
 /// A finished batch.
-pub struct Batch {
+pub struct EncodedBatch {
     bytes: Vec<u8>,
     begin: usize,
 }
 
-impl Batch {
-    /// The memory, for the next one.
+impl EncodedBatch {
+    /// Returns the buffer for reuse.
     pub fn into_buffer(self) -> Vec<u8> {
         self.bytes
     }
 }
 
-impl Deref for Batch {
+impl Deref for EncodedBatch {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -321,20 +320,19 @@ impl Deref for Batch {
 
 /// A record's fixed part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header {
-    /// Bytes of the body.
+pub struct RecordHeader {
+    /// The length of the body in bytes.
     pub len: usize,
     /// The batch that the record belongs to.
     pub batch: u64,
-    /// The group that it speaks of.
     pub group: GroupId,
-    /// Whether its batch ends with it.
+    /// Whether this is the last record of its batch.
     pub last: bool,
     kind: u8,
 }
 
-impl Header {
-    /// The header in front of `bytes`, if it is plausible at all. Nothing is proven before [`verify`].
+impl RecordHeader {
+    /// Parses the header at the start of `bytes`, if it is plausible. It cannot be trusted before [`verify`].
     pub fn peek(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes.get(4..HEADER)?;
         let header = Self {
@@ -349,9 +347,9 @@ impl Header {
     }
 }
 
-/// The record that fills `bytes` exactly, if its checksum and its body are sound.
-pub fn verify(bytes: &[u8], mask: Mask) -> Option<(Header, Body)> {
-    let header = Header::peek(bytes)?;
+/// Decodes the record that fills `bytes` exactly, if its checksum and body are valid.
+pub fn verify(bytes: &[u8], mask: Mask) -> Option<(RecordHeader, RecordBody)> {
+    let header = RecordHeader::peek(bytes)?;
     if bytes.len() != HEADER + header.len {
         return None;
     }
@@ -359,7 +357,7 @@ pub fn verify(bytes: &[u8], mask: Mask) -> Option<(Header, Body)> {
     if crc32_iscsi(&bytes[4..]) ^ mask.0 != sum {
         return None;
     }
-    Some((header, Body::parse(header.kind, &bytes[HEADER..])?))
+    Some((header, RecordBody::parse(header.kind, &bytes[HEADER..])?))
 }
 
 #[cfg(test)]
@@ -373,17 +371,17 @@ mod tests {
         any::<(u64, u64, u64)>().prop_map(|(term, node, index)| Position { term, node: NodeId(node), index })
     }
 
-    fn bodies() -> impl Strategy<Value = Body> {
+    fn bodies() -> impl Strategy<Value = RecordBody> {
         let ballots = || {
             any::<(u64, u64, bool)>().prop_map(|(term, node, committed)| Ballot { term, node: NodeId(node), committed })
         };
         let maybe = || proptest::option::of(positions());
         prop_oneof![
             any::<(u32, u64, u64, u64, u64)>().prop_map(|(version, previous, previous_end, previous_batch, len)| {
-                Body::Start(Start { version, previous, previous_end, previous_batch, len })
+                RecordBody::Start(SegmentStart { version, previous, previous_end, previous_batch, len })
             }),
             (proptest::option::of(ballots()), maybe(), maybe(), maybe(), any::<u64>()).prop_map(
-                |(ballot, purged, committed, last, first)| Body::Restated(Restated {
+                |(ballot, purged, committed, last, first)| RecordBody::Restated(GroupCheckpoint {
                     ballot,
                     purged,
                     committed,
@@ -391,13 +389,13 @@ mod tests {
                     first
                 })
             ),
-            ballots().prop_map(Body::Ballot),
-            maybe().prop_map(Body::Truncate),
-            positions().prop_map(Body::Purge),
-            maybe().prop_map(Body::Committed),
-            Just(Body::Forget),
-            Just(Body::Mark),
-            Just(Body::Resume),
+            ballots().prop_map(RecordBody::Ballot),
+            maybe().prop_map(RecordBody::Truncate),
+            positions().prop_map(RecordBody::Purge),
+            maybe().prop_map(RecordBody::Committed),
+            Just(RecordBody::Forget),
+            Just(RecordBody::Mark),
+            Just(RecordBody::Resume),
         ]
     }
 
@@ -409,7 +407,7 @@ mod tests {
             encoder.put(GroupId(group), body);
             let bytes = encoder.finish();
             prop_assert_eq!(bytes.len() as u64, BLOCK);
-            let header = Header::peek(&bytes).unwrap();
+            let header = RecordHeader::peek(&bytes).unwrap();
             prop_assert!(HEADER + header.len <= SMALL_RECORD as usize);
             let record = &bytes[..HEADER + header.len];
             let (header, back) = verify(record, mask).unwrap();
@@ -424,12 +422,12 @@ mod tests {
         let position = Position { term: 3, node: NodeId(2), index: 9 };
         let mut encoder = Encoder::new(Vec::new(), BLOCK, mask, 5);
         encoder.put_entry(GroupId(1), &LogEntry { position, payload: Bytes::from_static(b"payload") });
-        encoder.put(GroupId(1), Body::Mark);
+        encoder.put(GroupId(1), RecordBody::Mark);
         let bytes = encoder.finish();
         let len = entry_bytes(7) as usize;
         let mut record = bytes[..len].to_vec();
         let (header, body) = verify(&record, mask).unwrap();
-        assert_eq!((header.last, body), (false, Body::Entry(position)));
+        assert_eq!((header.last, body), (false, RecordBody::Entry(position)));
         assert_eq!(&record[HEADER + ENTRY_HEAD..], b"payload");
         for bit in 0..len * 8 {
             record[bit / 8] ^= 1 << (bit % 8);
@@ -438,7 +436,7 @@ mod tests {
         }
     }
 
-    /// Whatever the buffer was used for before.
+    /// This holds regardless of the buffer's previous use.
     #[test]
     fn a_batch_begins_where_memory_is_aligned() {
         let mut buffer = Vec::new();
@@ -449,7 +447,7 @@ mod tests {
             assert_eq!(encoder.put_entry(GroupId(1), &entry), 0);
             assert_eq!(encoder.put_entry(GroupId(1), &entry), entry_bytes(len) as usize);
             let batch = encoder.finish();
-            // The second entry had no room: it may have moved the first, but never what is written.
+            // The second entry exceeded the capacity. That may have moved the batch, but must not change it.
             assert_eq!(batch.len() as u64, padded(2 * entry_bytes(len)));
             let bytes = batch[..entry_bytes(len) as usize].to_vec();
             assert!(verify(&bytes, Mask::new(7, 42)).is_some());
@@ -466,7 +464,7 @@ mod tests {
     fn the_layout_stays() {
         let mut encoder = Encoder::new(Vec::new(), BLOCK, Mask::new(1, 0), 2);
         let ballot = Ballot { term: 3, node: NodeId(4), committed: true };
-        encoder.put(GroupId(5), Body::Ballot(ballot));
+        encoder.put(GroupId(5), RecordBody::Ballot(ballot));
         let expected = [
             // crc
             0x28, 0x97, 0xfa, 0x2c, // length

@@ -1,9 +1,10 @@
-//! Reads a log back.
+//! Recovers a log from its segments.
 //!
-//! Every batch is synced before the next one is written. So a damaged batch is a torn tail, which nobody was ever told
-//! about, exactly if no later batch exists behind it; otherwise bytes that were synced have changed, and the log is
-//! corrupt. A torn tail is not overwritten with zeros: the next batch skips one number ([`Body::Resume`]), so what is
-//! left of the torn one can neither follow nor come after anything.
+//! Every batch is synced before the next one is written. A damaged batch is therefore a torn tail, which was never
+//! acknowledged, if and only if no later batch follows it. Otherwise synced bytes have changed and the log is corrupt.
+//!
+//! A torn tail is not overwritten with zeros. Instead the next batch skips one number ([`RecordBody::Resume`]), so the
+//! remains of the torn batch can never pass as the next batch or as a later one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -11,50 +12,53 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_wire::id::GroupId;
-use holdfast_wire::planted::Fault as Planted;
+use holdfast_wire::planted::PlantedBug;
 
-use super::record::{BLOCK, Body, ENTRY_HEAD, HEADER, Header, Mask, Restated, Start, VERSION, padded, verify};
+use super::record::{
+    BLOCK, ENTRY_HEAD, GroupCheckpoint, HEADER, Mask, RecordBody, RecordHeader, SegmentStart, VERSION, padded, verify,
+};
 use super::segment::{self, Segment};
-use super::{Corruption, LogError, Place};
+use super::{Corruption, LogError, RecordLocation};
 use crate::file::{File, Files};
 use crate::position::Position;
 
-/// Files are read in pieces of this.
+/// The size of one read, in bytes.
 const WINDOW: usize = 1 << 20;
 
-/// What a directory holds.
+/// The contents of a log directory.
 #[derive(Default)]
 pub struct Recovered {
     /// The groups and their entries, first to last.
-    pub groups: BTreeMap<GroupId, Group>,
+    pub groups: BTreeMap<GroupId, RecoveredGroup>,
     /// Segments that were started, by generation.
     pub segments: BTreeMap<u64, Arc<Segment>>,
     /// Prepared segments that were not started, lowest generation first.
     pub spares: VecDeque<Segment>,
     /// Where the last started segment ends, in bytes.
     pub end: u64,
-    /// The last batch in it.
+    /// The last batch in that segment.
     pub batch: u64,
 }
 
-/// A group as the log tells it.
+/// A group's state as recovered from the log.
 #[derive(Default)]
-pub struct Group {
-    /// Vote and marks; `first` and `last` are kept in step with the entries.
-    pub state: Restated,
-    /// Entries and where they are; `None` where the segment is gone.
-    pub entries: VecDeque<(Position, Option<Place>)>,
+pub struct RecoveredGroup {
+    /// The vote and the purge and commit positions. `first` and `last` are kept consistent with the entries.
+    pub state: GroupCheckpoint,
+    /// The entries and their locations. The location is `None` if the segment no longer exists.
+    pub entries: VecDeque<(Position, Option<RecordLocation>)>,
 }
 
-impl Group {
+impl RecoveredGroup {
     fn last(&self) -> Option<Position> {
         self.entries.back().map(|(position, _)| *position).or(self.state.purged)
     }
 
-    /// Segments between the last one read and this one may be gone, with whatever they said: entries that they had are
-    /// filled in without a place, and entries that they cut may still be here. Neither outlives the log's end: an entry
-    /// that is still live there has its segment, whose own restatement makes the entry's index the next one.
-    fn restate(&mut self, state: Restated) {
+    /// Applies the state recorded at the start of a segment. Segments between the previous one and this one may have
+    /// been deleted, so the entries that they held are added without a location, and entries that they truncated may
+    /// still be present. Neither kind remains at the end of the log: an entry that is still live there has its segment,
+    /// whose recorded state makes that entry's index the next one.
+    fn restate(&mut self, state: GroupCheckpoint) {
         self.state = state;
         let last = state.last.filter(|last| last.index >= state.first);
         let Some(last) = last else { return self.entries.clear() };
@@ -74,7 +78,7 @@ impl Group {
         }
     }
 
-    fn append(&mut self, position: Position, place: Place) -> bool {
+    fn append(&mut self, position: Position, place: RecordLocation) -> bool {
         let follows = match self.last() {
             Some(last) => position.index == last.index + 1,
             None => true,
@@ -111,7 +115,7 @@ impl<'a> Window<'a> {
         Self { file: &*segment.file, len: segment.len, start: 0, bytes: Vec::new() }
     }
 
-    /// `len` bytes at `offset`, or `None` if the file ends before.
+    /// Reads `len` bytes at `offset`. Returns `None` if the file is too short.
     fn get(&mut self, offset: u64, len: usize) -> io::Result<Option<&[u8]>> {
         if offset + len as u64 > self.len {
             return Ok(None);
@@ -129,31 +133,31 @@ impl<'a> Window<'a> {
         Ok(Some(&self.bytes[from..from + len]))
     }
 
-    fn record(&mut self, offset: u64, mask: Mask) -> io::Result<Option<(Header, Body)>> {
-        let header = self.get(offset, HEADER)?.and_then(Header::peek);
+    fn record(&mut self, offset: u64, mask: Mask) -> io::Result<Option<(RecordHeader, RecordBody)>> {
+        let header = self.get(offset, HEADER)?.and_then(RecordHeader::peek);
         let Some(header) = header else { return Ok(None) };
         Ok(self.get(offset, HEADER + header.len)?.and_then(|bytes| verify(bytes, mask)))
     }
 }
 
 /// One intact batch.
-struct Batch {
+struct RecoveredBatch {
     number: u64,
-    records: Vec<(GroupId, Body, Place)>,
+    records: Vec<(GroupId, RecordBody, RecordLocation)>,
     end: u64,
 }
 
 /// The batch at `offset` if all of it is intact.
-fn batch(window: &mut Window<'_>, segment: &Segment, mut offset: u64) -> io::Result<Option<Batch>> {
-    let mut found: Option<Batch> = None;
+fn batch(window: &mut Window<'_>, segment: &Segment, mut offset: u64) -> io::Result<Option<RecoveredBatch>> {
+    let mut found: Option<RecoveredBatch> = None;
     loop {
         let Some((header, body)) = window.record(offset, segment.mask)? else { return Ok(None) };
-        let batch = found.get_or_insert_with(|| Batch { number: header.batch, records: Vec::new(), end: 0 });
+        let batch = found.get_or_insert_with(|| RecoveredBatch { number: header.batch, records: Vec::new(), end: 0 });
         if header.batch != batch.number {
             return Ok(None);
         }
         let payload = header.len.saturating_sub(ENTRY_HEAD);
-        let place = Place { generation: segment.generation, offset: offset as u32, len: payload as u32 };
+        let place = RecordLocation { generation: segment.generation, offset: offset as u32, len: payload as u32 };
         batch.records.push((header.group, body, place));
         offset += (HEADER + header.len) as u64;
         if header.last {
@@ -163,7 +167,7 @@ fn batch(window: &mut Window<'_>, segment: &Segment, mut offset: u64) -> io::Res
     }
 }
 
-/// Where behind `from` a batch later than `number` begins, if one does.
+/// Whether a batch with a number above `number` begins at or after `from`.
 fn later(window: &mut Window<'_>, segment: &Segment, from: u64, number: u64) -> io::Result<bool> {
     let mut offset = from;
     while offset + BLOCK <= segment.len {
@@ -195,16 +199,16 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, Lo
     while let Some(segment) = all.pop_front() {
         let mut window = Window::new(&segment);
         let started = match batch(&mut window, &segment, 0).map_err(io)? {
-            Some(first) if first.number > replay.batch => matches!(first.records[0].1, Body::Start(_)),
+            Some(first) if first.number > replay.batch => matches!(first.records[0].1, RecordBody::Start(_)),
             _ => false,
         };
         if !started {
-            // Prepared and never started, or the first batch was torn: then nothing can be behind it.
+            // The segment was never started, or its first batch was torn. Nothing valid can follow it.
             all.push_front(segment);
             break;
         }
         match replay.segment(&segment, &mut window) {
-            Err(Fault::Previous(..)) if Planted::CorruptAsTorn.is_planted() => {
+            Err(RecoveryError::Previous(..)) if PlantedBug::CorruptAsTorn.is_planted() => {
                 drop(window);
                 all.push_front(segment);
                 break;
@@ -213,7 +217,7 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, Lo
         }
         replay.done.segments.insert(segment.generation, Arc::new(segment));
     }
-    let behind = if Planted::CorruptAsTorn.is_planted() { None } else { replay.tail(&all).map_err(io)? };
+    let behind = if PlantedBug::CorruptAsTorn.is_planted() { None } else { replay.tail(&all).map_err(io)? };
     behind.map_or(Ok(()), |(segment, offset)| Err(LogError::Corrupt { segment, offset, what: Corruption::Damaged }))?;
 
     let mut recovered = replay.done;
@@ -235,28 +239,28 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, Lo
     Ok(recovered)
 }
 
-enum Fault {
+enum RecoveryError {
     Io(io::Error),
     Corrupt(u64, Corruption),
     Previous(PathBuf, u64),
     Version(u32),
 }
 
-impl Fault {
+impl RecoveryError {
     fn at(self, dir: &Path, segment: &Path) -> LogError {
         let segment = segment.to_owned();
         match self {
-            Fault::Io(source) => LogError::Io { dir: dir.to_owned(), source },
-            Fault::Corrupt(offset, what) => LogError::Corrupt { segment, offset, what },
-            Fault::Previous(segment, offset) => LogError::Corrupt { segment, offset, what: Corruption::End },
-            Fault::Version(found) => LogError::Version { segment, found, known: VERSION },
+            RecoveryError::Io(source) => LogError::Io { dir: dir.to_owned(), source },
+            RecoveryError::Corrupt(offset, what) => LogError::Corrupt { segment, offset, what },
+            RecoveryError::Previous(segment, offset) => LogError::Corrupt { segment, offset, what: Corruption::End },
+            RecoveryError::Version(found) => LogError::Version { segment, found, known: VERSION },
         }
     }
 }
 
-impl From<io::Error> for Fault {
+impl From<io::Error> for RecoveryError {
     fn from(error: io::Error) -> Self {
-        Fault::Io(error)
+        RecoveryError::Io(error)
     }
 }
 
@@ -269,17 +273,17 @@ struct Replay {
 
 impl Replay {
     /// Replays one started segment up to the first batch that is not intact.
-    fn segment(&mut self, segment: &Segment, window: &mut Window<'_>) -> Result<(), Fault> {
+    fn segment(&mut self, segment: &Segment, window: &mut Window<'_>) -> Result<(), RecoveryError> {
         let mut offset = 0;
         while let Some(found) = batch(window, segment, offset)? {
             let first = found.records[0].1;
-            let skip = if first == Body::Resume { 2 } else { 1 };
+            let skip = if first == RecordBody::Resume { 2 } else { 1 };
             match first {
-                Body::Start(start) if offset == 0 => self.start(segment, start)?,
+                RecordBody::Start(start) if offset == 0 => self.start(segment, start)?,
                 _ if offset == 0 || found.number != self.batch + skip => break,
                 _ => {}
             }
-            self.apply(found.records).map_err(|()| Fault::Corrupt(offset, Corruption::Order))?;
+            self.apply(found.records).map_err(|()| RecoveryError::Corrupt(offset, Corruption::Order))?;
             self.batch = found.number;
             offset = found.end;
         }
@@ -288,35 +292,35 @@ impl Replay {
     }
 
     /// Checks a segment against the one before it.
-    fn start(&self, segment: &Segment, start: Start) -> Result<(), Fault> {
+    fn start(&self, segment: &Segment, start: SegmentStart) -> Result<(), RecoveryError> {
         if start.version > VERSION {
-            return Err(Fault::Version(start.version));
+            return Err(RecoveryError::Version(start.version));
         }
         if start.len > segment.len {
-            return Err(Fault::Corrupt(segment.len, Corruption::Short));
+            return Err(RecoveryError::Corrupt(segment.len, Corruption::Short));
         }
-        // Segments in between may have been given up; the one that is named is checked only if it is there.
+        // Segments in between may have been released, so the predecessor is checked only if it still exists.
         if let Some((&generation, previous)) = self.done.segments.last_key_value()
             && generation == start.previous
             && (start.previous_end, start.previous_batch) != (self.end, self.batch)
         {
-            return Err(Fault::Previous(previous.path.clone(), self.end));
+            return Err(RecoveryError::Previous(previous.path.clone(), self.end));
         }
         Ok(())
     }
 
-    fn apply(&mut self, records: Vec<(GroupId, Body, Place)>) -> Result<(), ()> {
+    fn apply(&mut self, records: Vec<(GroupId, RecordBody, RecordLocation)>) -> Result<(), ()> {
         let groups = &mut self.done.groups;
-        if let Body::Start(_) = records[0].1 {
-            // A new segment names every group that there is.
-            let named = records.iter().filter(|(_, body, _)| matches!(body, Body::Restated(_)));
+        if let RecordBody::Start(_) = records[0].1 {
+            // A new segment lists every existing group.
+            let named = records.iter().filter(|(_, body, _)| matches!(body, RecordBody::Restated(_)));
             let named = named.map(|(id, _, _)| *id).collect::<BTreeSet<_>>();
             groups.retain(|id, _| named.contains(id));
         }
         for (id, body, place) in records {
             match body {
-                Body::Start(_) | Body::Mark | Body::Resume => continue,
-                Body::Forget => {
+                RecordBody::Start(_) | RecordBody::Mark | RecordBody::Resume => continue,
+                RecordBody::Forget => {
                     groups.remove(&id);
                     continue;
                 }
@@ -324,28 +328,28 @@ impl Replay {
             }
             let group = groups.entry(id).or_default();
             let sound = match body {
-                Body::Restated(state) => {
+                RecordBody::Restated(state) => {
                     group.restate(state);
                     true
                 }
-                Body::Entry(position) => group.append(position, place),
-                Body::Ballot(ballot) => {
+                RecordBody::Entry(position) => group.append(position, place),
+                RecordBody::Ballot(ballot) => {
                     group.state.ballot = Some(ballot);
                     true
                 }
-                Body::Truncate(keep) => {
+                RecordBody::Truncate(keep) => {
                     group.truncate_after(keep);
                     true
                 }
-                Body::Purge(upto) => {
+                RecordBody::Purge(upto) => {
                     group.purge(upto);
                     true
                 }
-                Body::Committed(committed) => {
+                RecordBody::Committed(committed) => {
                     group.state.committed = committed;
                     true
                 }
-                Body::Start(_) | Body::Forget | Body::Mark | Body::Resume => true,
+                RecordBody::Start(_) | RecordBody::Forget | RecordBody::Mark | RecordBody::Resume => true,
             };
             if !sound {
                 return Err(());
@@ -354,7 +358,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Where the last intact batch ends, if a batch later than the torn one stands behind it.
+    /// If a batch follows the torn one, the log is corrupt. Returns the location of the damage in that case.
     fn tail(&self, unstarted: &VecDeque<Segment>) -> io::Result<Option<(PathBuf, u64)>> {
         let torn = self.batch + 1;
         if let Some(segment) = self.done.segments.values().next_back()

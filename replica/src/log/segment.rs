@@ -1,39 +1,37 @@
-//! A segment file: its name, how it is prepared, and how it is used again.
+//! Segment files: their names, preallocation and recycling.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::record::{BLOCK, Mask};
-use crate::file::{ALIGNED, File, Files, Open};
+use crate::file::{ALIGNED, File, Files, OpenMode};
 
-/// Zeros are written and synced in steps of this, so that preparing a segment never holds up the log's own fdatasync
-/// for long.
+/// Zeros are written and synced in steps of this many bytes, so that preallocating a segment never delays the log's own
+/// fdatasync for long.
 const STEP: usize = 1 << 20;
 
-/// A segment file. Its generation is its name, is never used again, and goes into every checksum in it.
+/// A segment file. Its generation is its file name, is never reused, and is mixed into every checksum in it.
 pub struct Segment {
-    /// Grows from segment to segment.
+    /// Increases with each segment.
     pub generation: u64,
-    /// The bytes, to be read.
+    /// The handle for reads.
     pub file: Arc<dyn File>,
-    /// The same, to be written past the page cache: nobody reads soon what the log writes, since it keeps that in memory,
-    /// and finding pages for it would cost more than the writing.
+    /// The handle for writes, which bypass the page cache. Recent entries are read from the log's own cache, and
+    /// allocating pages would cost more than the write itself.
     pub direct: Arc<dyn File>,
-    /// Where it is.
     pub path: PathBuf,
-    /// What its checksums are mixed with.
     pub mask: Mask,
-    /// Bytes that are allocated.
+    /// The allocated size in bytes.
     pub len: u64,
 }
 
-/// The path of a generation.
+/// The path of the segment with this generation.
 pub fn path(dir: &Path, generation: u64) -> PathBuf {
     dir.join(format!("{generation:016x}.log"))
 }
 
-/// The generation that a file name stands for.
+/// Parses the generation from a file name.
 pub fn generation(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".log")?;
     (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok()).flatten().filter(|generation| *generation > 0)
@@ -43,17 +41,16 @@ impl Segment {
     /// Opens an existing segment.
     pub fn open(files: &dyn Files, dir: &Path, generation: u64, salt: u64) -> io::Result<Self> {
         let path = path(dir, generation);
-        let (file, direct) = (files.open(&path, Open::Read)?, files.open(&path, Open::Write)?);
+        let (file, direct) = (files.open(&path, OpenMode::Read)?, files.open(&path, OpenMode::Write)?);
         let len = file.len()?;
         Ok(Self { generation, file, direct, path, mask: Mask::new(generation, salt), len })
     }
 
-    /// A new segment of `len` zero bytes; it and its name are durable on return. Leaves nothing behind if there is no
-    /// room.
+    /// Durably creates a segment of `len` zero bytes. If the disk is full, it leaves no file behind.
     pub fn create(files: &dyn Files, dir: &Path, generation: u64, salt: u64, len: u64) -> io::Result<Self> {
         let path = path(dir, generation);
-        let direct = files.open(&path, Open::Create)?;
-        let file = files.open(&path, Open::Read)?;
+        let direct = files.open(&path, OpenMode::Create)?;
+        let file = files.open(&path, OpenMode::Read)?;
         let mut segment = Self { generation, file, direct, path, mask: Mask::new(generation, salt), len: 0 };
         if let Err(error) = segment.grow(len) {
             files.remove_file(&segment.path)?;
@@ -63,12 +60,12 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Gives a segment that nobody needs any more its next life; the new name is durable on return.
+    /// Reuses an obsolete segment under a new generation. The rename is durable on return.
     pub fn recycle(self: Arc<Self>, files: &dyn Files, dir: &Path, generation: u64, salt: u64) -> io::Result<Self> {
         let path = path(dir, generation);
         files.rename(&self.path, &path)?;
         files.sync_dir(dir)?;
-        // A new handle: readers may still hold the old one.
+        // Open new handles, because readers may still hold the old ones.
         Self::open(files, dir, generation, salt)
     }
 

@@ -1,24 +1,24 @@
-//! What time it is for a cluster: what more than half of its nodes' clocks have reached. A clock that is wrong decides
-//! nothing: nothing expires, is let go of or loses its lock early because one machine's time has jumped. Late, yes: with
-//! one of two clocks behind, that one counts.
+//! Cluster time: the latest time that more than half of the nodes' clocks have reached. No object expires, is deleted
+//! or loses its lock early because one machine's clock has jumped. It can happen late: with two nodes, the slower clock
+//! counts.
 
 use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
-use holdfast_wire::heartbeat::UNSAID;
+use holdfast_wire::heartbeat::CLOCK_UNKNOWN;
 use holdfast_wire::seam::Clock;
 
-/// The clock by which a node stamps commands: its own, unless most of the others say otherwise.
+/// The clock that timestamps commands: the node's own, unless the majority disagrees.
 pub struct ClusterClock {
     pub own: Arc<dyn Clock>,
     pub membership: Arc<Membership>,
 }
 
 impl ClusterClock {
-    /// What each node's clock says by now, as far as it has told its time: it goes on since then as ours does.
+    /// The current time on each node that has reported its clock, extrapolated from its last heartbeat.
     pub fn all(&self) -> Vec<u64> {
         let view = self.membership.view();
-        let told = view.peers().filter(|heard| heard.heartbeat.clock_ms != UNSAID);
+        let told = view.peers().filter(|heard| heard.heartbeat.clock_ms != CLOCK_UNKNOWN);
         let others = told.map(|heard| heard.heartbeat.clock_ms + heard.at.elapsed().as_millis() as u64);
         others.chain([self.own.unix_millis()]).collect()
     }
@@ -30,7 +30,7 @@ impl Clock for ClusterClock {
     }
 }
 
-/// The latest time that more than half of the clocks have reached; there is at least one.
+/// The latest time that more than half of the clocks have reached. `clocks` must not be empty.
 fn reached(clocks: &mut [u64]) -> u64 {
     clocks.sort_unstable();
     clocks[(clocks.len() - 1) / 2]

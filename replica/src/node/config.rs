@@ -1,4 +1,4 @@
-//! How a node is set up.
+//! The configuration of a storage node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,82 +6,81 @@ use std::time::Duration;
 
 use holdfast_wire::handshake::ClusterSecret;
 
-use super::faults::Faults;
+use super::faults::FaultInjector;
 use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
-use crate::plan::Rests;
+use crate::plan::Cooldowns;
 
 /// Whether a node with an empty data directory may take part in creating a new cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// If all peers are empty and no member of an existing cluster calls.
+    /// Bootstrap if all peers are empty and no member of an existing cluster connects.
     #[default]
     Auto,
-    /// It only joins an existing cluster.
+    /// Only join an existing cluster.
     Never,
 }
 
-/// How a node is set up.
+/// The configuration of a storage node.
 #[derive(Clone)]
 pub struct NodeConfig {
-    /// Its name, unique in the cluster.
+    /// The node's name, unique in the cluster.
     pub name: String,
-    /// Its data directory.
+    /// The data directory.
     pub data: PathBuf,
-    /// Name and address of every first node, this one included. Empty: a cluster of its own.
+    /// The name and address of every initial node, including this one. Empty for a single-node cluster.
     pub peers: Vec<(String, String)>,
-    /// Whether it may create a new cluster.
+    /// Whether the node may create a new cluster.
     pub bootstrap: Bootstrap,
-    /// How long the founder listens for members of an existing cluster after all peers have answered that they are empty.
+    /// How long the bootstrapping node waits for members of an existing cluster after all peers have reported that they
+    /// are empty.
     pub bootstrap_wait: Duration,
     /// Where to listen for peers.
     pub listen: String,
     /// Where peers reach this node, `host:port`.
     pub address: String,
-    /// Proves membership.
+    /// The shared secret that authenticates nodes and gateways.
     pub secret: ClusterSecret,
-    /// Shards of a new cluster.
+    /// The initial number of shards in a new cluster.
     pub shards: u32,
-    /// Voters that each group should have.
+    /// The replication factor: the number of voters that each group should have.
     pub replicas: u8,
-    /// Raft's timings.
     pub timings: Timings,
-    /// On, but in the tests that prove them.
+    /// Enabled everywhere except in the tests that prove them.
     pub guards: Guards,
-    /// Software version.
+    /// The software version that the node reports.
     pub version: String,
-    /// The log's settings.
     pub log: LogOptions,
     /// Log bytes kept for followers that fall behind, over all groups.
     pub log_retain_bytes: u64,
-    /// Log entries kept likewise, per group.
+    /// Log entries kept for followers that fall behind, per group.
     pub log_retain_entries: u64,
-    /// How long objects that are gone can be brought back.
+    /// How long deleted and overwritten objects can be restored.
     pub undelete: Duration,
-    /// How long bytes that nothing names any more are kept.
+    /// How long unreferenced blobs are kept before garbage collection.
     pub gc_grace: Duration,
-    /// How long an upload may take from its first byte to its entry: bytes that are older and still have none never get one.
+    /// The maximum time from an upload's first byte to its log entry. Older blobs without an entry never get one.
     pub upload_max: Duration,
-    /// Between two rounds of the collector.
+    /// The interval between garbage collection runs.
     pub gc_every: Duration,
     /// An upload whose sender is silent for this long is abandoned.
     pub upload_silence: Duration,
-    /// Between the end of a scrub and the next.
+    /// The interval between the end of one scrub and the start of the next.
     pub scrub_every: Duration,
-    /// How fast a scrub reads, bytes a second.
+    /// The read rate limit of a scrub.
     pub scrub_bytes_per_second: u64,
-    /// What fails together with this node; empty: nothing.
+    /// The node's failure domain; empty if it shares none with other nodes.
     pub zone: String,
-    /// Its share of the cluster, compared with the others'.
+    /// The node's share of the cluster, relative to the other nodes' weights.
     pub weight: u32,
-    /// CPU that it may use, thousandths of a core; 0: not known.
+    /// The CPU limit in millicores; 0 if unknown.
     pub cpu_millis: u32,
-    /// How long groups are left alone between moves.
-    pub rests: Rests,
-    /// A shard with more objects and versions becomes two; 0: none does by itself.
+    /// The cooldowns between moves of groups.
+    pub rests: Cooldowns,
+    /// A shard with more objects and versions than this is split. 0 disables automatic splits.
     pub split_rows: u64,
-    /// Takes orders of the fault API, if given.
-    pub faults: Option<Arc<Faults>>,
+    /// Enables fault injection, if set.
+    pub faults: Option<Arc<FaultInjector>>,
 }
 
 impl Default for NodeConfig {
@@ -113,7 +112,7 @@ impl Default for NodeConfig {
             zone: String::new(),
             weight: 100,
             cpu_millis: 0,
-            rests: Rests::default(),
+            rests: Cooldowns::default(),
             split_rows: 4_000_000,
             faults: None,
         }

@@ -1,8 +1,8 @@
-//! Faults by order, for testers: a node that was started for it crashes, loses its network or gets a slow disk, and
-//! recovers, without its process ending.
+//! Fault injection for testing. A node that was started with it can crash, lose its network or get a slow disk, and
+//! recover, all without its process exiting.
 //!
-//! A "crashed" node has no groups, no log open and no tasks: it answers every request with an error, changes nothing,
-//! and goes on telling who it is. When it is restored it starts from its data directory, as after a restart.
+//! A "crashed" node has no groups, no open log and no tasks. It rejects every request and changes nothing, but still
+//! reports its identity. When it is restored, it starts from its data directory as after a restart.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,58 +10,58 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::fault::{FaultAnswer, FaultOrder, FaultState};
-use holdfast_wire::seam::{Gate, Net};
+use holdfast_wire::fault::{FaultCommand, FaultResponse, FaultState};
+use holdfast_wire::seam::{Net, NetGate};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::frozen::Frozen;
+use super::frozen::FrozenGroups;
 use crate::file::{Delay, Files, SlowFiles};
 
-/// What a crashed node answers.
-pub const CRASHED: &str = "crashed by order of the fault API";
-/// A crash or a restart that takes longer is an error to whoever ordered it.
-const WITHIN: Duration = Duration::from_secs(10);
+/// The reason with which a crashed node rejects requests.
+pub const CRASHED: &str = "crashed through the fault injection API";
+/// The timeout of a crash or restore command.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Running,
-    /// Ordered; requests are refused already.
+    /// A crash was requested, and requests are already rejected.
     Crashing,
     Crashed,
-    /// Restored, and opening its directory.
+    /// The node was restored and is opening its data directory.
     Rising,
 }
 
 /// The faults of one node.
-pub struct Faults {
+pub struct FaultInjector {
     phase: watch::Sender<Phase>,
-    /// As `phase` says, for those who only look.
+    /// Mirrors `phase` for readers that only need a flag.
     down: Arc<AtomicBool>,
-    /// Ends what the present life of the node has under way.
+    /// Cancels the work of the node's current run.
     life: Mutex<CancellationToken>,
-    gate: Gate,
+    gate: NetGate,
     delay: Delay,
-    /// What the node knows while it is crashed.
-    frozen: Mutex<Frozen>,
+    /// The state that can be inspected while the node is crashed.
+    frozen: Mutex<FrozenGroups>,
 }
 
-impl Default for Faults {
+impl Default for FaultInjector {
     fn default() -> Self {
         let (phase, down, life) = (watch::Sender::new(Phase::Running), Arc::default(), Mutex::default());
-        Self { phase, down, life, gate: Gate::default(), delay: Delay::default(), frozen: Mutex::default() }
+        Self { phase, down, life, gate: NetGate::default(), delay: Delay::default(), frozen: Mutex::default() }
     }
 }
 
-impl Faults {
-    /// The network as this node has it.
+impl FaultInjector {
+    /// Wraps the network so that it obeys injected partitions.
     pub fn net(&self, inner: Arc<dyn Net>) -> Arc<dyn Net> {
         self.gate.net(inner)
     }
 
-    /// The disk as this node has it.
+    /// Wraps the file system so that it obeys injected delays.
     pub fn files(&self, inner: Arc<dyn Files>) -> Arc<dyn Files> {
         Arc::new(SlowFiles::new(inner, self.delay.clone()))
     }
@@ -71,30 +71,30 @@ impl Faults {
         self.down.clone()
     }
 
-    /// How it stands.
+    /// The faults that are currently active.
     pub fn state(&self) -> FaultState {
         let crashed = *self.phase.borrow() == Phase::Crashed;
         FaultState { crashed, cut: self.gate.cut(), slow_disk_ms: self.delay.ms() }
     }
 
-    /// Carries an order out; returns when the node is as ordered.
+    /// Executes a fault command and returns once it has taken effect.
     ///
     /// # Errors
-    /// [`CallError::Unavailable`] when the node did not get there in ten seconds.
-    pub async fn obey(&self, order: FaultOrder) -> Result<FaultAnswer, CallError> {
-        if !matches!(order, FaultOrder::Status | FaultOrder::Reached | FaultOrder::Object { .. }) {
-            tracing::warn!(?order, "FAULT INJECTION: an order of the fault API is carried out");
+    /// [`CallError::Unavailable`] if the command does not take effect within ten seconds.
+    pub async fn obey(&self, order: FaultCommand) -> Result<FaultResponse, CallError> {
+        if !matches!(order, FaultCommand::Status | FaultCommand::Reached | FaultCommand::Object { .. }) {
+            tracing::warn!(?order, "FAULT INJECTION: executing a fault API command");
         }
         match order {
-            FaultOrder::Status => {}
-            FaultOrder::Reached => return Ok(FaultAnswer::Reached(self.frozen.lock().reached())),
-            FaultOrder::Object { .. } if *self.phase.borrow() != Phase::Crashed => {
-                return Err(CallError::Unavailable { reason: "the node is not crashed: it answers reads".to_owned() });
+            FaultCommand::Status => {}
+            FaultCommand::Reached => return Ok(FaultResponse::Reached(self.frozen.lock().reached())),
+            FaultCommand::Object { .. } if *self.phase.borrow() != Phase::Crashed => {
+                return Err(CallError::Unavailable { reason: "the node is not crashed; use a normal read".to_owned() });
             }
-            FaultOrder::Object { group, bucket, key } => {
-                return Ok(FaultAnswer::Object(self.frozen.lock().object(group, bucket, key)?));
+            FaultCommand::Object { group, bucket, key } => {
+                return Ok(FaultResponse::Object(self.frozen.lock().object(group, bucket, key)?));
             }
-            FaultOrder::Crash => {
+            FaultCommand::Crash => {
                 self.phase.send_if_modified(|phase| {
                     let runs = *phase == Phase::Running;
                     if runs {
@@ -106,7 +106,7 @@ impl Faults {
                 self.life.lock().cancel();
                 self.reach(Phase::Crashed).await?;
             }
-            FaultOrder::Restore => {
+            FaultCommand::Restore => {
                 self.gate.set([]);
                 self.delay.set_ms(0);
                 if *self.phase.borrow() != Phase::Running {
@@ -115,45 +115,45 @@ impl Faults {
                     self.reach(Phase::Running).await?;
                 }
             }
-            FaultOrder::Cut { addresses } => {
+            FaultCommand::Cut { addresses } => {
                 let cut: BTreeSet<String> = self.gate.cut().into_iter().chain(addresses).collect();
                 self.gate.set(cut);
             }
-            FaultOrder::Heal { addresses } => {
+            FaultCommand::Heal { addresses } => {
                 self.gate.set(self.gate.cut().into_iter().filter(|address| !addresses.contains(address)));
             }
-            FaultOrder::SlowDisk { ms } => self.delay.set_ms(ms),
+            FaultCommand::SlowDisk { ms } => self.delay.set_ms(ms),
         }
-        Ok(FaultAnswer::State(self.state()))
+        Ok(FaultResponse::State(self.state()))
     }
 
     async fn reach(&self, wanted: Phase) -> Result<(), CallError> {
         let mut phase = self.phase.subscribe();
-        let reached = timeout(WITHIN, phase.wait_for(|phase| *phase == wanted)).await;
-        let late = || CallError::Unavailable { reason: format!("the node is not as ordered after {WITHIN:?}") };
+        let reached = timeout(TIMEOUT, phase.wait_for(|phase| *phase == wanted)).await;
+        let late = || CallError::Unavailable { reason: format!("the fault command timed out after {TIMEOUT:?}") };
         reached.map(drop).map_err(|_| late())
     }
 
-    /// Ends with the node's present life. An error at once while it is down.
+    /// A token that is cancelled when the node crashes. Fails if the node is already down.
     pub(super) fn life(&self) -> Result<CancellationToken, CallError> {
         let life = self.life.lock().clone();
         if self.down.load(Ordering::SeqCst) { Err(crashed()) } else { Ok(life) }
     }
 
-    /// Waits until a crash is ordered.
+    /// Waits until a crash is requested.
     pub(super) async fn crash_ordered(&self) {
         let _ = self.phase.subscribe().wait_for(|phase| *phase == Phase::Crashing).await;
     }
 
-    /// The node has stopped and is as `frozen`; waits until it is restored.
-    pub(super) async fn stay_down(&self, frozen: Frozen) {
+    /// Records the stopped node's state and waits until the node is restored.
+    pub(super) async fn stay_down(&self, frozen: FrozenGroups) {
         *self.frozen.lock() = frozen;
         self.phase.send_replace(Phase::Crashed);
         let _ = self.phase.subscribe().wait_for(|phase| *phase == Phase::Rising).await;
-        *self.frozen.lock() = Frozen::default();
+        *self.frozen.lock() = FrozenGroups::default();
     }
 
-    /// The node's parts are open again: from here on it answers.
+    /// Marks the node as running again, so that it accepts requests.
     pub(super) fn up(&self) {
         *self.life.lock() = CancellationToken::new();
         self.down.store(false, Ordering::SeqCst);

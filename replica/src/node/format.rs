@@ -1,8 +1,8 @@
-//! Which form the data directory has: `format`, a number and a line's end, for people and programs alike. It goes up
-//! with every change that an older version could not read; what is older is taken over, what is newer is left alone.
+//! The format version of the data directory, stored as a number and a newline in the file `format`. It increases with
+//! every change that an older release could not read. An older directory is upgraded, and a newer one is refused.
 //!
-//! A directory gets its higher number right before the first log entry or snapshot that needs it: until then the older
-//! version opens it, too.
+//! The version is raised just before the first log entry or snapshot that requires it. Until then, the older release
+//! can still open the directory.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,42 +13,39 @@ use parking_lot::Mutex;
 
 use crate::file::{self, Files};
 
-/// The form of a new directory.
+/// The format version of a new directory.
 pub const FORMAT: u32 = 1;
-/// The newest form that this software reads. It came with the version of the protocol that has the same number.
+/// The newest format version that this release reads. It was introduced with the protocol version of the same number.
 pub const NEWEST: u32 = 2;
 
-/// Why a data directory is left alone; one line each.
+/// Why a data directory is refused. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// Going back would lose what the newer version wrote.
+    /// A downgrade would lose data that the newer release wrote.
     #[error(
-        "data directory {}: a newer version of Holdfast wrote it (format {found}, this one knows {known}): run that \
-         version again, there is no way back", path.display()
+        "data directory {}: a newer version of Holdfast wrote it (format {found}, this version supports up to \
+         {known}). Run the newer version again; a downgrade is not possible", path.display()
     )]
     Newer {
-        /// The directory.
         path: PathBuf,
-        /// What it says.
+        /// The directory's format version.
         found: u32,
-        /// The newest that this software knows.
+        /// The newest format version that this release supports.
         known: u32,
     },
-    /// The file says something else.
-    #[error("data directory {}: the file `format` is damaged; to replace this node, empty its data directory and start it", .0.display())]
+    /// The file does not contain a valid version.
+    #[error(
+        "data directory {}: the file `format` is damaged; to replace this node, empty its data directory and start it",
+        .0.display()
+    )]
     Damaged(PathBuf),
     /// Reading or writing failed.
     #[error("data directory {}: {error}", path.display())]
-    Io {
-        /// The directory.
-        path: PathBuf,
-        /// Why.
-        error: io::Error,
-    },
+    Io { path: PathBuf, error: io::Error },
 }
 
-/// Makes sure that software which gives new directories the form `written` may open `data`, and stamps it. Before anything
-/// else in it is opened.
+/// Checks that this release may open `data`, and raises its format version to `written`, the version of new
+/// directories. Must be called before anything else in the directory is opened.
 pub fn check(files: &dyn Files, data: &Path, written: u32) -> Result<(), FormatError> {
     let known = written.max(NEWEST);
     match found(files, data)? {
@@ -69,7 +66,7 @@ fn found(files: &dyn Files, data: &Path) -> Result<Option<u32>, FormatError> {
     number.filter(|number| *number != 0).map(Some).ok_or_else(|| FormatError::Damaged(data.to_owned()))
 }
 
-/// The form of a directory that is in use.
+/// The format version of an open data directory.
 pub struct Format {
     files: Arc<dyn Files>,
     data: PathBuf,
@@ -78,7 +75,7 @@ pub struct Format {
 }
 
 impl Format {
-    /// That of `data`. While it is one that older versions cannot read, `secret` speaks with none of them.
+    /// Reads the format version of `data`. If older releases cannot read it, `secret` refuses their protocol versions.
     pub fn open(files: Arc<dyn Files>, data: PathBuf, secret: ClusterSecret) -> Result<Self, FormatError> {
         let form = found(&*files, &data)?.unwrap_or(FORMAT);
         let format = Self { files, data, form: Mutex::new(form), secret };
@@ -86,12 +83,12 @@ impl Format {
         Ok(format)
     }
 
-    /// The form that it has.
+    /// The current format version.
     pub fn form(&self) -> u32 {
         *self.form.lock()
     }
 
-    /// What is stored from now on may need `form`. On disk when this returns.
+    /// Raises the format version to at least `form`. The change is durable on return.
     pub fn need(&self, form: u32) -> io::Result<()> {
         let mut known = self.form.lock();
         if *known < form {
@@ -122,7 +119,10 @@ mod tests {
         check().unwrap();
         std::fs::write(dir.path().join("format"), "3\n").unwrap();
         let refusal = check().unwrap_err().to_string();
-        assert!(refusal.contains("newer version") && refusal.contains("format 3, this one knows 2"), "{refusal}");
+        assert!(
+            refusal.contains("newer version") && refusal.contains("format 3, this version supports up to 2"),
+            "{refusal}"
+        );
         for damaged in ["", "one", "0", "1 2", "-1"] {
             std::fs::write(dir.path().join("format"), damaged).unwrap();
             assert!(matches!(check(), Err(FormatError::Damaged(_))), "{damaged:?}");

@@ -1,8 +1,8 @@
-//! Who this node is, stamped on its data directory: `identity`, a version byte, a postcard record, the groups that it has
-//! left if there are any, and the xxh3 of all that.
+//! The node's identity, stored in the file `identity` in its data directory: a version byte, a postcard record, the
+//! groups that the node has left if there are any, and an xxh3 checksum of all that.
 //!
-//! An empty directory is nobody: under a known name it joins as a new node and replaces the old one. The id that Raft
-//! knows a member by is never given to a directory that has lost what that member had promised.
+//! An empty directory has no identity. Under a known name it joins as a new node and replaces the old one. A Raft
+//! member id is never given to a directory that has lost that member's votes and log.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,80 +19,73 @@ use crate::position::{Ballot, Position};
 
 const VERSION: u8 = 1;
 
-/// A data directory's stamp.
+/// The identity of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
-    /// The cluster.
+pub struct NodeIdentity {
     pub cluster: ClusterId,
-    /// The node.
     pub node: NodeId,
-    /// Its name.
     pub name: String,
-    /// How the cluster was founded, on nodes that were there.
-    pub founding: Option<Founding>,
-    /// Groups whose log and votes this node has forgotten since they went on without it.
+    /// The bootstrap state, on nodes that took part in it.
+    pub founding: Option<InitialLayout>,
+    /// Groups that this node has left, and whose log and votes it has deleted.
     #[serde(skip)]
-    pub left: BTreeMap<GroupId, Past>,
+    pub left: BTreeMap<GroupId, FormerGroup>,
 }
 
-/// What must be remembered of a group that was left, by whoever comes back to it: until its own log reaches as far again, it
-/// has no voice for one that does not, and it never follows a leader older than those that it knew.
+/// What a node must remember about a group that it has left, in case it rejoins. Until its own log reaches `reached`
+/// again, it must not vote for a candidate whose log is shorter. It also never follows a leader older than those that
+/// it knew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Past {
+pub struct FormerGroup {
     /// The newest vote or leader that is known.
     pub ballot: Ballot,
-    /// A place in the log that the group had committed without this node.
+    /// A log position that the group had committed without this node.
     pub reached: Position,
 }
 
-impl Past {
-    /// The newer of both in each.
+impl FormerGroup {
+    /// Merges two records, taking the newer value of each field.
     pub fn and(self, other: Self) -> Self {
         let newer = (other.ballot.term, other.ballot.node) > (self.ballot.term, self.ballot.node);
         Self { ballot: if newer { other.ballot } else { self.ballot }, reached: self.reached.max(other.reached) }
     }
 }
 
-/// The first layout of a cluster.
+/// The initial layout of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Founding {
-    /// First nodes and map.
+pub struct InitialLayout {
+    /// The initial nodes and shard map.
     pub layout: Layout,
-    /// Voters that a group should have.
+    /// The replication factor.
     pub replicas: u8,
-    /// Every founding node has been stamped: groups may be initialized.
+    /// Whether every initial node has stored its identity, so that groups may be initialized.
     pub begun: bool,
 }
 
-/// Why a stamp cannot be used.
+/// Why the stored identity cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// Reading or writing failed.
     #[error("{path}: {source}")]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
+    Io { path: PathBuf, source: std::io::Error },
     /// The file is damaged or of another version.
-    #[error("{0}: damaged, or written by another version; to replace this node, empty its data directory and start it")]
+    #[error("{0} is damaged or from another version; to replace this node, empty its data directory and start it")]
     Unreadable(PathBuf),
     /// A salvage was interrupted.
-    #[error("data directory {0}: `holdfast salvage` was interrupted here: run it again before this node starts")]
+    #[error("data directory {0}: `holdfast salvage` was interrupted; run it again before starting this node")]
     HalfSalvaged(PathBuf),
     /// The directory belongs to a node of another name.
     #[error("the data directory belongs to node {found:?}, not {wanted:?}")]
     OtherName {
-        /// Whose it is.
+        /// The name stored in the directory.
         found: String,
-        /// Who was to start.
+        /// The configured name.
         wanted: String,
     },
 }
 
-impl Identity {
-    /// Of a node that joins a cluster.
+impl NodeIdentity {
+    /// The identity of a node that joins an existing cluster.
     pub fn joined(cluster: ClusterId, node: NodeId, name: String) -> Self {
         Self { cluster, node, name, founding: None, left: BTreeMap::new() }
     }
@@ -101,7 +94,7 @@ impl Identity {
         data.join("identity")
     }
 
-    /// The stamp of `data`, if it has one, for a node that is to run there.
+    /// Loads the identity in `data`, if there is one, for starting a node. Fails after an interrupted salvage.
     pub fn load(files: &dyn Files, data: &Path, name: &str) -> Result<Option<Self>, IdentityError> {
         match salvage::is_half_done(files, data) {
             Ok(false) => Self::stamped(files, data, name),
@@ -110,7 +103,7 @@ impl Identity {
         }
     }
 
-    /// The stamp of `data`, whatever state the rest is in.
+    /// Loads the identity in `data`, whatever state the rest of the directory is in.
     pub(super) fn stamped(files: &dyn Files, data: &Path, name: &str) -> Result<Option<Self>, IdentityError> {
         let path = Self::path(data);
         let bytes = file::read(files, &path).map_err(|source| IdentityError::Io { path: path.clone(), source })?;
@@ -122,7 +115,7 @@ impl Identity {
         Ok(Some(identity))
     }
 
-    /// Stamps `data`, durably.
+    /// Durably writes the identity to `data`.
     pub fn save(&self, files: &dyn Files, data: &Path) -> Result<(), IdentityError> {
         let path = Self::path(data);
         file::replace(files, &path, &self.encode()).map_err(|source| IdentityError::Io { path, source })
@@ -152,9 +145,9 @@ impl Identity {
         }
     }
 
-    /// What the handshake says of it.
-    pub fn handshake(&self) -> handshake::Identity {
-        handshake::Identity { cluster: Some(self.cluster), node: Some(self.node) }
+    /// The identity that the node presents in handshakes.
+    pub fn handshake(&self) -> handshake::PeerIdentity {
+        handshake::PeerIdentity { cluster: Some(self.cluster), node: Some(self.node) }
     }
 }
 
@@ -162,9 +155,9 @@ impl Identity {
 mod tests {
     use super::*;
 
-    fn past(led: u64, voted: u64, index: u64) -> Past {
+    fn past(led: u64, voted: u64, index: u64) -> FormerGroup {
         let ballot = Ballot { term: voted, node: NodeId(2), committed: false };
-        Past { ballot, reached: Position { term: led, node: NodeId(1), index } }
+        FormerGroup { ballot, reached: Position { term: led, node: NodeId(1), index } }
     }
 
     #[test]
@@ -177,16 +170,16 @@ mod tests {
     #[test]
     fn a_damaged_stamp_is_not_taken_for_another_one() {
         let left = BTreeMap::from([(GroupId(2), past(4, 5, 99))]);
-        let settled = Identity::joined(ClusterId(7), NodeId(3), "n3".to_owned());
-        let identity = Identity { left, ..settled.clone() };
-        assert_eq!(Identity::decode(&settled.encode()), Some(settled));
+        let settled = NodeIdentity::joined(ClusterId(7), NodeId(3), "n3".to_owned());
+        let identity = NodeIdentity { left, ..settled.clone() };
+        assert_eq!(NodeIdentity::decode(&settled.encode()), Some(settled));
         let bytes = identity.encode();
-        assert_eq!(Identity::decode(&bytes), Some(identity));
+        assert_eq!(NodeIdentity::decode(&bytes), Some(identity));
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 4;
-            assert_eq!(Identity::decode(&damaged), None, "byte {at}");
-            assert_eq!(Identity::decode(&bytes[..at]), None, "cut at {at}");
+            assert_eq!(NodeIdentity::decode(&damaged), None, "byte {at}");
+            assert_eq!(NodeIdentity::decode(&bytes[..at]), None, "cut at {at}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Leaving in order: leaderships go to voters that stay, before anything else ends.
+//! Graceful shutdown: transfers leadership to the remaining voters before anything else stops.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use tokio::time::{Instant, timeout};
 use super::Host;
 
 impl Host {
-    /// Gives every leadership to a living voter, as far as that goes within two seconds.
+    /// Marks the node as leaving and transfers every leadership to a live voter, for at most two seconds.
     pub(super) async fn hand_over(&self) {
         self.leaving.store(true, Ordering::Relaxed);
         self.tell();
         self.give_leaderships().await;
     }
 
-    /// The same without leaving: for a node that cannot lead at the moment.
+    /// Transfers every leadership without leaving, for a node that temporarily cannot lead.
     pub(crate) async fn give_leaderships(&self) {
         let transfers = self.groups().into_iter().filter(|group| group.leads()).map(|group| async move {
             let voters = group.status().voters;
@@ -27,7 +27,7 @@ impl Host {
             if let Some(to) = alive
                 && let Err(error) = group.transfer(*to, deadline).await
             {
-                tracing::debug!(group = %group.id(), %to, %error, "a leadership was not handed over");
+                tracing::debug!(group = %group.id(), %to, %error, "failed to transfer leadership");
             }
         });
         let _ = timeout(Duration::from_secs(2), futures::future::join_all(transfers)).await;

@@ -7,14 +7,14 @@ use holdfast_wire::heartbeat::Load;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::file::{Files, Open};
+use crate::file::{Files, OpenMode};
 
 /// Kernel clock ticks per second in `/proc/PID/stat` (`USER_HZ`, 100 on every Linux port in use).
 const TICKS_PER_SECOND: u64 = 100;
-/// Memory page, bytes, as `/proc/PID/statm` counts.
+/// The page size in bytes, the unit of `/proc/PID/statm`.
 const PAGE: u64 = 4096;
 
-/// Counts what is under way and samples the rest.
+/// Counts requests in flight and samples resource usage.
 #[derive(Default)]
 pub struct LoadMeter {
     in_flight: AtomicU32,
@@ -29,7 +29,7 @@ struct Sample {
     load: Load,
 }
 
-/// A request under way; counted until dropped.
+/// Counts a request as in flight until dropped.
 pub struct InFlight<'a>(&'a LoadMeter);
 
 impl Drop for InFlight<'_> {
@@ -39,19 +39,18 @@ impl Drop for InFlight<'_> {
 }
 
 impl LoadMeter {
-    /// Counts a request.
     pub fn enter(&self) -> InFlight<'_> {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         InFlight(self)
     }
 
-    /// A read's time to its first byte, for the moving average.
+    /// Adds a read's time to first byte, in microseconds, to the moving average.
     pub fn read_took(&self, us: u64) {
         let old = self.read_us.load(Ordering::Relaxed);
         self.read_us.store(old - old / 16 + us / 16, Ordering::Relaxed);
     }
 
-    /// The load now. Memory, CPU and disk are looked at once a second at most.
+    /// The current load. Memory, CPU and disk are sampled at most once a second.
     pub fn load(&self, files: &dyn Files, data: &Path, sync_us: u32) -> Load {
         let mut sampled = self.sampled.lock();
         let now = Instant::now();
@@ -83,7 +82,7 @@ impl LoadMeter {
     }
 }
 
-/// Memory that the process may use, bytes: that of its control group, or of the machine (proc_meminfo(5)).
+/// The memory limit in bytes: that of the cgroup, or else the machine's total (`proc_meminfo(5)`).
 pub fn memory(files: &dyn Files) -> Option<u64> {
     let bound = proc_file(files, "/sys/fs/cgroup/memory.max").and_then(|text| text.trim().parse().ok());
     let total = || {
@@ -96,7 +95,7 @@ pub fn memory(files: &dyn Files) -> Option<u64> {
 
 /// `/proc` files have no length: one read of up to a page.
 fn proc_file(files: &dyn Files, path: &str) -> Option<String> {
-    let file = files.open(Path::new(path), Open::Read).ok()?;
+    let file = files.open(Path::new(path), OpenMode::Read).ok()?;
     let mut buffer = vec![0; PAGE as usize];
     let count = file.read_at(&mut buffer, 0).ok()?;
     buffer.truncate(count);
@@ -105,7 +104,7 @@ fn proc_file(files: &dyn Files, path: &str) -> Option<String> {
 
 fn cpu_ticks(files: &dyn Files) -> Option<u64> {
     let text = proc_file(files, "/proc/self/stat")?;
-    // Fields 14 and 15 of proc(5), counted behind the command in parentheses, which is field 2.
+    // Fields 14 and 15 of proc(5), counted from the end of field 2, the command in parentheses.
     let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
     let system: u64 = fields.next()?.parse().ok()?;

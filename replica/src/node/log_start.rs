@@ -1,21 +1,21 @@
 //! The log index at which a group continues after a restore or a salvage.
 //!
-//! Version ids are log indexes. The old cluster went on after the backup or without this node, and the same backup may have
-//! been restored before, so the stored state does not tell which indexes are used. The clock does: a group continues at an
-//! index that grows with time faster than a log does.
+//! Version ids are log indexes. The old cluster kept running after the backup or without this node, and the same backup
+//! may have been restored before, so the stored state does not show which indexes were used. The clock does: a group
+//! continues at an index that grows with time faster than any log.
 
 use holdfast_wire::seam::Seams;
 
 /// More than a shard commits in a millisecond, on average over its life.
 const PER_MILLISECOND: u64 = 64;
-/// The years 2026 to 2069, in Unix milliseconds. Later ones would leave too little room below 2⁴⁸, from where on the numbers
-/// of inline bodies would collide.
+/// The years 2026 to 2069, in Unix milliseconds. Later ones would leave too little room below 2⁴⁸, from where on the
+/// numbers of inline bodies would collide.
 const PLAUSIBLE_MS: std::ops::Range<u64> = 1_767_225_600_000..3_155_760_000_000;
 /// Without a usable clock, the index jumps by at least this and by a random part of [`SPREAD`].
 const GAP: u64 = 1 << 36;
 const SPREAD: u64 = 1 << 40;
 
-/// Where a group continues whose stored state is at index `applied`.
+/// The index at which a group continues if its stored state is at index `applied`.
 pub(super) fn after(applied: u64, seams: &Seams) -> u64 {
     choose(applied, seams.clock.unix_millis(), seams.random.next_u128() as u64)
 }

@@ -1,23 +1,23 @@
 //! A replica process: its data directory, its groups, and the tasks that keep them.
 
 mod audit;
+mod bootstrap;
 mod clock;
+mod cluster_mismatch;
 mod config;
 pub mod faults;
 pub mod format;
-mod founding;
 mod frozen;
 mod host;
+mod host_factory;
 mod identity;
 mod leave;
-mod lives;
 mod load;
 mod log_start;
 mod restore;
 mod rollback;
 mod salvage;
 mod stamp;
-mod stray;
 pub mod usage;
 
 use std::path::PathBuf;
@@ -31,15 +31,15 @@ use futures::stream::{BoxStream, StreamExt};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_wire::error::CallError;
-use holdfast_wire::fault::{FAULT, FaultAnswer};
+use holdfast_wire::fault::{FAULT, FaultResponse};
 use holdfast_wire::handshake;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat};
 use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::request::Request;
 use holdfast_wire::seam::Seams;
-use holdfast_wire::service::{Answer, Body, Service};
-use holdfast_wire::split::SplitOrder;
-use holdfast_wire::transport::{self, Client, HEARTBEATS, Handler, Identities, serve_heartbeats};
+use holdfast_wire::service::{Body, Service, ServiceResponse};
+use holdfast_wire::split::SplitRequest;
+use holdfast_wire::transport::{self, Client, HEARTBEATS, IdentityProvider, PeerHandler, serve_heartbeats};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -53,23 +53,23 @@ use crate::task::invite::INVITE;
 use crate::task::split;
 
 pub use audit::SplitStep;
+pub use cluster_mismatch::ClusterMismatch;
 pub use config::{Bootstrap, NodeConfig};
 pub(crate) use host::witness::MARKS;
 pub use host::{Host, NodeMetrics};
-pub use identity::{Founding, Identity, IdentityError, Past};
+pub use identity::{FormerGroup, IdentityError, InitialLayout, NodeIdentity};
 pub use restore::{Restore, RestoreError};
-pub use salvage::{Held, Lost, Remains, Salvage, SalvageError};
+pub use salvage::{LostObject, Salvage, SalvageError, SurvivingData, SurvivingGroup};
 pub use stamp::Hello;
-pub use stray::Stray;
 
-use faults::Faults;
+use bootstrap::{BEGIN, BOOTSTRAP_PATH, HELLO};
+use faults::FaultInjector;
 use format::{Format, FormatError};
-use founding::{BEGIN, FOUND, HELLO};
-use lives::{Lives, open};
-use stamp::Stamp;
+use host_factory::{HostFactory, open};
+use stamp::IdentityStamp;
 
 /// How often a node that is crashed by order says so.
-const LAST_HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
+const LAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why a node does not start. Each text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -98,7 +98,7 @@ pub enum NodeError {
     Identity(#[from] IdentityError),
     /// The peers are another cluster's.
     #[error(transparent)]
-    Stray(#[from] Stray),
+    Stray(#[from] ClusterMismatch),
     /// A peer has found the data directory to be older than what this node had acknowledged.
     #[error("{0}")]
     RolledBack(String),
@@ -112,7 +112,7 @@ pub enum NodeError {
 
 /// A running node. [`stop`](Self::stop) ends it in order; dropping it ends its tasks.
 pub struct Node {
-    inner: Arc<Inner>,
+    inner: Arc<NodeInner>,
     membership: Arc<Membership>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -121,11 +121,11 @@ pub struct Node {
 }
 
 /// What the peer port and the local gateway talk to, from the first moment on.
-struct Inner {
-    stamp: Arc<Stamp>,
+struct NodeInner {
+    stamp: Arc<IdentityStamp>,
     host: RwLock<Option<Arc<Host>>>,
     failed: watch::Sender<Option<String>>,
-    faults: Option<Arc<Faults>>,
+    faults: Option<Arc<FaultInjector>>,
     /// What a crashed node goes on to tell of itself.
     last_heartbeat: RwLock<Option<Heartbeat>>,
 }
@@ -160,7 +160,7 @@ impl Node {
         }
         files.create_dir_all(&config.data).map_err(data_error)?;
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
-        let stamp = Arc::new(Stamp::load(files.clone(), &config)?);
+        let stamp = Arc::new(IdentityStamp::load(files.clone(), &config)?);
         if let Some(identity) = stamp.identity()
             && let Some(reason) = rollback::recorded(&*files, &config.data, &identity).map_err(data_error)?
         {
@@ -177,7 +177,7 @@ impl Node {
         let local_address = listener.local_addr().map_or_else(|_| config.listen.clone(), |addr| addr.to_string());
 
         let (failed, _) = watch::channel(None);
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(NodeInner {
             stamp,
             host: RwLock::new(None),
             failed,
@@ -195,7 +195,7 @@ impl Node {
         ));
         // The peer port is open already, so that members which start at the same time find each other.
         let refused = serving.clone().drop_guard();
-        stray::check(&inner.stamp, &config, &seams, &engine).await?;
+        cluster_mismatch::check(&inner.stamp, &config, &seams, &engine).await?;
         refused.disarm();
         let client = Client::new(seams.clone(), config.secret.clone());
         let others = config.peers.iter().filter(|(name, _)| *name != config.name);
@@ -204,8 +204,17 @@ impl Node {
         let dial = Client::new(seams.clone(), config.secret.clone());
         let membership = Membership::start(dial, Some(inner.clone()), seeds, seams.clone());
         let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-        let lives =
-            Lives { inner: inner.clone(), router, config, seams, files, format, engine, client, tasks: tasks.clone() };
+        let lives = HostFactory {
+            inner: inner.clone(),
+            router,
+            config,
+            seams,
+            files,
+            format,
+            engine,
+            client,
+            tasks: tasks.clone(),
+        };
         let (living, stopped) = (lives.run(log, blobs, stop.clone()), stop.clone());
         tasks.spawn(async move { stopped.run_until_cancelled_owned(living).await });
         Ok(Self { inner, membership, tasks, stop, serving, local_address })
@@ -279,7 +288,7 @@ impl Node {
         async move {
             let host = host.map_err(|error| error.to_string())?;
             let begun =
-                split::order(&host, SplitOrder { shard, dry_run: false }).await.map_err(|error| error.to_string())?;
+                split::order(&host, SplitRequest { shard, dry_run: false }).await.map_err(|error| error.to_string())?;
             begun.map(drop).map_err(|refusal| refusal.to_string())
         }
     }
@@ -335,13 +344,13 @@ fn log_salt(files: &dyn Files, config: &NodeConfig, seams: &Seams) -> std::io::R
     }
 }
 
-impl Inner {
+impl NodeInner {
     fn host(&self) -> Result<Arc<Host>, CallError> {
         let starting = || CallError::Unavailable { reason: "the node has no cluster yet".to_owned() };
         self.host.read().clone().ok_or_else(starting)
     }
 
-    fn answer(&self, request: Request, body: Body) -> BoxFuture<'static, Answer> {
+    fn answer(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         match self.host() {
             Ok(host) => crate::service::call(host, request, body).boxed(),
             Err(error) => futures::future::ready(Err(error)).boxed(),
@@ -356,7 +365,9 @@ impl Inner {
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let early = match path {
             HELLO => Some(Ok(transport::encode(&self.stamp.hello()))),
-            FOUND => Some(transport::decode(&head).and_then(|offer| self.stamp.found(offer)).map(|()| Bytes::new())),
+            BOOTSTRAP_PATH => {
+                Some(transport::decode(&head).and_then(|offer| self.stamp.found(offer)).map(|()| Bytes::new()))
+            }
             BEGIN => Some(self.stamp.begin().map(|()| Bytes::new())),
             INVITE => Some(transport::decode(&head).map(|address| self.invited_by(address)).map(|()| Bytes::new())),
             _ => None,
@@ -386,7 +397,7 @@ impl Inner {
                 Some(faults) => faults.obey(order).await?,
                 None => {
                     tracing::warn!(?order, "an order of the fault API was refused: this node was not started for it");
-                    FaultAnswer::Refused
+                    FaultResponse::Refused
                 }
             };
             Ok((transport::encode(&answer), Body::empty()))
@@ -395,8 +406,8 @@ impl Inner {
     }
 }
 
-impl Identities for Inner {
-    fn identity(&self) -> handshake::Identity {
+impl IdentityProvider for NodeInner {
+    fn identity(&self) -> handshake::PeerIdentity {
         self.stamp.identity().map(|identity| identity.handshake()).unwrap_or_default()
     }
 
@@ -405,8 +416,8 @@ impl Identities for Inner {
     }
 }
 
-impl Service for Inner {
-    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, Answer> {
+impl Service for NodeInner {
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         let Some(faults) = &self.faults else { return self.answer(request, body) };
         match faults.life() {
             Ok(life) => until(life, self.answer(request, body)).boxed(),
@@ -420,7 +431,7 @@ impl Service for Inner {
                 return Box::pin(futures::stream::empty());
             };
             let again = futures::stream::unfold(last_heartbeat, |last_heartbeat| async move {
-                tokio::time::sleep(LAST_HEARTBEAT_EVERY).await;
+                tokio::time::sleep(LAST_HEARTBEAT_INTERVAL).await;
                 Some((last_heartbeat.clone(), last_heartbeat))
             });
             let first = self.last_heartbeat.read().clone();
@@ -433,7 +444,7 @@ impl Service for Inner {
     }
 }
 
-impl Handler for Inner {
+impl PeerHandler for NodeInner {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         if path == FAULT {
             return self.fault(head);

@@ -1,10 +1,9 @@
-//! A data directory made of a backup: the first node of a new cluster, which holds everything. The next nodes join it as
-//! they join any cluster.
+//! Restores a backup into a data directory, which becomes the first node of a new cluster and holds all data. Further
+//! nodes join it like any other cluster.
 //!
 //! Each group continues at a log index that no earlier cluster has used (`log_start`), so version ids and the numbers
-//! of inline bodies never repeat. The cluster and the node get ids that were never in use, so that nothing of the old
-//! cluster takes this one for its own. The directory's stamp is written last: a restore that was broken off leaves a
-//! directory that no node starts on.
+//! of inline bodies never repeat. The cluster and the node get new ids, so that no process of the old cluster mistakes
+//! this one for its own. The identity file is written last, so no node starts on an interrupted restore.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,72 +14,55 @@ use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 
 use super::format::{Format, FormatError};
-use super::{Identity, IdentityError, NodeConfig, log_salt, log_start};
+use super::{IdentityError, NodeConfig, NodeIdentity, log_salt, log_start};
 use crate::blob::{BlobError, BlobStore, BlobWriter};
 use crate::file::Files;
 use crate::index::engine::Engine;
 use crate::index::transplant::Transplant;
-use crate::index::{Index, IndexError, Root, reconcile_buckets};
+use crate::index::{Index, IndexError, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogError, LogOptions};
 use crate::position::Ballot;
-use crate::raft::types::Members;
+use crate::raft::types::MemberSets;
 
-/// Blobs looked at in one go.
+/// The number of blobs checked per batch.
 const PAGE: usize = 1000;
 
-/// Why a backup does not become a data directory.
+/// Why a restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The directory is somebody's.
-    #[error("data directory {0}: it is stamped already; restore into an empty directory")]
+    /// The directory is not empty.
+    #[error("data directory {0} already belongs to a node; restore into an empty directory")]
     Taken(std::path::PathBuf),
-    /// The directory.
+    /// An I/O error in the data directory.
     #[error("data directory {path}: {source}")]
-    Data {
-        /// Which.
-        path: std::path::PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// Its form.
+    Data { path: std::path::PathBuf, source: std::io::Error },
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The stamp.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The log.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// Writing to the log.
-    #[error("the log: {0}")]
+    #[error("failed to write the log: {0}")]
     Write(std::io::Error),
-    /// The rows.
+    /// A group's index rows could not be restored.
     #[error("group {group}: {source}")]
-    Rows {
-        /// Whose.
-        group: GroupId,
-        /// What is wrong.
-        source: IndexError,
-    },
-    /// A blob.
+    Rows { group: GroupId, source: IndexError },
     #[error(transparent)]
     Blob(#[from] BlobError),
-    /// Root comes first.
+    /// The root group must come first in the backup.
     #[error("the backup does not begin with the root group, or has rows outside of a group")]
     NoRoot,
-    /// A blob that the rows name did not come.
+    /// The backup lacks a blob that the index references.
     #[error("group {group}: blob {blob} of {len} bytes is missing")]
     Missing {
-        /// The group.
         group: GroupId,
-        /// The blob.
         blob: BlobId,
-        /// Its bytes.
+        /// The expected length in bytes.
         len: u64,
     },
 }
 
-/// A restore under way.
+/// A restore in progress.
 pub struct Restore {
     config: NodeConfig,
     seams: Seams,
@@ -96,7 +78,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Into the directory that `config` names, as the node that it names.
+    /// Starts a restore with the data directory and node name in `config`.
     pub async fn begin(
         config: NodeConfig,
         seams: &Seams,
@@ -105,7 +87,7 @@ impl Restore {
     ) -> Result<Self, RestoreError> {
         let data_error = |source| RestoreError::Data { path: config.data.clone(), source };
         files.create_dir_all(&config.data).map_err(data_error)?;
-        if Identity::load(&*files, &config.data, &config.name)?.is_some() {
+        if NodeIdentity::load(&*files, &config.data, &config.name)?.is_some() {
             return Err(RestoreError::Taken(config.data.clone()));
         }
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
@@ -141,21 +123,21 @@ impl Restore {
         Ok(())
     }
 
-    /// Takes a chunk of the group's rows.
+    /// Adds a chunk of rows to the current group.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), RestoreError> {
         let Some((group, transplant)) = &mut self.current else { return Err(RestoreError::NoRoot) };
         let (config, cluster, node) = (&self.config, self.cluster, &mut self.node);
-        let mut change = |root: &mut Root| *node = Some(settle(root, config, cluster));
+        let mut change = |root: &mut RootRecord| *node = Some(settle(root, config, cluster));
         transplant.push(chunk, &mut change).map_err(|source| RestoreError::Rows { group: *group, source })
     }
 
-    /// Puts the group in force, on disk when this returns.
+    /// Activates the current group. It is durable on return.
     pub async fn end_group(&mut self) -> Result<(), RestoreError> {
         let Some((group, transplant)) = self.current.take() else { return Err(RestoreError::NoRoot) };
         let node = self.node.ok_or(RestoreError::NoRoot)?;
         let members = |position| {
             let only = BTreeSet::from([node]);
-            Members { position: Some(position), voters: vec![only.clone()], nodes: only }.encode()
+            MemberSets { position: Some(position), voters: vec![only.clone()], nodes: only }.encode()
         };
         let data_error = |source| RestoreError::Data { path: self.config.data.clone(), source };
         self.format.need(transplant.form().into()).map_err(data_error)?;
@@ -163,20 +145,20 @@ impl Restore {
         let position = transplant.finish(start, members).map_err(|source| RestoreError::Rows { group, source })?;
         let log = self.log.group(group);
         log.purge(position);
-        // The id is the highest of all: its vote is behind whatever the old members voted for in that term.
+        // The new node id is the highest of all, so this vote supersedes any vote of the old members in that term.
         let ballot = Ballot { term: position.term, node, committed: false };
         log.save_ballot(ballot).await.map_err(RestoreError::Write)?;
         self.groups.push(group);
         Ok(())
     }
 
-    /// Begins a blob; its bytes were verified by whoever read them. It is kept once it is finished.
+    /// Starts writing a blob, whose data the caller must have verified. It is stored once the writer finishes.
     pub fn create_blob(&self, group: GroupId, blob: BlobId, created_ms: u64) -> Result<BlobWriter, RestoreError> {
         Ok(self.blobs.create_copy(group, blob, created_ms)?)
     }
 
-    /// Checks that every blob that the rows name is here with its length, removes buckets that were deleted while the
-    /// backup was made, and stamps the directory: from now on a node can be started on it. How many blobs were checked.
+    /// Checks that every referenced blob is present with the right length, removes buckets that were deleted during the
+    /// backup, and writes the identity file, after which a node can start. Returns the number of blobs checked.
     pub async fn finish(self) -> Result<u64, RestoreError> {
         let node = self.node.ok_or(RestoreError::NoRoot)?;
         let (mut checked, mut indexes) = (0, Vec::new());
@@ -202,14 +184,14 @@ impl Restore {
         reconcile_buckets(root, shards, self.seams.clock.unix_millis())
             .map_err(|source| RestoreError::Rows { group: GroupId::ROOT, source })?;
         self.log.close().await;
-        let identity = Identity::joined(self.cluster, node, self.config.name.clone());
+        let identity = NodeIdentity::joined(self.cluster, node, self.config.name.clone());
         identity.save(&*self.files, &self.config.data)?;
         Ok(checked)
     }
 }
 
-/// Makes root's state the new cluster's: this node alone, which holds every group.
-pub(super) fn settle(root: &mut Root, config: &NodeConfig, cluster: ClusterId) -> NodeId {
+/// Rewrites the root state for the new cluster, in which this node alone holds every group.
+pub(super) fn settle(root: &mut RootRecord, config: &NodeConfig, cluster: ClusterId) -> NodeId {
     let id = root.next_node;
     root.next_node = NodeId(id.0 + 1);
     root.cluster = Some(cluster);

@@ -1,123 +1,102 @@
-//! The last resort: a cluster that has lost its majority for good is founded anew from the data directory of one of its
-//! nodes, in place. That node is the first of a new cluster, which the others join on empty disks.
+//! Disaster recovery of last resort: bootstraps a new cluster in place from the data directory of one node, after the
+//! old cluster has permanently lost quorum. The other nodes then join with empty disks.
 //!
-//! Everything that the directory has is kept, entries too of which it is not known whether they were ever committed:
-//! whoever got no answer may find his write done. What the directory does not have is lost, and told: groups of which it
-//! holds no copy, and objects whose bytes had not come here yet. What others had acknowledged without this node cannot be
-//! told, only until when this node was sent anything.
+//! Everything in the directory is kept, including entries that may never have been committed, so a client that got no
+//! response may find its write applied. Anything the directory lacks is lost and reported: groups of which it has no
+//! copy, and objects whose data had not arrived yet. Writes that were acknowledged without this node cannot be listed;
+//! only the time of the last entry that it received is known.
 //!
-//! From the first change until the directory has its new stamp a mark lies in it, with which no node starts: a salvage that
-//! was interrupted is repeated, and every step bears that.
+//! From the first change until the new identity is written, a marker file prevents a node from starting. An interrupted
+//! salvage must be repeated, and every step is idempotent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, ObjectKey};
-use holdfast_wire::object::{Piece, Source};
+use holdfast_wire::object::{Piece, PieceSource};
 use holdfast_wire::placement::{HashRange, ShardMap};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
 use super::restore::settle;
-use super::{Identity, IdentityError, NodeConfig, log_salt, log_start, stray};
+use super::{IdentityError, NodeConfig, NodeIdentity, cluster_mismatch, log_salt, log_start};
 use crate::blob::{BlobError, BlobStore};
 use crate::file::{self, Files};
-use crate::index::command::{Command, Envelope, Outcome};
+use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::engine::Engine;
-use crate::index::{Entry, Index, IndexError, Name, Named, Root, reconcile_buckets};
+use crate::index::{BlobReference, CommittedEntry, Index, IndexError, ReferenceKind, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogError, LogOptions};
 use crate::position::{Ballot, Position};
-use crate::raft::types::{self, Members};
+use crate::raft::types::{self, MemberSets};
 
-/// Blobs looked up in one go.
+/// The number of blobs looked up per batch.
 const PAGE: usize = 1000;
 /// Bytes of log read at once.
 const READ: usize = 4 << 20;
-/// Entries that are searched for the time of the last write.
+/// How many of the newest entries are searched for the time of the last write.
 const LATEST: u64 = 64;
 
-/// Why a directory does not become a cluster.
+/// Why a salvage failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SalvageError {
-    /// Nobody's directory.
-    #[error("data directory {0}: it belongs to no cluster")]
+    /// The directory has no identity file.
+    #[error("data directory {0} does not belong to a cluster")]
     Nobodys(PathBuf),
-    /// The directory.
+    /// An I/O error in the data directory.
     #[error("data directory {path}: {source}")]
-    Data {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// The stamp.
+    Data { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The log.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// Reading or writing the log.
-    #[error("the log of group {group}: {source}")]
-    Entries {
-        /// Whose.
-        group: GroupId,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// The index.
-    #[error("the index of group {group}: {source}")]
-    Index {
-        /// Whose.
-        group: GroupId,
-        /// What is wrong.
-        source: IndexError,
-    },
-    /// The blobs.
+    /// Reading or writing a group's log failed.
+    #[error("failed to access the log of group {group}: {source}")]
+    Entries { group: GroupId, source: std::io::Error },
+    #[error("failed to access the index of group {group}: {source}")]
+    Index { group: GroupId, source: IndexError },
     #[error(transparent)]
     Blobs(#[from] BlobError),
-    /// Without root there are no buckets, users and map.
+    /// Without the root group there are no buckets, users or shard map.
     #[error(
-        "this node held no copy of the root group, which knows buckets, users and where everything is: use the directory of \
-         another node, or restore a backup"
+        "this node held no copy of the root group, which stores the buckets, users and shard map. \
+         Use the data directory of another node, or restore a backup"
     )]
     NoRoot,
 }
 
-/// What a directory has of a group.
+/// What a data directory holds of one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Held {
-    /// The group.
+pub struct SurvivingGroup {
     pub group: GroupId,
-    /// Which keys are in it; `None` for root.
+    /// The group's hash range; `None` for the root group.
     pub range: Option<HashRange>,
-    /// When the newest entry was written, Unix milliseconds, if the log still tells; `None` within: no copy is here.
+    /// `None` if the directory has no copy of the group. Otherwise the time of the newest entry in Unix milliseconds,
+    /// if the log still contains it.
     pub copy: Option<Option<u64>>,
-    /// How many blobs the group's entries name that are not on this disk.
+    /// How many referenced blobs are missing from this disk.
     pub missing_blobs: u64,
 }
 
-/// What a directory has of its cluster.
+/// What a data directory holds of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Remains {
-    /// The cluster.
+pub struct SurvivingData {
     pub cluster: ClusterId,
     /// The names of its nodes.
     pub nodes: Vec<String>,
-    /// Those of them that still run, this one excepted.
+    /// The names of the other nodes that are still running.
     pub running: Vec<String>,
     /// Its groups, root first.
-    pub groups: Vec<Held>,
+    pub groups: Vec<SurvivingGroup>,
 }
 
-/// An object or an open upload that is gone because its bytes are not here.
+/// An object or open upload that is lost because this node lacks its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost {
+pub struct LostObject {
     /// The bucket's name.
     pub bucket: String,
-    /// The key.
     pub key: ObjectKey,
-    /// The version's id as S3 shows it, in a bucket with versions.
+    /// The S3 version id, in a versioned bucket.
     pub version: Option<String>,
     /// Whether it was an upload that had not been completed.
     pub upload: bool,
@@ -125,7 +104,7 @@ pub struct Lost {
     pub deleted: bool,
 }
 
-/// A data directory that is to become a cluster.
+/// A data directory that is being salvaged.
 pub struct Salvage {
     config: NodeConfig,
     seams: Seams,
@@ -133,12 +112,12 @@ pub struct Salvage {
     engine: Arc<dyn Engine>,
     log: Log,
     blobs: BlobStore,
-    before: Identity,
+    before: NodeIdentity,
 }
 
 /// The preview changes no file.
 #[derive(Clone, Copy)]
-enum Step {
+enum SalvageMode {
     Preview,
     Founding,
 }
@@ -162,38 +141,38 @@ impl Salvage {
     ) -> Result<Self, SalvageError> {
         let data_error = |source| SalvageError::Data { path: config.data.clone(), source };
         let nobodys = || SalvageError::Nobodys(config.data.clone());
-        let before = Identity::stamped(&*files, &config.data, &config.name)?.ok_or_else(nobodys)?;
+        let before = NodeIdentity::stamped(&*files, &config.data, &config.name)?.ok_or_else(nobodys)?;
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
         let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
         let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
         Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, before })
     }
 
-    /// What there is.
-    pub async fn look(&self) -> Result<Remains, SalvageError> {
+    /// Previews what the directory holds.
+    pub async fn look(&self) -> Result<SurvivingData, SalvageError> {
         let root = self.applied(GroupId::ROOT, false)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let mut groups = Vec::new();
         for place in &root.layout.map.groups {
             let index = self.applied(place.group, false)?;
             let copy = index.as_ref().map(|_| self.newest(place.group)).transpose()?;
             let missing_blobs = match &index {
-                Some(index) => self.missing_blobs(index, Step::Preview).await?.len() as u64,
+                Some(index) => self.missing_blobs(index, SalvageMode::Preview).await?.len() as u64,
                 None => 0,
             };
-            groups.push(Held { group: place.group, range: place.range, copy, missing_blobs });
+            groups.push(SurvivingGroup { group: place.group, range: place.range, copy, missing_blobs });
         }
         let others = root.layout.nodes.iter().filter(|node| node.id != self.before.node);
         let others: Vec<_> = others.map(|node| (node.name.clone(), node.address.clone())).collect();
-        Ok(Remains {
+        Ok(SurvivingData {
             cluster: self.before.cluster,
             nodes: root.layout.nodes.iter().map(|node| node.name.clone()).collect(),
-            running: stray::kin(&self.before, &others, &self.config, &self.seams).await,
+            running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
             groups,
         })
     }
 
-    /// Founds the new cluster; what is lost although this node had its group.
-    pub async fn found(self) -> Result<Vec<Lost>, SalvageError> {
+    /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.
+    pub async fn found(self) -> Result<Vec<LostObject>, SalvageError> {
         let data = &self.config.data;
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
         file::replace(&*self.files, &mark(data), b"see `holdfast salvage`\n").map_err(data_error)?;
@@ -216,17 +195,18 @@ impl Salvage {
         let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
         let start = log_start::after(highest.unwrap_or(0), &self.seams);
         let mut lost = Vec::new();
-        // Root comes last: the map in it says what else there is to do, should this be interrupted.
+        // Root comes last, because a repeated salvage needs its shard map to find the remaining work.
         for place in map.groups.iter().rev() {
             let group = place.group;
             let failed = |source| SalvageError::Index { group, source };
             let only = BTreeSet::from([node]);
-            let members = |at| Members { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
+            let members =
+                |at| MemberSets { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
             let position = match held.remove(&group) {
                 Some(index) => {
                     lost.extend(self.let_go_of_lost(&index).await?);
                     let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
-                    let change = |root: &mut Root| {
+                    let change = |root: &mut RootRecord| {
                         root.layout.map = map.clone();
                         settle(root, &self.config, cluster);
                     };
@@ -245,23 +225,23 @@ impl Salvage {
             let log = self.log.group(group);
             log.purge(position);
             let term = log.ballot().map_or(0, |ballot| ballot.term).max(position.term);
-            // The id is the highest of all: this vote is behind whatever was promised in that term.
+            // The new node id is the highest of all, so this vote supersedes any earlier vote in that term.
             let saved = log.save_ballot(Ballot { term, node, committed: false }).await;
             saved.map_err(|source| SalvageError::Entries { group, source })?;
         }
         self.log.close().await;
-        Identity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
+        NodeIdentity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
         self.files.remove_file(&mark(data)).map_err(data_error)?;
         self.files.sync_dir(data).map_err(data_error)?;
         Ok(lost)
     }
 
-    /// Makes map and shards agree on every split that either of them knows, and gives up those that were only planned. The
-    /// logs of root and of a shard may have stopped on different sides of one.
+    /// Makes the shard map and the shards agree on every split that either knows about, and cancels splits that were
+    /// only planned. The logs of root and of a shard may have stopped on different sides of a split.
     fn settle_splits(&self, mut map: ShardMap) -> Result<ShardMap, SalvageError> {
         let mut next: BTreeSet<GroupId> = map.shards().map(|place| place.group).chain(self.log.groups()).collect();
         next.remove(&GroupId::ROOT);
-        // Ids rise with time: parents come before their children, and children in the order of their birth.
+        // Ids increase over time, so parents come before their children, and children come in order of creation.
         while let Some(group) = next.pop_first() {
             let failed = |source| SalvageError::Index { group, source };
             let Some(index) = self.applied(group, true)? else { continue };
@@ -270,7 +250,7 @@ impl Salvage {
             }
             if let Some(split) = index.last_split() {
                 map.divide(split);
-                // Elder children are named by nothing here.
+                // Earlier children are not recorded here, so try every id in between.
                 next.extend((group.0 + 1..=split.child.0).map(GroupId));
             }
             let apply = |command| apply_one(&index, command, self.seams.clock.unix_millis()).map_err(failed);
@@ -287,8 +267,8 @@ impl Salvage {
         Ok(map)
     }
 
-    /// The index of a group with what the log has applied to it: all of it, or only what is known to be committed. `None`
-    /// where there is no copy, or one that was still being made.
+    /// Opens a group's index and applies its log: every entry if `all`, otherwise only those known to be committed.
+    /// Returns `None` if there is no copy, or only an incomplete one.
     fn applied(&self, group: GroupId, all: bool) -> Result<Option<Index>, SalvageError> {
         let failed = |source| SalvageError::Index { group, source };
         let unread = |source| SalvageError::Entries { group, source };
@@ -311,9 +291,9 @@ impl Salvage {
             }
         }
         let held = match index.applied().position {
-            // A group that an interrupted salvage began empty has applied no entry.
+            // A group that an interrupted salvage created empty has applied no entry.
             Some(_) => index.applied().hash != 0,
-            // Nothing of it was known to be committed yet.
+            // None of its entries was known to be committed yet.
             None => state.last.is_some() && log.first_index() == 0,
         };
         Ok(held.then_some(index))
@@ -328,8 +308,8 @@ impl Salvage {
         Ok(entries.iter().filter_map(|entry| Envelope::decode(&entry.payload).ok()).map(|it| it.now_ms).max())
     }
 
-    /// The blobs that `index` names and this disk lacks.
-    async fn missing_blobs(&self, index: &Index, step: Step) -> Result<BTreeSet<BlobId>, SalvageError> {
+    /// The blobs that `index` references and this disk lacks.
+    async fn missing_blobs(&self, index: &Index, step: SalvageMode) -> Result<BTreeSet<BlobId>, SalvageError> {
         let group = index.group();
         let failed = |source| SalvageError::Index { group, source };
         let (mut missing, mut after) = (BTreeSet::new(), None);
@@ -346,44 +326,47 @@ impl Salvage {
         Ok(missing)
     }
 
-    /// Removes what names blobs that are not here. As long as something did, nodes that join would wait for them.
-    async fn let_go_of_lost(&self, index: &Index) -> Result<Vec<Lost>, SalvageError> {
+    /// Removes everything that references a missing blob. Otherwise joining nodes would wait for those blobs forever.
+    async fn let_go_of_lost(&self, index: &Index) -> Result<Vec<LostObject>, SalvageError> {
         let group = index.group();
         let failed = |source| SalvageError::Index { group, source };
-        let missing = self.missing_blobs(index, Step::Founding).await?;
+        let missing = self.missing_blobs(index, SalvageMode::Founding).await?;
         if missing.is_empty() {
             return Ok(Vec::new());
         }
         let buckets: BTreeMap<BucketId, String> =
             index.buckets().iter().map(|bucket| (bucket.id, bucket.name.to_string())).collect();
         let mut lost = Vec::new();
-        let is_missing = |piece: &Piece| matches!(piece.source, Source::Blob(blob) if missing.contains(&blob));
-        let report = |Name { bucket, key, named }| {
+        let is_missing = |piece: &Piece| matches!(piece.source, PieceSource::Blob(blob) if missing.contains(&blob));
+        let report = |BlobReference { bucket, key, named }| {
             let bucket = buckets.get(&bucket).cloned().unwrap_or_else(|| format!("bucket {bucket}"));
             let version = match &named {
-                Named::Version(summary) => summary.versioned.then(|| summary.version().to_string()),
-                Named::Deleted(_) | Named::Upload(_) => None,
+                ReferenceKind::Version(summary) => summary.versioned.then(|| summary.version().to_string()),
+                ReferenceKind::Deleted(_) | ReferenceKind::Upload(_) => None,
             };
-            let (upload, deleted) = (matches!(named, Named::Upload(_)), matches!(named, Named::Deleted(_)));
-            lost.push(Lost { bucket, key, version, upload, deleted });
+            let (upload, deleted) =
+                (matches!(named, ReferenceKind::Upload(_)), matches!(named, ReferenceKind::Deleted(_)));
+            lost.push(LostObject { bucket, key, version, upload, deleted });
         };
         let now_ms = self.seams.clock.unix_millis();
         index.remove_where(now_ms, |_, pieces| pieces.iter().any(is_missing), report).map_err(failed)?;
         Ok(lost)
     }
 
-    /// Whether the blob is here. Founding links a file that lies under an older shard.
-    async fn holds(&self, group: GroupId, blob: BlobId, len: u64, step: Step) -> Result<bool, SalvageError> {
+    /// Whether this node has the blob. Except in the preview, a file under an older shard is linked.
+    async fn holds(&self, group: GroupId, blob: BlobId, len: u64, step: SalvageMode) -> Result<bool, SalvageError> {
         let held = match step {
-            Step::Preview => self.blobs.open_blob(group, blob).await.map(|reader| reader.map(|reader| reader.len())),
-            Step::Founding => self.blobs.durable_len(group, blob).await,
+            SalvageMode::Preview => {
+                self.blobs.open_blob(group, blob).await.map(|reader| reader.map(|reader| reader.len()))
+            }
+            SalvageMode::Founding => self.blobs.durable_len(group, blob).await,
         };
         match held {
             Ok(held) => Ok(held == Some(len)),
             Err(BlobError::Corrupt { .. }) => Ok(false),
-            // The disk may read it again another time.
+            // The read may succeed later.
             Err(error @ BlobError::Unreadable { .. }) => {
-                tracing::warn!(%error, "it stays, and cannot be read for now");
+                tracing::warn!(%error, "failed to read a blob; keeping its objects in case the error is transient");
                 Ok(true)
             }
             Err(error) => Err(error.into()),
@@ -391,9 +374,9 @@ impl Salvage {
     }
 }
 
-/// Applies a command that no log has.
-fn apply_one(index: &Index, command: Command, now_ms: u64) -> Result<Outcome, IndexError> {
+/// Applies a command directly, bypassing the log.
+fn apply_one(index: &Index, command: Command, now_ms: u64) -> Result<CommandOutcome, IndexError> {
     let last = index.applied().position.unwrap_or_default();
     let envelope = Envelope { request: None, now_ms, command }.encode();
-    Ok(index.apply(Position { index: last.index + 1, ..last }, Entry::Command(&envelope))?.0)
+    Ok(index.apply(Position { index: last.index + 1, ..last }, CommittedEntry::Command(&envelope))?.0)
 }

@@ -5,39 +5,38 @@ use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ClusterId, GroupId};
-use holdfast_wire::planted::Fault;
-use holdfast_wire::request::AtEnd;
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::request::TrailingField;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
-use super::identity::{Identity, IdentityError, Past};
+use super::identity::{FormerGroup, IdentityError, NodeIdentity};
 use super::{Bootstrap, NodeConfig};
 use crate::file::Files;
 
-/// What a node says of itself before there is a cluster.
+/// What a node reports about itself during bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Its name.
     pub name: String,
-    /// Its cluster, if its directory is stamped.
+    /// The node's cluster, if it has an identity.
     pub cluster: Option<ClusterId>,
-    /// Whether that cluster has begun.
+    /// Whether that cluster has finished bootstrapping.
     pub begun: bool,
     /// Why it takes no part in bootstrapping a cluster, if it refuses. Older releases never refuse.
-    pub refusal: AtEnd<String>,
+    pub refusal: TrailingField<String>,
 }
 
-/// The identity that a node has or is about to get, and the only way to change it: on disk first.
-pub struct Stamp {
+/// The node's current identity. Every change goes through this type and is written to disk first.
+pub struct IdentityStamp {
     files: Arc<dyn Files>,
     data: std::path::PathBuf,
     name: String,
-    /// Read by every handshake: never held while the disk is written.
-    current: Mutex<Option<Identity>>,
+    /// Every handshake reads this, so the lock is never held during disk writes.
+    current: Mutex<Option<NodeIdentity>>,
     /// Held from reading an identity to having saved its successor.
     changing: Mutex<()>,
-    /// For whom this node waits, and why, while it has no identity in a cluster that has begun.
+    /// What this node is waiting for, until it has an identity in a bootstrapped cluster.
     waiting: Mutex<Option<String>>,
     /// Notified when the identity has changed or an invitation has arrived.
     news: Notify,
@@ -48,10 +47,10 @@ pub struct Stamp {
     inviters: Mutex<BTreeSet<String>>,
 }
 
-impl Stamp {
-    /// The stamp of a data directory.
+impl IdentityStamp {
+    /// Loads the identity of a data directory.
     pub fn load(files: Arc<dyn Files>, config: &NodeConfig) -> Result<Self, IdentityError> {
-        let current = Identity::load(&*files, &config.data, &config.name)?;
+        let current = NodeIdentity::load(&*files, &config.data, &config.name)?;
         Ok(Self {
             files,
             data: config.data.clone(),
@@ -66,7 +65,7 @@ impl Stamp {
         })
     }
 
-    /// For whom this node waits, and why, if it does.
+    /// What this node is waiting for, if anything.
     pub fn waiting(&self) -> Option<String> {
         self.waiting.lock().clone()
     }
@@ -79,9 +78,10 @@ impl Stamp {
         *self.waiting.lock() = None;
     }
 
-    /// Records that a process of `cluster` has connected. That cluster exists, so this node will not bootstrap another one.
+    /// Records that a process of `cluster` has connected. That cluster exists, so this node will not bootstrap another
+    /// one.
     pub fn called_by(&self, cluster: ClusterId) {
-        if !Fault::Deaf.is_planted() {
+        if !PlantedBug::Deaf.is_planted() {
             self.callers.send_if_modified(|callers| callers.insert(cluster));
         }
     }
@@ -99,7 +99,7 @@ impl Stamp {
 
     /// Records the peer address of a member that has sent an [invitation](crate::task::invite).
     pub fn invited_by(&self, address: String) {
-        if !Fault::Deaf.is_planted() && self.inviters.lock().insert(address) {
+        if !PlantedBug::Deaf.is_planted() && self.inviters.lock().insert(address) {
             self.news.notify_one();
         }
     }
@@ -113,8 +113,8 @@ impl Stamp {
         self.inviters.lock().clone()
     }
 
-    /// Why this node takes no part in a bootstrap, if it refuses. Calls from the `offered` cluster itself do not count: its
-    /// founder may have restarted halfway through.
+    /// Why this node takes no part in a bootstrap, if it refuses. Calls from the `offered` cluster itself do not count:
+    /// its founder may have restarted halfway through.
     pub(super) fn refusal(&self, offered: Option<ClusterId>) -> Option<String> {
         let caller = self.callers.borrow().iter().copied().find(|caller| Some(*caller) != offered);
         match (caller, self.bootstrap) {
@@ -125,46 +125,46 @@ impl Stamp {
     }
 
     /// The identity, if there is one.
-    pub fn identity(&self) -> Option<Identity> {
+    pub fn identity(&self) -> Option<NodeIdentity> {
         self.current.lock().clone()
     }
 
-    pub(super) fn set(&self, identity: Identity) -> Result<(), IdentityError> {
+    pub(super) fn set(&self, identity: NodeIdentity) -> Result<(), IdentityError> {
         let _alone = self.changing.lock();
         self.replace(identity)
     }
 
-    fn replace(&self, identity: Identity) -> Result<(), IdentityError> {
+    fn replace(&self, identity: NodeIdentity) -> Result<(), IdentityError> {
         identity.save(&*self.files, &self.data)?;
         *self.current.lock() = Some(identity);
         self.news.notify_one();
         Ok(())
     }
 
-    fn change(&self, change: impl FnOnce(&mut Identity)) -> Result<(), IdentityError> {
+    fn change(&self, change: impl FnOnce(&mut NodeIdentity)) -> Result<(), IdentityError> {
         let _alone = self.changing.lock();
         let Some(mut identity) = self.identity() else { return Ok(()) };
         change(&mut identity);
         self.replace(identity)
     }
 
-    /// This node forgets `group` but for its `past`. It must not take its next start for the cluster's first either: it would
-    /// begin groups anew that others remember.
-    pub fn leave(&self, group: GroupId, past: Past) -> Result<(), IdentityError> {
+    /// Records that this node has left `group`, keeping only its `past`. Also clears the bootstrap state, so that the
+    /// next start does not initialize groups again that other nodes remember.
+    pub fn leave(&self, group: GroupId, past: FormerGroup) -> Result<(), IdentityError> {
         self.change(|identity| {
             identity.founding = None;
             identity.left.entry(group).and_modify(|before| *before = before.and(past)).or_insert(past);
         })
     }
 
-    /// This node has come back to `group`, and its log reaches as far again as the group had come.
+    /// Records that this node has rejoined `group`, and that its log has reached the position at which it left.
     pub fn come_back(&self, group: GroupId) -> Result<(), IdentityError> {
         self.change(|identity| {
             identity.left.remove(&group);
         })
     }
 
-    /// What is on disk is overwritten by the next identity, not before.
+    /// Forgets the identity in memory. The file stays until the next identity overwrites it.
     pub(super) fn forget(&self) {
         let forgotten = self.current.lock().take();
         if let Some(identity) = forgotten {
@@ -172,21 +172,22 @@ impl Stamp {
         }
     }
 
-    /// Answers [`HELLO`](super::founding::HELLO).
+    /// Handles [`HELLO`](super::bootstrap::HELLO).
     pub fn hello(&self) -> Hello {
         let identity = self.identity();
         let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
         let cluster = identity.map(|identity| identity.cluster);
-        Hello { name: self.name.clone(), cluster, begun, refusal: AtEnd(self.refusal(None)) }
+        Hello { name: self.name.clone(), cluster, begun, refusal: TrailingField(self.refusal(None)) }
     }
 
-    /// Answers [`FOUND`](super::founding::FOUND): takes the identity if there is none yet. Repeating it does no harm.
-    pub fn found(&self, offered: Identity) -> Result<(), CallError> {
+    /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.
+    /// Idempotent.
+    pub fn found(&self, offered: NodeIdentity) -> Result<(), CallError> {
         let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };
         match self.identity() {
             Some(own) if own.cluster == offered.cluster && own.node == offered.node => Ok(()),
-            Some(_) => Err(malformed("this node belongs to a cluster already")),
-            None if offered.name != self.name => Err(malformed("another name is expected here")),
+            Some(_) => Err(malformed("this node already belongs to a cluster")),
+            None if offered.name != self.name => Err(malformed("the node at this address has a different name")),
             None => match self.refusal(Some(offered.cluster)) {
                 Some(why) => Err(CallError::Unavailable { reason: format!("it does not bootstrap because {why}") }),
                 None => self.set(offered).map_err(|error| CallError::Unavailable { reason: error.to_string() }),
@@ -194,7 +195,7 @@ impl Stamp {
         }
     }
 
-    /// Answers [`BEGIN`](super::founding::BEGIN).
+    /// Handles [`BEGIN`](super::bootstrap::BEGIN).
     pub fn begin(&self) -> Result<(), CallError> {
         let Some(mut identity) = self.identity() else {
             return Err(CallError::Malformed { reason: "this node has no identity yet".to_owned() });

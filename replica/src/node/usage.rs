@@ -1,5 +1,5 @@
-//! What buckets hold in the shards that this node leads, for metrics: the largest ones by name, the rest together, so that
-//! there are never more names than a monitoring system bears.
+//! Bucket usage metrics for the shards that this node leads. The largest buckets are reported by name and the rest as
+//! one total, to limit label cardinality.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use holdfast_wire::usage::{Quota, Usage};
 
 use super::Host;
 
-/// Buckets that are named.
+/// The maximum number of buckets reported by name.
 const NAMED_MAX: usize = 50;
 
-/// What is told of buckets.
+/// Usage and quotas per bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BucketMetrics {
-    /// The largest buckets; under the empty name all others together.
+    /// The usage of the largest buckets. The empty name holds the total of all others.
     pub held: BTreeMap<String, Usage>,
-    /// Quotas of the named ones, from the node that leads root alone.
+    /// Bucket quotas, reported only by the root leader.
     pub quotas: BTreeMap<String, Quota>,
 }
 
@@ -42,7 +42,7 @@ impl Host {
     }
 }
 
-/// The largest by name, the others together under none.
+/// Keeps the largest buckets by name, and sums the others under the empty name.
 fn named(mut all: Vec<(String, Usage)>) -> BTreeMap<String, Usage> {
     all.sort_by(|(a, x), (b, y)| (y.bytes, a).cmp(&(x.bytes, b)));
     let rest = all.split_off(all.len().min(NAMED_MAX));

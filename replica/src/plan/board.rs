@@ -1,29 +1,29 @@
-//! The cluster as it will be once everything has happened that is under way or planned, and the rules of a move.
+//! A model of the cluster after all running and planned moves have finished, and the rules for a single move.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use holdfast_wire::balance::{Busy, Move, What, Why};
+use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUtilization};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
-use super::{GroupReport, NodeReport, RESOURCES, Rests};
+use super::{Cooldowns, GroupReport, NodeReport, RESOURCES};
 
-/// Above this part of its disk, memory or CPU a node is avoided; no replica moves where the disk would be fuller.
+/// A node is avoided above this utilization of disk, memory or CPU. No replica move may fill a disk beyond it.
 const FULL: f64 = 0.8;
-/// How steeply the score rises above it.
-const STEEP: f64 = 100.0;
-/// Moves start at this difference between two nodes…
+/// How steeply the score rises above [`FULL`].
+const OVERLOAD_SLOPE: f64 = 100.0;
+/// Moves start when the utilization of two nodes differs by this much.
 const START: f64 = 0.10;
-/// …and go on, while others are under way, until this one.
+/// While other moves are running, moves continue until the difference is this small.
 const STOP: f64 = 0.05;
-/// Below half the mean, twice of which is 1.
+/// The threshold for an underloaded node: half the mean, since the mean is normalized to 0.5.
 const LEAN: f64 = 0.25;
-/// What a move must improve the score by: more than rounding does.
+/// The minimum improvement of the score for a move, which must exceed rounding errors.
 const GAIN: f64 = 1e-6;
-/// Replicas that leave a node at once.
+/// The maximum number of replicas that leave a node at the same time.
 const LEAVING: u32 = 2;
-/// A leadership stays so long wherever it is: longer than an operator's change takes to be seen.
+/// The minimum time between leadership moves of a group. It is longer than an operator's change takes to be observed.
 const SETTLE_MS: u64 = 10_000;
 
 const CPU: usize = 0;
@@ -33,33 +33,33 @@ const REPLICAS: usize = 3;
 const LEADERS: usize = 4;
 
 /// An amount of each resource, in the order of [`RESOURCES`].
-type Each = [f64; RESOURCES.len()];
+type PerResource = [f64; RESOURCES.len()];
 
-struct Node<'a> {
+struct BoardNode<'a> {
     id: NodeId,
     report: Option<&'a NodeReport>,
-    /// It lives and is not being drained.
+    /// The node is alive and not being drained.
     open: bool,
-    /// Equal for those that fail together.
+    /// The node's failure domain.
     zone: usize,
-    /// Its weight, by the mean.
+    /// The node's weight, relative to the mean.
     share: f64,
-    has: Each,
-    /// Its share of everything, by the mean: what it uses counts so much.
-    size: Each,
-    taken: Each,
-    /// Which part of its share it uses.
-    used: Each,
-    /// Its groups.
+    has: PerResource,
+    /// The node's capacity for each resource, relative to the mean. It weights the node's utilization in the score.
+    size: PerResource,
+    taken: PerResource,
+    /// The node's utilization of each resource.
+    used: PerResource,
+    /// The groups that have a replica on this node.
     held: Vec<usize>,
     entering: u32,
     leaving: u32,
-    /// Its leaderships have changed.
+    /// A leadership has moved to or from this node in this plan.
     led: bool,
 }
 
-impl Node<'_> {
-    /// Which part of its share it would use with so much more.
+impl BoardNode<'_> {
+    /// The node's utilization of a resource if it used `more`.
     fn using(&self, resource: usize, more: f64) -> f64 {
         let has = self.has[resource] * self.share;
         if has > 0.0 { (self.taken[resource] + more) / has } else { 0.0 }
@@ -69,37 +69,37 @@ impl Node<'_> {
         self.used = std::array::from_fn(|resource| self.using(resource, 0.0));
     }
 
-    /// What one resource of it would add to the score with so much more. By the size, or large nodes would get more than their
-    /// share.
+    /// The contribution of one resource to the score if the node used `more`. It is weighted by size, because large
+    /// nodes would otherwise get more than their share.
     fn cost(&self, resource: usize, more: f64) -> f64 {
         let used = self.using(resource, more);
         let over = if resource < REPLICAS { (used * self.share - FULL).max(0.0) } else { 0.0 };
-        self.size[resource] * (used * used + STEEP * over * over)
+        self.size[resource] * (used * used + OVERLOAD_SLOPE * over * over)
     }
 }
 
-struct Group<'a> {
+struct BoardGroup<'a> {
     id: GroupId,
     report: Option<&'a GroupReport>,
     voters: Vec<usize>,
     leader: Option<usize>,
-    /// Its voters are those of the map, and all of them are whole.
+    /// The group's voters match the shard map, and all of them are alive and up to date.
     settled: bool,
 }
 
-/// See above.
+/// The model of the cluster on which moves are planned.
 pub struct Board<'a> {
-    nodes: Vec<Node<'a>>,
-    groups: Vec<Group<'a>>,
-    /// Zones in which a group could be.
+    nodes: Vec<BoardNode<'a>>,
+    groups: Vec<BoardGroup<'a>>,
+    /// The number of zones over which a group can be spread.
     zones: usize,
-    /// What is used of each resource by all, and most by one.
-    mean: Each,
-    most: Each,
-    /// From this difference on something moves.
+    /// The mean and the maximum utilization of each resource.
+    mean: PerResource,
+    most: PerResource,
+    /// The difference in utilization that justifies a move.
     least: f64,
     now_ms: u64,
-    rests: Rests,
+    rests: Cooldowns,
 }
 
 impl<'a> Board<'a> {
@@ -108,18 +108,18 @@ impl<'a> Board<'a> {
         reports: &'a [NodeReport],
         groups: &'a [GroupReport],
         now_ms: u64,
-        rests: Rests,
+        rests: Cooldowns,
     ) -> Self {
         let reports: BTreeMap<NodeId, &NodeReport> = reports.iter().map(|report| (report.node, report)).collect();
         let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut nodes: Vec<Node<'_>> = Vec::new();
+        let mut nodes: Vec<BoardNode<'_>> = Vec::new();
         for (at, info) in layout.nodes.iter().enumerate() {
             let report = reports.get(&info.id).copied();
             let zone = match report.map(|report| &report.zone[..]) {
                 None | Some("") => at,
                 Some(zone) => *zones.entry(zone).or_insert(at),
             };
-            nodes.push(Node {
+            nodes.push(BoardNode {
                 id: info.id,
                 report,
                 open: report.is_some() && !layout.draining.contains(&info.id),
@@ -157,20 +157,20 @@ impl<'a> Board<'a> {
     }
 
     fn fill(&mut self, layout: &Layout, reports: &'a [GroupReport]) {
-        let numbers = Numbers::of(self.nodes.iter().map(|node| node.id));
+        let numbers = NodeIndexes::of(self.nodes.iter().map(|node| node.id));
         for (at, place) in layout.map.groups.iter().enumerate() {
             let found = reports.binary_search_by_key(&place.group, |report| report.group);
             let report = found.ok().map(|at| &reports[at]);
             let voters: Vec<usize> = place.voters.iter().filter_map(|voter| numbers.get(*voter)).collect();
             let leader = report.and_then(|report| report.leader).and_then(|leader| numbers.get(leader));
-            let replica = amounts(What::Replica, report);
+            let replica = amounts(MoveKind::Replica, report);
             for &voter in &voters {
                 let node = &mut self.nodes[voter];
                 node.held.push(at);
                 add(&mut node.taken, &replica, 1.0);
             }
             if let Some(leader) = leader {
-                add(&mut self.nodes[leader].taken, &amounts(What::Leader, report), 1.0);
+                add(&mut self.nodes[leader].taken, &amounts(MoveKind::Leader, report), 1.0);
             }
             let arrived = report.is_some_and(|report| report.voters == place.voters);
             if let Some(report) = report.filter(|_| !arrived) {
@@ -183,15 +183,15 @@ impl<'a> Board<'a> {
                 }
             }
             let settled = arrived && report.is_some_and(|report| report.whole == report.voters);
-            self.groups.push(Group { id: place.group, report, voters, leader, settled });
+            self.groups.push(BoardGroup { id: place.group, report, voters, leader, settled });
         }
     }
 
-    /// Says what each node has, and which part of everything is its share.
+    /// Computes each node's capacity and fair share.
     fn share_out(&mut self) {
         let open = || self.nodes.iter().filter(|node| node.open);
         let count = open().count().max(1) as f64;
-        let weight = |node: &Node<'_>| node.report.map_or(0.0, |report| f64::from(report.weight));
+        let weight = |node: &BoardNode<'_>| node.report.map_or(0.0, |report| f64::from(report.weight));
         let mean_weight = open().map(weight).sum::<f64>() / count;
         let mean = |resource: usize| self.nodes.iter().map(|node| node.taken[resource]).sum::<f64>() / count;
         let (replicas, leaders) = (mean(REPLICAS), mean(LEADERS));
@@ -213,11 +213,11 @@ impl<'a> Board<'a> {
         }
     }
 
-    /// How busy each node is.
-    pub fn busy(&self) -> Vec<Busy> {
+    /// The utilization of each node.
+    pub fn busy(&self) -> Vec<NodeUtilization> {
         let open = self.nodes.iter().filter(|node| node.open);
         let reported = open.filter_map(|node| Some((node, node.report?)));
-        let busy = reported.map(|(node, report)| Busy {
+        let busy = reported.map(|(node, report)| NodeUtilization {
             node: node.id,
             zone: report.zone.clone(),
             weight: report.weight,
@@ -238,8 +238,8 @@ impl<'a> Board<'a> {
         self.nodes[node].held.iter().copied()
     }
 
-    /// Open nodes, the least busy first with what moves.
-    pub fn by_score(&self, what: What) -> Vec<usize> {
+    /// The nodes that can take work, least loaded first, judged by the resources that `what` uses.
+    pub fn by_score(&self, what: MoveKind) -> Vec<usize> {
         let concerned = concerned(what);
         let open = self.nodes.iter().enumerate().filter(|(_, node)| node.open);
         let mut scored: Vec<(f64, usize)> =
@@ -248,24 +248,24 @@ impl<'a> Board<'a> {
         scored.into_iter().map(|(_, at)| at).collect()
     }
 
-    /// A voter of a settled group that has to go, wherever it is less busy.
-    pub fn misplaced(&self, group: usize) -> Option<(usize, Why)> {
-        let Group { voters, settled: true, .. } = &self.groups[group] else { return None };
+    /// Finds a voter of a settled group that must move regardless of load, because of a drain or the zone spread.
+    pub fn misplaced(&self, group: usize) -> Option<(usize, MoveReason)> {
+        let BoardGroup { voters, settled: true, .. } = &self.groups[group] else { return None };
         let closed = |voter: &&usize| !self.nodes[**voter].open;
         if let Some(voter) = voters.iter().find(closed) {
-            return Some((*voter, Why::Draining));
+            return Some((*voter, MoveReason::Draining));
         }
         let crowd = |voter: usize| self.in_zone_of(group, voter);
-        // Each voter counts those in its zone: the sum is lowest when zones differ by one voter at most.
+        // Each voter counts the voters in its zone. The sum is lowest when zones differ by at most one voter.
         let zones = self.zones.max(1);
         let (each, more) = (voters.len() / zones, voters.len() % zones);
         let lowest = more * (each + 1).pow(2) + (zones - more) * each.pow(2);
         if voters.iter().map(|voter| crowd(*voter)).sum::<usize>() <= lowest {
             return None;
         }
-        // From the most crowded zone, and one that does not lead, if there is one.
+        // Prefer a voter in the most crowded zone, and then one that is not the leader.
         let first = |voter: &&usize| (Reverse(crowd(**voter)), self.groups[group].leader == Some(**voter));
-        voters.iter().min_by_key(first).map(|voter| (*voter, Why::Zones))
+        voters.iter().min_by_key(first).map(|voter| (*voter, MoveReason::Zones))
     }
 
     /// How many voters of a group are in the zone of a node.
@@ -278,18 +278,19 @@ impl<'a> Board<'a> {
         self.in_zone_of(group, to) + 1 < self.in_zone_of(group, from)
     }
 
-    /// Whether they would be spread at least as evenly. A node that has to give up its replica only must not vacate a zone.
+    /// Whether the voters would be spread at least as evenly. For a node that must give up its replica, it is enough
+    /// that its zone keeps a voter.
     fn keeps_spread(&self, group: usize, from: usize, to: usize) -> bool {
         let (leaves, joins) = (self.in_zone_of(group, from), self.in_zone_of(group, to));
         self.share_a_zone(from, to) || joins < leaves || !self.nodes[from].open && leaves > 1
     }
 
-    /// Whether a node can take one more now.
-    pub fn takes_more(&self, what: What, node: usize) -> bool {
+    /// Whether a node can accept another replica or leadership now.
+    pub fn takes_more(&self, what: MoveKind, node: usize) -> bool {
         let node = &self.nodes[node];
         match what {
-            What::Replica => node.entering == 0,
-            What::Leader => !node.led && node.report.is_some_and(|report| report.may_lead),
+            MoveKind::Replica => node.entering == 0,
+            MoveKind::Leader => !node.led && node.report.is_some_and(|report| report.may_lead),
         }
     }
 
@@ -302,41 +303,42 @@ impl<'a> Board<'a> {
         self.nodes[a].zone == self.nodes[b].zone
     }
 
-    /// Whether there is a resource of which anybody uses so much more than a node that something may move.
-    pub fn is_behind(&self, what: What, node: usize) -> bool {
+    /// Whether any node's utilization of some resource exceeds this node's by enough to justify a move.
+    pub fn is_behind(&self, what: MoveKind, node: usize) -> bool {
         let used = &self.nodes[node].used;
         concerned(what).iter().any(|resource| self.most[*resource] - used[*resource] > self.least)
     }
 
-    /// Whether there is a resource of which one uses so much more than the other that something may move.
-    pub fn differ(&self, what: What, from: usize, to: usize) -> bool {
+    /// Whether the utilization of some resource on `from` exceeds that on `to` by enough to justify a move.
+    pub fn differ(&self, what: MoveKind, from: usize, to: usize) -> bool {
         let (source, target) = (&self.nodes[from], &self.nodes[to]);
         concerned(what).iter().any(|resource| source.used[*resource] - target.used[*resource] > self.least)
     }
 
-    /// Whether a replica may move, be it worth it or not.
+    /// Whether moving a replica is allowed, regardless of its benefit.
     pub fn may_move(&self, group: usize, from: usize, to: usize) -> bool {
         let (moved, target) = (&self.groups[group], &self.nodes[to]);
         let Some(report) = moved.report else { return false };
         let rested = self.now_ms >= report.moved_ms + self.rests.replica_ms || !self.nodes[from].open;
-        // Its leader stays: that would cost clients an election.
+        // The leader's replica stays, because moving it would make clients wait for an election.
         let leads = moved.leader == Some(from) && self.nodes[from].open;
         moved.settled
             && !leads
             && (rested || target.used[REPLICAS] < LEAN)
             && !moved.voters.contains(&to)
-            && self.takes_more(What::Replica, to)
+            && self.takes_more(MoveKind::Replica, to)
             && self.gives_more(from)
             && (target.has[DISK] == 0.0 || target.taken[DISK] + report.takes.disk <= FULL * target.has[DISK])
             && self.keeps_spread(group, from, to)
     }
 
-    /// The groups that a node could lead, and who does.
+    /// The groups that a node could lead, each with its current leader.
     pub fn leaderships_for(&self, node: usize) -> Vec<(usize, usize)> {
         self.held_by(node).filter_map(|group| Some((group, self.may_lead(group, node)?))).collect()
     }
 
-    /// Who leads a group in whose stead a node could lead it. Root's leader stays: it is the one that plans.
+    /// The group's current leader, if `to` may replace it. The root leader is never moved, because it does the
+    /// planning.
     fn may_lead(&self, group: usize, to: usize) -> Option<usize> {
         let (led, target) = (&self.groups[group], &self.nodes[to]);
         let (report, from) = (led.report?, led.leader?);
@@ -346,28 +348,28 @@ impl<'a> Board<'a> {
         (fit && since >= SETTLE_MS.min(self.rests.leader_ms) && rested && !self.nodes[from].led).then_some(from)
     }
 
-    /// Whether one leads so many more groups than the other that both come closer by a leadership.
+    /// Whether `from` leads enough more groups than `to` that moving one leadership narrows the gap.
     pub fn leads_more(&self, from: usize, to: usize) -> bool {
         self.nodes[from].taken[LEADERS] - self.nodes[to].taken[LEADERS] > 1.5
     }
 
-    /// Whether a node leads less than half of the mean.
+    /// Whether a node leads fewer than half the mean number of groups.
     pub fn leads_little(&self, node: usize) -> bool {
         self.nodes[node].used[LEADERS] < LEAN
     }
 
-    /// That one leads more than the other, as a reason.
-    pub fn leading_more(&self, from: usize, to: usize) -> Why {
+    /// The reason for a move that evens out the number of leaderships.
+    pub fn leading_more(&self, from: usize, to: usize) -> MoveReason {
         self.busier(LEADERS, from, to)
     }
 
-    fn busier(&self, with: usize, from: usize, to: usize) -> Why {
+    fn busier(&self, with: usize, from: usize, to: usize) -> MoveReason {
         let used = |node: usize| percent(self.nodes[node].used[with]);
-        Why::Busier { with: RESOURCES[with], from: used(from), to: used(to) }
+        MoveReason::Busier { with: RESOURCES[with], from: used(from), to: used(to) }
     }
 
-    /// What a move improves, and in which resource most; `None` if it is not worth it.
-    pub fn gain(&self, what: What, group: usize, from: usize, to: usize) -> Option<(f64, Why)> {
+    /// How much a move improves the score, and which resource benefits most. `None` if the move is not worthwhile.
+    pub fn gain(&self, what: MoveKind, group: usize, from: usize, to: usize) -> Option<(f64, MoveReason)> {
         let (source, target, amounts) = (&self.nodes[from], &self.nodes[to], amounts(what, self.groups[group].report));
         let (mut total, mut most, mut with) = (0.0, 0.0, 0);
         for &resource in concerned(what) {
@@ -381,22 +383,22 @@ impl<'a> Board<'a> {
         }
         let (busier, less) = (source.used[with], target.used[with]);
         let stays = source.using(with, -amounts[with]) >= target.using(with, amounts[with]) - GAIN;
-        // Or it would go on from there.
+        // The target must stay near the mean, or the replica would soon move again.
         let halfway = |resource: usize| (target.used[resource] + target.using(resource, amounts[resource])) / 2.0;
-        let onward = what == What::Leader
+        let onward = what == MoveKind::Leader
             || (busier > self.mean[with] || busier > FULL)
                 && halfway(with) <= self.mean[with] + GAIN
                 && halfway(DISK) <= self.mean[DISK] + STOP / 2.0;
         (total > GAIN && stays && onward && busier - less > self.least).then(|| (total, self.busier(with, from, to)))
     }
 
-    /// Counts a move as done.
-    pub fn take(&mut self, what: What, group: usize, from: usize, to: usize, why: Why) -> Move {
+    /// Applies a move to the model.
+    pub fn take(&mut self, what: MoveKind, group: usize, from: usize, to: usize, why: MoveReason) -> BalanceMove {
         let report = self.groups[group].report;
         self.carry(from, what, report, -1.0);
         self.carry(to, what, report, 1.0);
         match what {
-            What::Replica => {
+            MoveKind::Replica => {
                 self.nodes[from].leaving += 1;
                 self.nodes[to].entering += 1;
                 self.nodes[from].held.retain(|held| *held != group);
@@ -406,29 +408,29 @@ impl<'a> Board<'a> {
                 moved.voters.retain(|voter| *voter != from);
                 moved.voters.push(to);
             }
-            What::Leader => {
+            MoveKind::Leader => {
                 (self.nodes[from].led, self.nodes[to].led) = (true, true);
                 self.groups[group].leader = Some(to);
             }
         }
-        Move { group: self.groups[group].id, what, from: self.nodes[from].id, to: self.nodes[to].id, why }
+        BalanceMove { group: self.groups[group].id, what, from: self.nodes[from].id, to: self.nodes[to].id, why }
     }
 
-    fn carry(&mut self, node: usize, what: What, report: Option<&GroupReport>, times: f64) {
+    fn carry(&mut self, node: usize, what: MoveKind, report: Option<&GroupReport>, times: f64) {
         let node = &mut self.nodes[node];
         add(&mut node.taken, &amounts(what, report), times);
         node.recount();
     }
 }
 
-/// At which place of the layout each node stands.
-struct Numbers {
+/// Maps node IDs to their indexes in the layout.
+struct NodeIndexes {
     first: u64,
     at: Vec<Option<u32>>,
 }
 
-impl Numbers {
-    /// Ids are given out in turn, so that a table of all between the first and the last is small.
+impl NodeIndexes {
+    /// IDs are assigned sequentially, so a table from the lowest to the highest is small.
     fn of(nodes: impl Iterator<Item = NodeId> + Clone) -> Self {
         let first = nodes.clone().min().map_or(0, |node| node.0);
         let last = nodes.clone().max().map_or(0, |node| node.0);
@@ -443,11 +445,11 @@ impl Numbers {
     }
 }
 
-/// The resources of which it takes something.
-fn concerned(what: What) -> &'static [usize] {
+/// The resources that a replica or a leadership uses.
+fn concerned(what: MoveKind) -> &'static [usize] {
     match what {
-        What::Replica => &[CPU, MEMORY, DISK, REPLICAS],
-        What::Leader => &[CPU, LEADERS],
+        MoveKind::Replica => &[CPU, MEMORY, DISK, REPLICAS],
+        MoveKind::Leader => &[CPU, LEADERS],
     }
 }
 
@@ -455,17 +457,17 @@ fn percent(part: f64) -> u32 {
     (part * 100.0).round() as u32
 }
 
-fn add(taken: &mut Each, amounts: &Each, times: f64) {
+fn add(taken: &mut PerResource, amounts: &PerResource, times: f64) {
     for (taken, amount) in taken.iter_mut().zip(amounts) {
         *taken += times * amount;
     }
 }
 
-/// What a replica or a leadership takes.
-fn amounts(what: What, report: Option<&GroupReport>) -> Each {
+/// How much of each resource a replica or a leadership uses.
+fn amounts(what: MoveKind, report: Option<&GroupReport>) -> PerResource {
     let (takes, leading) = report.map_or_else(Default::default, |report| (report.takes, report.leading));
     match what {
-        What::Replica => [takes.cpu, takes.memory, takes.disk, 1.0, 0.0],
-        What::Leader => [leading, 0.0, 0.0, 0.0, 1.0],
+        MoveKind::Replica => [takes.cpu, takes.memory, takes.disk, 1.0, 0.0],
+        MoveKind::Leader => [leading, 0.0, 0.0, 0.0, 1.0],
     }
 }

@@ -1,5 +1,6 @@
-//! What groups and nodes take of CPU and memory, of which only the sums are measured: CPU is shared out by requests, memory by
-//! rows. What a node takes beyond that is its own. All of it is smoothed, so that a minute's load moves nothing.
+//! Estimates the CPU and memory usage of groups from the totals that are measured per node. CPU is attributed by
+//! requests and memory by rows, and the remainder is the node's own overhead. All figures are smoothed, so that a
+//! one-minute spike causes no moves.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,52 +9,48 @@ use holdfast_wire::id::{GroupId, NodeId};
 
 use super::Amounts;
 
-/// How far back the figures go.
-const OVER: Duration = Duration::from_secs(300);
+/// The time constant of the moving averages.
+const WINDOW: Duration = Duration::from_secs(300);
 
-/// What was measured of a node.
+/// The measured usage of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Measured {
-    /// The node.
     pub node: NodeId,
-    /// Thousandths of a core.
+    /// In thousandths of a core.
     pub cpu: f64,
-    /// Bytes.
+    /// In bytes.
     pub memory: f64,
 }
 
-/// What a group did since the last look.
+/// A group's load since the last observation.
 #[derive(Clone, Debug)]
 pub struct Work {
-    /// The group.
     pub group: GroupId,
-    /// Its members.
     pub voters: Vec<NodeId>,
-    /// Who leads.
     pub leader: Option<NodeId>,
-    /// Entries a second.
+    /// Log entries per second.
     pub writes: f64,
-    /// Reads a second, over all members.
+    /// Reads per second, summed over all members.
     pub reads: f64,
-    /// Objects and versions.
+    /// The number of objects and versions.
     pub rows: f64,
 }
 
-/// See above.
+/// The smoothed resource usage of groups and nodes.
 #[derive(Debug, Default)]
-pub struct Demand {
-    /// CPU and memory of all nodes; requests and rows, as often as there are copies.
+pub struct ResourceDemand {
+    /// `measured` is the total CPU and memory of all nodes, and `done` the total requests and rows of all replicas.
     measured: (f64, f64),
     done: (f64, f64),
-    /// Writes, and reads of one member.
+    /// For each group: writes per second, reads per second on one member, and rows.
     groups: BTreeMap<GroupId, (f64, f64, f64)>,
     others: BTreeMap<NodeId, (f64, f64)>,
 }
 
-impl Demand {
-    /// Takes in what was measured over `time`.
+impl ResourceDemand {
+    /// Adds measurements that cover the period `time`.
     pub fn observe(&mut self, time: Duration, nodes: &[Measured], groups: &[Work]) {
-        let part = (time.as_secs_f64() / OVER.as_secs_f64()).min(1.0);
+        let part = (time.as_secs_f64() / WINDOW.as_secs_f64()).min(1.0);
         let smooth = |old: &mut f64, new: f64| *old += (new - *old) * part;
         let mut done: BTreeMap<NodeId, (f64, f64)> = BTreeMap::new();
         for group in groups {
@@ -84,19 +81,19 @@ impl Demand {
         self.others.retain(|node, _| nodes.iter().any(|measured| measured.node == *node));
     }
 
-    /// What a request takes of CPU, and a row of memory.
+    /// The CPU usage per request and the memory usage per row.
     fn each(&self) -> (f64, f64) {
         let each = |sum: f64, count: f64| if count > 0.0 { sum / count } else { 0.0 };
         (each(self.measured.0, self.done.0), each(self.measured.1, self.done.1))
     }
 
-    /// What a node takes beyond its groups. Less than nothing, if its groups cost it less than others.
+    /// A node's usage beyond that of its groups. It is negative if they cost less on this node than on others.
     pub fn other(&self, node: NodeId) -> Amounts {
         let (cpu, memory) = self.others.get(&node).copied().unwrap_or_default();
         Amounts { cpu, memory, disk: 0.0 }
     }
 
-    /// What each replica of a group takes, with so many bytes on disk, and what CPU its leader takes besides.
+    /// The usage of each replica of a group that has `disk` bytes on disk, and the additional CPU usage of its leader.
     pub fn of_group(&self, group: GroupId, disk: f64) -> (Amounts, f64) {
         let ((request, row), (writes, reads, rows)) =
             (self.each(), self.groups.get(&group).copied().unwrap_or_default());
@@ -121,7 +118,7 @@ mod tests {
         };
         let nodes =
             [Measured { node: a, cpu: 900.0, memory: 5000.0 }, Measured { node: b, cpu: 300.0, memory: 1000.0 }];
-        let mut demand = Demand::default();
+        let mut demand = ResourceDemand::default();
         for _ in 0..1000 {
             demand.observe(Duration::from_secs(10), &nodes, &[work(1, &[a, b], 50.0), work(2, &[a], 0.0)]);
         }
@@ -136,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_short_burst_counts_little() {
-        let mut demand = Demand::default();
+        let mut demand = ResourceDemand::default();
         demand.observe(Duration::from_secs(10), &[Measured { node: NodeId(1), cpu: 3000.0, memory: 0.0 }], &[]);
         assert_eq!(demand.other(NodeId(1)).cpu, 100.0);
     }

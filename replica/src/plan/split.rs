@@ -1,4 +1,4 @@
-//! Which shard should become two: one that has grown too large for a node to bring over at once, or for one leader.
+//! Decides which shard to split: one that is too large to move to another node at once, or too busy for one leader.
 
 use std::collections::BTreeMap;
 
@@ -8,46 +8,47 @@ use holdfast_wire::split::SplitReason;
 
 use super::{GroupReport, NodeReport};
 
-/// A shard that holds more does not move any more without being noticed.
+/// Moving a shard with more bytes than this has a noticeable impact.
 const BYTES: u64 = 10 << 30;
-/// And so many times that much is on the smallest of its disks.
+/// A shard is split for its size only if it also fills more than `1 / PART_OF_DISK` of its smallest disk.
 const PART_OF_DISK: u64 = 100;
-/// From so many nodes on more leaders are worth having: three would only have more idle groups.
+/// The cluster size from which more shards are useful. On three nodes they would only add idle groups.
 const NODES: usize = 4;
-/// Shards that every node should have.
+/// The target number of shards per node.
 const PER_NODE: usize = 2;
-/// A node that uses more of its CPU is busy.
+/// A node is busy above this CPU utilization.
 const HOT: f64 = 0.7;
-/// There is no way back yet: a shard that holds less waits until it has grown.
-const WORTH: u64 = 50_000;
-/// Bytes that an object takes in the index besides an inline body, generously.
+/// Shards cannot be merged, so one with fewer rows is not split for load or for the number of shards.
+const SPLIT_ROWS_MIN: u64 = 50_000;
+/// A generous estimate of an object's size in the index, in bytes, without its inline body.
 const ROW_BYTES: u64 = 1024;
 
-/// What a shard holds.
+/// The size of a shard, and the space on its voters' disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Size {
-    /// The shard.
+pub struct ShardSize {
     pub group: GroupId,
-    /// Objects and versions.
+    /// The number of objects and versions.
     pub rows: u64,
-    /// Their bytes.
+    /// Their total size in bytes.
     pub bytes: u64,
-    /// Bytes of the largest index among its voters, with all their groups; [`u64::MAX`] if one does not report that.
+    /// The size in bytes of the largest index among its voters, including their other groups. It is [`u64::MAX`] if a
+    /// voter does not report its size.
     pub index: u64,
-    /// The smallest disk that it is on, bytes.
+    /// The size in bytes of the smallest disk among its voters.
     pub disk: u64,
-    /// What is free on the fullest, bytes: the halves stand beside the shard for a while.
+    /// The free bytes on the fullest of those disks. The two halves coexist with the shard for a while.
     pub free: u64,
 }
 
-impl Size {
-    /// The most that a split writes. It copies the shard's part of the index and only links its blobs.
+impl ShardSize {
+    /// An upper bound on the bytes that a split writes. It copies the shard's index rows but only links its blobs.
     fn copied(&self) -> u64 {
         self.index.min(self.bytes + self.rows * ROW_BYTES)
     }
 }
 
-/// Shards that alone keep their leader's node busy, with the percent of its CPU in use. Moving such a shard helps nobody.
+/// Finds the shards that alone keep their leader's node busy, each with that node's CPU usage in percent. Moving such a
+/// shard would only move the problem.
 pub fn hot(nodes: &[NodeReport], groups: &[GroupReport]) -> BTreeMap<GroupId, u32> {
     let mut cpu: BTreeMap<_, _> = nodes.iter().map(|node| (node.node, (node.other.cpu, node.has.cpu))).collect();
     for group in groups {
@@ -64,20 +65,25 @@ pub fn hot(nodes: &[NodeReport], groups: &[GroupReport]) -> BTreeMap<GroupId, u3
     hot.collect()
 }
 
-/// The shard that should split next, and why. `rows`: so many are too many; 0: none splits by itself.
-pub fn due(layout: &Layout, sizes: &[Size], hot: &BTreeMap<GroupId, u32>, rows: u64) -> Option<(GroupId, SplitReason)> {
+/// The shard to split next, and why. `rows` is the row limit per shard; 0 disables automatic splits.
+pub fn due(
+    layout: &Layout,
+    sizes: &[ShardSize],
+    hot: &BTreeMap<GroupId, u32>,
+    rows: u64,
+) -> Option<(GroupId, SplitReason)> {
     if rows == 0 {
         return None;
     }
-    let has_room = |size: &&Size| size.copied() < size.free;
-    let is_shard = |size: &&Size| layout.map.group(size.group).is_some_and(|place| place.range.is_some());
+    let has_room = |size: &&ShardSize| size.copied() < size.free;
+    let is_shard = |size: &&ShardSize| layout.map.group(size.group).is_some_and(|place| place.range.is_some());
     let shards = || sizes.iter().filter(is_shard).filter(has_room);
-    let too_large = |size: &&Size| size.rows > rows || size.bytes > BYTES && size.bytes > size.disk / PART_OF_DISK;
+    let too_large = |size: &&ShardSize| size.rows > rows || size.bytes > BYTES && size.bytes > size.disk / PART_OF_DISK;
     if let Some(size) = shards().filter(too_large).max_by_key(|size| (size.bytes, size.group)) {
         let why = if size.rows > rows { SplitReason::Rows(size.rows) } else { SplitReason::Bytes(size.bytes) };
         return Some((size.group, why));
     }
-    let worth = || shards().filter(|size| size.rows >= WORTH);
+    let worth = || shards().filter(|size| size.rows >= SPLIT_ROWS_MIN);
     if let Some((percent, group)) = worth().filter_map(|size| Some((*hot.get(&size.group)?, size.group))).max() {
         return Some((group, SplitReason::Cpu(percent)));
     }
@@ -90,7 +96,7 @@ pub fn due(layout: &Layout, sizes: &[Size], hot: &BTreeMap<GroupId, u32>, rows: 
 mod tests {
     use holdfast_wire::heartbeat::NodeInfo;
     use holdfast_wire::id::NodeId;
-    use holdfast_wire::placement::{GroupPlace, HashRange, ShardMap};
+    use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
     use super::*;
     use crate::plan::Amounts;
@@ -98,7 +104,7 @@ mod tests {
     fn layout(nodes: u64, shards: u32) -> Layout {
         let node =
             |id| NodeInfo { id: NodeId(id), name: format!("n{id}"), address: String::new(), version: String::new() };
-        let place = |(at, range)| GroupPlace {
+        let place = |(at, range)| GroupPlacement {
             group: GroupId(at as u32 + 1),
             range: Some(range),
             epoch: Default::default(),
@@ -112,30 +118,33 @@ mod tests {
         }
     }
 
-    fn size(group: u32, rows: u64, gib: u64) -> Size {
-        Size { group: GroupId(group), rows, bytes: gib << 30, index: u64::MAX, disk: 500 << 30, free: 100 << 30 }
+    fn size(group: u32, rows: u64, gib: u64) -> ShardSize {
+        ShardSize { group: GroupId(group), rows, bytes: gib << 30, index: u64::MAX, disk: 500 << 30, free: 100 << 30 }
     }
 
     #[test]
     fn what_has_grown_too_large_splits_and_nothing_else() {
         let three = layout(3, 4);
         let due =
-            |layout: &Layout, sizes: &[Size]| due(layout, sizes, &BTreeMap::new(), 1000).map(|(group, _)| group.0);
+            |layout: &Layout, sizes: &[ShardSize]| due(layout, sizes, &BTreeMap::new(), 1000).map(|(group, _)| group.0);
         assert_eq!(due(&three, &[size(1, 900, 1), size(2, 1000, 10)]), None);
         assert_eq!(due(&three, &[size(1, 1001, 1), size(2, 10, 1)]), Some(1));
         assert_eq!(due(&three, &[size(1, 10, 11), size(2, 10, 30)]), Some(2), "the largest first");
-        assert_eq!(due(&three, &[Size { free: 1 << 30, ..size(1, 1001, 1) }]), None, "no room for the halves");
-        assert_eq!(due(&three, &[Size { disk: 4000 << 30, ..size(1, 10, 11) }]), None, "a large disk");
+        assert_eq!(due(&three, &[ShardSize { free: 1 << 30, ..size(1, 1001, 1) }]), None, "no room for the halves");
+        assert_eq!(due(&three, &[ShardSize { disk: 4000 << 30, ..size(1, 10, 11) }]), None, "a large disk");
         assert_eq!(super::due(&three, &[size(1, 1001, 99)], &BTreeMap::new(), 0), None, "it is turned off");
     }
 
     #[test]
     fn a_split_needs_room_for_the_index_and_none_for_blobs() {
         let splits = |size| due(&layout(3, 4), &[size], &BTreeMap::new(), 1000).is_some();
-        assert!(splits(Size { index: 1 << 30, ..size(1, 900, 300) }), "300 GiB of blobs, 100 GiB free");
-        assert!(!splits(Size { index: 300 << 30, ..size(1, 5_000_000, 300) }), "as much in inline bodies");
-        assert!(splits(Size { index: 300 << 30, ..size(1, 2000, 1) }), "the index is mostly that of other shards");
-        assert!(!splits(Size { index: 2 << 30, free: 1 << 30, ..size(1, 5_000_000, 0) }), "empty objects take room");
+        assert!(splits(ShardSize { index: 1 << 30, ..size(1, 900, 300) }), "300 GiB of blobs, 100 GiB free");
+        assert!(!splits(ShardSize { index: 300 << 30, ..size(1, 5_000_000, 300) }), "as much in inline bodies");
+        assert!(splits(ShardSize { index: 300 << 30, ..size(1, 2000, 1) }), "the index is mostly that of other shards");
+        assert!(
+            !splits(ShardSize { index: 2 << 30, free: 1 << 30, ..size(1, 5_000_000, 0) }),
+            "empty objects take room"
+        );
     }
 
     #[test]
@@ -163,16 +172,17 @@ mod tests {
             let hot = hot(&nodes, &[group(1, first), group(2, second)]);
             due(&layout(3, 4), &[size(1, rows, 1), size(2, rows, 1)], &hot, 1 << 40)
         };
-        assert_eq!(due(600.0, 0.0, WORTH), Some((GroupId(1), SplitReason::Cpu(80))));
-        assert_eq!(due(400.0, 0.0, WORTH), None, "the node has time left");
-        assert_eq!(due(300.0, 300.0, WORTH), None, "one of the two can move");
-        assert_eq!(due(600.0, 0.0, WORTH - 1), None);
+        assert_eq!(due(600.0, 0.0, SPLIT_ROWS_MIN), Some((GroupId(1), SplitReason::Cpu(80))));
+        assert_eq!(due(400.0, 0.0, SPLIT_ROWS_MIN), None, "the node has time left");
+        assert_eq!(due(300.0, 300.0, SPLIT_ROWS_MIN), None, "one of the two can move");
+        assert_eq!(due(600.0, 0.0, SPLIT_ROWS_MIN - 1), None);
     }
 
     #[test]
     fn more_than_three_nodes_get_shards_enough() {
-        let due =
-            |nodes, sizes: &[Size]| due(&layout(nodes, 4), sizes, &BTreeMap::new(), 1 << 40).map(|(group, _)| group.0);
+        let due = |nodes, sizes: &[ShardSize]| {
+            due(&layout(nodes, 4), sizes, &BTreeMap::new(), 1 << 40).map(|(group, _)| group.0)
+        };
         let sizes = [size(1, 60_000, 1), size(3, 70_000, 1), size(4, 10, 1)];
         assert_eq!(due(3, &sizes), None);
         assert_eq!(due(4, &sizes), Some(3));

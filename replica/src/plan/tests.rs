@@ -1,15 +1,15 @@
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::Epoch;
-use holdfast_wire::placement::{GroupPlace, HashRange, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
 use super::*;
 
 mod thousand;
 
-const RESTS: Rests = Rests { replica_ms: 600_000, leader_ms: 60_000 };
+const RESTS: Cooldowns = Cooldowns { replica_ms: 600_000, leader_ms: 60_000 };
 const GIB: f64 = (1u64 << 30) as f64;
 
-/// A cluster as numbers.
+/// A simulated cluster.
 struct World {
     layout: Layout,
     nodes: Vec<NodeReport>,
@@ -18,10 +18,10 @@ struct World {
 }
 
 impl World {
-    /// `count` nodes with 100 GiB each, of which these hold groups with 1 GiB each.
+    /// Creates `count` nodes with 100 GiB each. `groups` lists the voters of each group, and each group has 1 GiB.
     fn new<const N: usize>(count: u64, groups: &[[u64; N]]) -> Self {
         let ids = |all: &[u64; N]| all.iter().copied().map(NodeId).collect::<Vec<_>>();
-        let places = groups.iter().enumerate().map(|(at, voters)| GroupPlace {
+        let places = groups.iter().enumerate().map(|(at, voters)| GroupPlacement {
             group: GroupId(at as u32),
             range: (at > 0).then_some(HashRange { first: 0, last: 0 }),
             epoch: Epoch(1),
@@ -65,19 +65,19 @@ impl World {
         }
     }
 
-    fn plan(&self) -> Vec<Move> {
+    fn plan(&self) -> Vec<BalanceMove> {
         plan(&self.layout, &self.nodes, &self.groups, self.now_ms, RESTS).moves
     }
 
-    /// Orders a move of a replica; it ends with [`settle`](Self::settle).
-    fn order(&mut self, step: &Move) {
+    /// Starts a move. A replica move ends with [`settle`](Self::settle).
+    fn order(&mut self, step: &BalanceMove) {
         let at = self.groups.iter().position(|report| report.group == step.group).unwrap();
         match step.what {
-            What::Leader => {
+            MoveKind::Leader => {
                 assert!(self.groups[at].whole.contains(&step.to) && step.group != GroupId::ROOT);
                 (self.groups[at].leader, self.groups[at].led_ms) = (Some(step.to), self.now_ms);
             }
-            What::Replica => {
+            MoveKind::Replica => {
                 let voters = &mut self.layout.map.groups[at].voters;
                 assert!(voters.contains(&step.from) && !voters.contains(&step.to));
                 voters.retain(|voter| *voter != step.from);
@@ -95,7 +95,7 @@ impl World {
         }
     }
 
-    /// Does what is planned until nothing is, a look every 10 s; how many moves that were.
+    /// Plans every 10 s and executes the moves until none are left. Returns the number of moves.
     fn run(&mut self) -> usize {
         let mut moves = 0;
         for _ in 0..1000 {
@@ -143,7 +143,10 @@ fn three_nodes_that_share_everything_are_left_alone() {
 fn new_nodes_get_their_share() {
     let mut world = small(4);
     let first = world.plan();
-    assert!(matches!(first[..], [Move { what: What::Replica, to: NodeId(4), .. }]), "one at a time: {first:?}");
+    assert!(
+        matches!(first[..], [BalanceMove { what: MoveKind::Replica, to: NodeId(4), .. }]),
+        "one at a time: {first:?}"
+    );
     assert!(world.run() <= 5, "three replicas, and a leadership or two");
     assert_eq!((sorted(world.replicas()), sorted(world.leaders())), (vec![3, 4, 4, 4], vec![1, 1, 1, 2]));
     let mut world = small(6);
@@ -162,10 +165,10 @@ fn a_group_is_moved_only_while_all_of_it_is_sound_and_after_a_rest() {
     let mut world =
         World::new(4, &[[1, 2, 3], [1, 2, 3], [1, 2, 3], [1, 2, 3], [1, 2, 4], [1, 3, 4], [1, 2, 3], [1, 2, 3]]);
     world.groups.iter_mut().for_each(|group| group.moved_ms = world.now_ms - 1000);
-    assert!(world.plan().iter().any(|step| step.what == What::Replica), "less than half of the mean");
+    assert!(world.plan().iter().any(|step| step.what == MoveKind::Replica), "less than half of the mean");
     let mut world = World::new(4, &[[1, 2, 3], [1, 2, 3], [1, 2, 4], [1, 3, 4], [1, 2, 3]]);
     world.groups.iter_mut().for_each(|group| group.moved_ms = world.now_ms - 1000);
-    assert!(world.plan().iter().all(|step| step.what == What::Leader), "{:?}", world.plan());
+    assert!(world.plan().iter().all(|step| step.what == MoveKind::Leader), "{:?}", world.plan());
 }
 
 #[test]
@@ -176,15 +179,15 @@ fn who_drains_or_shares_a_zone_gives_first_and_gets_nothing() {
     let mut world = World::new(4, &[[1, 2, 4], [1, 2, 3]]);
     world.layout.draining.push(NodeId(4));
     let why = |world: &World| world.plan().first().map(|step| (step.from, step.to, step.why));
-    assert_eq!(why(&world), Some((NodeId(4), NodeId(3), Why::Draining)));
+    assert_eq!(why(&world), Some((NodeId(4), NodeId(3), MoveReason::Draining)));
     let mut world = World::new(4, &[[1, 2, 3], [1, 3, 4]]);
     for (node, zone) in world.nodes.iter_mut().zip(["a", "a", "b", "c"]) {
         node.zone = zone.to_owned();
     }
     let moved = world.plan()[0];
-    assert_eq!((moved.group, moved.to, moved.why), (GroupId(0), NodeId(4), Why::Zones));
+    assert_eq!((moved.group, moved.to, moved.why), (GroupId(0), NodeId(4), MoveReason::Zones));
     world.run();
-    let apart = |place: &GroupPlace| place.voters.contains(&NodeId(3)) && place.voters.contains(&NodeId(4));
+    let apart = |place: &GroupPlacement| place.voters.contains(&NodeId(3)) && place.voters.contains(&NodeId(4));
     assert!(world.layout.map.groups.iter().all(apart), "{:?}", world.layout.map);
 }
 

@@ -12,21 +12,21 @@ use crate::index::command::Envelope;
 
 /// The requests that are waiting for an acknowledgement before commit. Clones are cheap and share their state.
 #[derive(Clone)]
-pub struct Early {
+pub struct EarlyAcks {
     waiting: Arc<Mutex<HashMap<RequestId, oneshot::Sender<u64>>>>,
     /// The index of the last entry that is not a client write. Such an entry may change the outcome of later writes.
     change: Arc<AtomicU64>,
 }
 
 /// A waiting request, which is unregistered on drop.
-pub struct Waiting {
-    early: Early,
+pub struct EarlyAckWaiter {
+    early: EarlyAcks,
     request: RequestId,
     /// Receives the log index once the entry is on this node's disk.
     pub durable: oneshot::Receiver<u64>,
 }
 
-impl Early {
+impl EarlyAcks {
     /// Starts with a log that ends at `last`. Existing entries are not inspected, so they all count as changes.
     pub fn new(last: u64) -> Self {
         Self { waiting: Arc::default(), change: Arc::new(AtomicU64::new(last)) }
@@ -38,10 +38,10 @@ impl Early {
     }
 
     /// Registers `request` before it is proposed.
-    pub fn wait(&self, request: RequestId) -> Waiting {
+    pub fn wait(&self, request: RequestId) -> EarlyAckWaiter {
         let (sender, durable) = oneshot::channel();
         self.waiting.lock().insert(request, sender);
-        Waiting { early: self.clone(), request, durable }
+        EarlyAckWaiter { early: self.clone(), request, durable }
     }
 
     /// Notifies the requests whose entries, given as index and payload, the log has just synced.
@@ -60,7 +60,7 @@ impl Early {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for EarlyAckWaiter {
     fn drop(&mut self) {
         self.early.waiting.lock().remove(&self.request);
     }
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn who_has_left_is_forgotten() {
-        let early = Early::new(0);
+        let early = EarlyAcks::new(0);
         let (one, two) = (early.wait(RequestId(1)), early.wait(RequestId(2)));
         drop(one);
         assert_eq!(early.waiting.lock().keys().collect::<Vec<_>>(), [&RequestId(2)]);

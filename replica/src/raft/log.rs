@@ -14,7 +14,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 
 use super::commit_tracker::CommitTracker;
-use super::types::{self, Entry, LogId, Types, Vote};
+use super::types::{self, LogId, RaftLogEntry, Types, Vote};
 use crate::file::Lane;
 use crate::log::GroupLog;
 use crate::node::format::Format;
@@ -32,7 +32,7 @@ pub struct LogStore {
 }
 
 /// Called with the index and payload of entries that have just become durable, in log order.
-pub type DurableListener = Arc<dyn Fn(&[(u64, Bytes)]) + Send + Sync>;
+pub type DurableEntriesListener = Arc<dyn Fn(&[(u64, Bytes)]) + Send + Sync>;
 
 impl LogStore {
     /// Reads from disk run on `lane`. Appended entries are reported to `commits`, and the format version that they
@@ -48,14 +48,14 @@ impl LogStore {
 
     /// Registers `listener` to be called with this group's entries right after their fdatasync, before openraft is
     /// notified. It runs on the log writer and must not block.
-    pub fn set_durable_listener(&self, listener: DurableListener) {
+    pub fn set_durable_listener(&self, listener: DurableEntriesListener) {
         self.log.set_durable_listener(Arc::new(move |entries| {
             let told = entries.iter().map(|entry| (entry.position.index, entry.payload.clone()));
             listener(&told.collect::<Vec<_>>());
         }));
     }
 
-    async fn read(&self, from: u64, to: u64, max_bytes: Option<usize>) -> io::Result<Vec<Entry>> {
+    async fn read(&self, from: u64, to: u64, max_bytes: Option<usize>) -> io::Result<Vec<RaftLogEntry>> {
         let entries = if self.log.is_cached(from) {
             self.log.read(from, to, max_bytes)?
         } else {
@@ -67,7 +67,7 @@ impl LogStore {
 }
 
 impl RaftLogReader<Types> for LogStore {
-    async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
+    async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<RaftLogEntry>>
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
@@ -88,7 +88,7 @@ impl RaftLogReader<Types> for LogStore {
         Ok(self.log.ballot().map(types::vote))
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftLogEntry>> {
         self.read(start, end, Some(READ_BYTES)).await
     }
 }
@@ -120,7 +120,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
+        I: IntoIterator<Item = RaftLogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<_> = entries.into_iter().map(|entry| types::log_entry(&entry)).collect();

@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 
 use super::commit_tracker::CommitTracker;
-use super::types::{self, LogId, Members, StoredMembership, Types};
+use super::types::{self, LogId, MemberSets, StoredMembership, Types};
 use crate::file::Lane;
-use crate::index::{Applied, Effects, Entry, Index, IndexError, IndexSnapshot, Installer};
+use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer};
 use crate::node::format::Format;
 
 /// The content of a snapshot: a frozen view to send, or received rows that are not yet active.
@@ -62,7 +62,7 @@ fn io_error(error: IndexError) -> io::Error {
 }
 
 fn meta(applied: &Applied) -> io::Result<SnapshotMetaOf<Types>> {
-    let members = Members::decode(&applied.membership)?;
+    let members = MemberSets::decode(&applied.membership)?;
     Ok(SnapshotMetaOf::<Types> {
         last_log_id: applied.position.map(types::log_id),
         last_membership: types::stored_membership(&members)?,
@@ -87,10 +87,10 @@ impl RaftStateMachine<Types> for Machine {
             let (entry, responder) = next?;
             let position = types::position(&entry.log_id);
             let what = match &entry.payload {
-                EntryPayload::Blank => Entry::Blank,
-                EntryPayload::Normal(proposal) => Entry::Command(&proposal.0),
+                EntryPayload::Blank => CommittedEntry::Blank,
+                EntryPayload::Normal(proposal) => CommittedEntry::Command(&proposal.0),
                 EntryPayload::Membership(membership) => {
-                    Entry::Membership(types::members(Some(position), membership).encode())
+                    CommittedEntry::Membership(types::members(Some(position), membership).encode())
                 }
             };
             self.commits.announce(position.index);

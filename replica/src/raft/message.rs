@@ -12,13 +12,13 @@ use crate::position::{Ballot, Position};
 
 /// The path of [`Append`].
 pub const APPEND: &str = "/raft/append";
-/// The path of [`VoteAsk`].
+/// The path of [`VoteQuery`].
 pub const VOTE: &str = "/raft/vote";
 /// The path of [`SnapshotHead`].
 pub const SNAPSHOT: &str = "/snapshot";
-/// The path of [`Transfer`].
+/// The path of [`LeadershipTransfer`].
 pub const TRANSFER: &str = "/raft/transfer";
-/// The path of [`RoundAsk`].
+/// The path of [`RoundRequest`].
 pub const ROUND: &str = "/raft/round";
 
 /// Entries, or a heartbeat. The payload holds the entries' bytes back to back.
@@ -115,7 +115,7 @@ impl From<Appended> for AppendEntriesResponse<Types> {
 
 /// A vote or pre-vote request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAsk {
+pub struct VoteQuery {
     pub group: GroupId,
     /// Whether this is a pre-vote, which changes no state.
     pub pre: bool,
@@ -127,7 +127,7 @@ pub struct VoteAsk {
     pub transfer: bool,
 }
 
-impl VoteAsk {
+impl VoteQuery {
     /// Converts from openraft's request.
     pub fn new(group: GroupId, pre: bool, request: &VoteRequest<Types>) -> Self {
         Self {
@@ -147,9 +147,9 @@ impl VoteAsk {
     }
 }
 
-/// The response to [`VoteAsk`].
+/// The response to [`VoteQuery`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAnswer {
+pub struct VoteReply {
     /// The highest vote that this member knows.
     pub ballot: Ballot,
     pub granted: bool,
@@ -157,7 +157,7 @@ pub struct VoteAnswer {
     pub last: Option<Position>,
 }
 
-impl From<VoteResponse<Types>> for VoteAnswer {
+impl From<VoteResponse<Types>> for VoteReply {
     fn from(response: VoteResponse<Types>) -> Self {
         Self {
             ballot: types::ballot(&response.vote),
@@ -167,8 +167,8 @@ impl From<VoteResponse<Types>> for VoteAnswer {
     }
 }
 
-impl From<VoteAnswer> for VoteResponse<Types> {
-    fn from(answer: VoteAnswer) -> Self {
+impl From<VoteReply> for VoteResponse<Types> {
+    fn from(answer: VoteReply) -> Self {
         Self::new(types::vote(answer.ballot), answer.last.map(types::log_id), answer.granted)
     }
 }
@@ -182,7 +182,7 @@ pub struct SnapshotHead {
     pub ballot: Ballot,
     /// The last entry that the snapshot includes.
     pub applied: Position,
-    /// The membership at that entry ([`types::Members`]).
+    /// The membership at that entry ([`types::MemberSets`]).
     pub members: Bytes,
     /// The rolling state hash at that entry.
     pub hash: u64,
@@ -190,7 +190,7 @@ pub struct SnapshotHead {
 
 /// A leader transfer request. The response is `()`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transfer {
+pub struct LeadershipTransfer {
     pub group: GroupId,
     /// The leader's vote.
     pub ballot: Ballot,
@@ -200,7 +200,7 @@ pub struct Transfer {
     pub last: Option<Position>,
 }
 
-impl Transfer {
+impl LeadershipTransfer {
     /// Converts from openraft's request.
     pub fn new(group: GroupId, request: &TransferLeaderRequest<Types>) -> Self {
         Self {
@@ -218,17 +218,17 @@ impl Transfer {
 }
 
 /// A batch of read confirmation queries about groups that both nodes are members of. The response has one
-/// [`RoundAnswer`] for each query, in order.
+/// [`RoundResponse`] for each query, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoundAsk {
+pub struct RoundRequest {
     pub from: NodeId,
     /// One query for each group.
-    pub questions: Vec<RoundQuestion>,
+    pub questions: Vec<RoundQuery>,
 }
 
 /// Asks whether the receiver's latest vote is also for `leader` in `term`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoundQuestion {
+pub struct RoundQuery {
     pub group: GroupId,
     /// The sender's term.
     pub term: u64,
@@ -236,9 +236,9 @@ pub struct RoundQuestion {
     pub leader: NodeId,
 }
 
-/// The response to a [`RoundQuestion`].
+/// The response to a [`RoundQuery`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RoundAnswer {
+pub enum RoundResponse {
     /// The receiver has a different vote, is not a member, or could not respond in time.
     No,
     /// The receiver has the same vote, and reports the extent of its log.

@@ -14,7 +14,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, Target, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use openraft::alias::SnapshotOf;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -29,25 +29,27 @@ use tokio::time::{Instant, sleep_until};
 
 use super::commit_tracker::CommitTracker;
 use super::machine::SnapshotData;
-use super::message::{APPEND, Append, Appended, SNAPSHOT, SnapshotHead, TRANSFER, Transfer, VOTE, VoteAnswer, VoteAsk};
+use super::message::{
+    APPEND, Append, Appended, LeadershipTransfer, SNAPSHOT, SnapshotHead, TRANSFER, VOTE, VoteQuery, VoteReply,
+};
 use super::piggyback::piggyback;
 use super::types::{self, Types, Vote};
 use crate::peers::Peers;
 
 /// Timeout for appending entries, which may wait for the follower's disk. openraft's own timeout is the heartbeat
 /// interval, which is too short for 4 MiB and a sync.
-const ENTRIES_WITHIN: Duration = Duration::from_millis(2500);
+const ENTRIES_TIMEOUT: Duration = Duration::from_millis(2500);
 /// A snapshot transfer is aborted if the receiver accepts no chunk for this long. Nothing is replicated to the receiver
 /// in the meantime.
 const SNAPSHOT_PROGRESS: Duration = Duration::from_secs(10);
 /// How long the receiver has to install a snapshot after all chunks are sent.
 const SNAPSHOT_INSTALL: Duration = Duration::from_secs(300);
 /// Overall timeout of a snapshot transfer. Stalls are detected earlier, by the progress timeout.
-const SNAPSHOT_WITHIN: Duration = Duration::from_secs(24 * 3600);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// Creates connections to the members of one group.
 #[derive(Clone)]
-pub struct Network {
+pub struct GroupNetwork {
     pub group: GroupId,
     /// Shared by all groups.
     pub client: Client,
@@ -59,25 +61,25 @@ pub struct Network {
     pub shown: Arc<dyn Fn(GroupId) -> bool + Send + Sync>,
 }
 
-impl RaftNetworkFactory<Types> for Network {
-    type Network = Link;
+impl RaftNetworkFactory<Types> for GroupNetwork {
+    type Network = MemberLink;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> Link {
-        Link { network: self.clone(), to: NodeId(target) }
+    async fn new_client(&mut self, target: u64, (): &()) -> MemberLink {
+        MemberLink { network: self.clone(), to: NodeId(target) }
     }
 }
 
 /// The deadline for the next progress of a snapshot transfer.
 #[derive(Clone)]
-struct Progress(Arc<Mutex<Instant>>);
+struct TransferDeadline(Arc<Mutex<Instant>>);
 
-impl Default for Progress {
+impl Default for TransferDeadline {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(Instant::now() + SNAPSHOT_PROGRESS)))
     }
 }
 
-impl Progress {
+impl TransferDeadline {
     fn made(&self) {
         *self.0.lock() = Instant::now() + SNAPSHOT_PROGRESS;
     }
@@ -99,13 +101,13 @@ impl Progress {
 }
 
 /// The connection from this member to another one.
-pub struct Link {
-    network: Network,
+pub struct MemberLink {
+    network: GroupNetwork,
     to: NodeId,
 }
 
-impl Link {
-    fn target(&self) -> Result<Target, CallError> {
+impl MemberLink {
+    fn target(&self) -> Result<PeerTarget, CallError> {
         let unknown = || CallError::Unreachable { reason: format!("the address of node {} is not known", self.to) };
         self.network.peers.target(self.to).ok_or_else(unknown)
     }
@@ -132,7 +134,7 @@ fn rpc_error(error: CallError) -> RPCError<Types> {
     }
 }
 
-impl RaftNetworkV2<Types> for Link {
+impl RaftNetworkV2<Types> for MemberLink {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -140,7 +142,7 @@ impl RaftNetworkV2<Types> for Link {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let within = if request.entries.is_empty() { option.soft_ttl() } else { ENTRIES_WITHIN };
+        let within = if request.entries.is_empty() { option.soft_ttl() } else { ENTRIES_TIMEOUT };
         let (head, payload) = Append::new(self.network.group, &request);
         if let Some(committed) = &head.committed {
             self.network.commits.announce(committed.index);
@@ -166,8 +168,8 @@ impl RaftNetworkV2<Types> for Link {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let head = VoteAsk::new(self.network.group, false, &request);
-        let answer: VoteAnswer = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
+        let head = VoteQuery::new(self.network.group, false, &request);
+        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
@@ -176,8 +178,8 @@ impl RaftNetworkV2<Types> for Link {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let head = VoteAsk::new(self.network.group, true, &request);
-        let answer: VoteAnswer = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
+        let head = VoteQuery::new(self.network.group, true, &request);
+        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
@@ -186,7 +188,7 @@ impl RaftNetworkV2<Types> for Link {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        let head = Transfer::new(self.network.group, &request);
+        let head = LeadershipTransfer::new(self.network.group, &request);
         let () = self.ask(TRANSFER, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
         Ok(Ok(()))
     }
@@ -198,7 +200,7 @@ impl RaftNetworkV2<Types> for Link {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let progress = Progress::default();
+        let progress = TransferDeadline::default();
         let sending = async {
             let SnapshotData::Frozen(frozen) = snapshot.snapshot else {
                 return Err(CallError::Malformed { reason: "a received snapshot cannot be forwarded".to_owned() });
@@ -219,7 +221,8 @@ impl RaftNetworkV2<Types> for Link {
                 members: applied.membership.clone(),
                 hash: applied.hash,
             };
-            // The rows come from a blocking iterator: one bounded chunk at a time, only as fast as the receiver takes it.
+            // The rows come from a blocking iterator: one bounded chunk at a time, only as fast as the receiver takes
+            // it.
             let progressing = progress.clone();
             let chunks = futures::stream::iter(frozen.chunks()).map(move |chunk| match chunk {
                 Ok(chunk) => {
@@ -240,7 +243,7 @@ impl RaftNetworkV2<Types> for Link {
             let (head, _) = self
                 .network
                 .client
-                .exchange(&target, SNAPSHOT, encode(&head), Body::streamed(Framer::new(chunks)), SNAPSHOT_WITHIN)
+                .exchange(&target, SNAPSHOT, encode(&head), Body::streamed(Framer::new(chunks)), SNAPSHOT_TIMEOUT)
                 .await?;
             decode(&head)
         };

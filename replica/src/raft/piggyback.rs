@@ -19,13 +19,13 @@ const HOLD: Duration = Duration::from_millis(5);
 /// More entries are expected if the last ones were at most this far apart.
 const BUSY: Duration = Duration::from_millis(20);
 
-type Request = AppendEntriesRequest<Types>;
+type AppendRequest = AppendEntriesRequest<Types>;
 
 /// Filters the `requests` for one follower down to those that must be sent. `awaited` is the highest index that a read
 /// on a follower may be waiting for.
-pub fn piggyback<S>(requests: S, awaited: watch::Receiver<u64>) -> BoxStream<'static, Request>
+pub fn piggyback<S>(requests: S, awaited: watch::Receiver<u64>) -> BoxStream<'static, AppendRequest>
 where
-    S: Stream<Item = Request> + Send + Unpin + 'static,
+    S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
 {
     let sender = Sender { requests: requests.fuse(), awaited, told: 0, entries_at: None, busy: false };
     stream::unfold(sender, |mut sender| async move { Some((sender.next().await?, sender)) }).boxed()
@@ -41,8 +41,8 @@ struct Sender<S> {
     busy: bool,
 }
 
-impl<S: Stream<Item = Request> + Unpin> Sender<S> {
-    async fn next(&mut self) -> Option<Request> {
+impl<S: Stream<Item = AppendRequest> + Unpin> Sender<S> {
+    async fn next(&mut self) -> Option<AppendRequest> {
         let mut request = self.requests.next().await?;
         let (until, told) = (Instant::now() + HOLD, self.told);
         while self.busy && request.entries.is_empty() {
@@ -74,7 +74,7 @@ mod tests {
 
     use super::*;
     use crate::position::Position;
-    use crate::raft::types::{Entry, LogId, Vote, log_id};
+    use crate::raft::types::{LogId, RaftLogEntry, Vote, log_id};
 
     const MS: Duration = Duration::from_millis(1);
 
@@ -92,9 +92,9 @@ mod tests {
         tokio::spawn(async move {
             for &(ms, entry, committed) in made {
                 sleep_until(began + Duration::from_millis(ms)).await;
-                let entries = entry.map(|index| Entry::new_blank(at(index))).into_iter().collect();
+                let entries = entry.map(|index| RaftLogEntry::new_blank(at(index))).into_iter().collect();
                 let (vote, leader_commit) = (Vote::new_committed(1, 1), Some(at(committed)));
-                requests.unbounded_send(Request { vote, prev_log_id: None, entries, leader_commit }).unwrap();
+                requests.unbounded_send(AppendRequest { vote, prev_log_id: None, entries, leader_commit }).unwrap();
             }
             sleep(idle).await;
         });
@@ -104,7 +104,7 @@ mod tests {
                 awaited.send_replace(index);
             }
         };
-        let step = |request: Request| {
+        let step = |request: AppendRequest| {
             let entry = request.entries.first().map(|entry| entry.log_id.index);
             (began.elapsed().as_millis() as u64, entry, request.leader_commit.unwrap().index)
         };

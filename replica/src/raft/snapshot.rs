@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::machine::SnapshotData;
 use super::message::SnapshotHead;
-use super::types::{self, Members, Types};
+use super::types::{self, MemberSets, Types};
 use crate::node::Host;
 use crate::position::Ballot;
 
@@ -27,7 +27,7 @@ pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<B
     let unavailable = |error: &dyn std::fmt::Display| CallError::Unavailable { reason: error.to_string() };
     let group = host.group(head.group)?;
     host.divergence().compare(&group, head.ballot, [head.applied])?;
-    let members = Members::decode(&head.members).map_err(|error| unavailable(&error))?;
+    let members = MemberSets::decode(&head.members).map_err(|error| unavailable(&error))?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
     let mut installer = group.index().install();
     let mut bytes = Unframer::new(payload.stream);

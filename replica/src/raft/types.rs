@@ -1,7 +1,7 @@
 //! The openraft type configuration, and all conversions between openraft's types and our storage and wire formats. No
 //! openraft type reaches a file or a socket.
 //!
-//! A log payload is `0x00` (blank), `0xff` and a postcard [`Members`] (membership), or a command as
+//! A log payload is `0x00` (blank), `0xff` and a postcard [`MemberSets`] (membership), or a command as
 //! [`Envelope`](crate::index::command::Envelope) encodes it, whose first byte is its format version, 1 to 254.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use openraft::vote::RaftVote;
 use openraft::{EntryPayload, Membership};
 use serde::{Deserialize, Serialize};
 
-use crate::index::command::Outcome;
+use crate::index::command::CommandOutcome;
 use crate::log::LogEntry;
 use crate::position::{Ballot, Position};
 
@@ -24,7 +24,7 @@ openraft::declare_raft_types!(
     /// The Raft types of this project.
     pub Types:
         D = Proposal,
-        R = Outcome,
+        R = CommandOutcome,
         NodeId = u64,
         Node = (),
         AsyncRuntime = openraft_rt_tokio::TokioRuntime,
@@ -34,7 +34,7 @@ openraft::declare_raft_types!(
 pub type Raft = openraft::Raft<Types, super::machine::Machine>;
 pub type LogId = LogIdOf<Types>;
 pub type Vote = VoteOf<Types>;
-pub type Entry = openraft::alias::EntryOf<Types>;
+pub type RaftLogEntry = openraft::alias::EntryOf<Types>;
 /// A membership and its log position.
 pub type StoredMembership = StoredMembershipOf<Types>;
 /// Identifies a leadership by term and node.
@@ -61,7 +61,7 @@ impl fmt::Display for Proposal {
 
 /// The stored representation of a membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Members {
+pub struct MemberSets {
     /// The log position of the membership; `None` before the first one.
     pub position: Option<Position>,
     /// One set of voters, or several during a joint membership change.
@@ -70,7 +70,7 @@ pub struct Members {
     pub nodes: BTreeSet<NodeId>,
 }
 
-impl Members {
+impl MemberSets {
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).expect("a membership is always encodable").into()
     }
@@ -105,8 +105,8 @@ pub fn vote(ballot: Ballot) -> Vote {
 }
 
 /// Converts openraft's membership to our representation.
-pub fn members(at: Option<Position>, membership: &Membership<u64, ()>) -> Members {
-    Members {
+pub fn members(at: Option<Position>, membership: &Membership<u64, ()>) -> MemberSets {
+    MemberSets {
         position: at,
         voters: membership.get_joint_config().iter().map(|set| set.iter().copied().map(NodeId).collect()).collect(),
         nodes: membership.nodes().map(|(id, ())| NodeId(*id)).collect(),
@@ -114,7 +114,7 @@ pub fn members(at: Option<Position>, membership: &Membership<u64, ()>) -> Member
 }
 
 /// The inverse of [`members`].
-pub fn membership(members: &Members) -> io::Result<Membership<u64, ()>> {
+pub fn membership(members: &MemberSets) -> io::Result<Membership<u64, ()>> {
     if members.voters.is_empty() {
         return Ok(Membership::default());
     }
@@ -124,12 +124,12 @@ pub fn membership(members: &Members) -> io::Result<Membership<u64, ()>> {
 }
 
 /// The membership that a state machine stored.
-pub fn stored_membership(members: &Members) -> io::Result<StoredMembership> {
+pub fn stored_membership(members: &MemberSets) -> io::Result<StoredMembership> {
     Ok(StoredMembership::new(members.position.map(log_id), membership(members)?))
 }
 
 /// Converts openraft's entry to our representation, without copying commands.
-pub fn log_entry(entry: &Entry) -> LogEntry {
+pub fn log_entry(entry: &RaftLogEntry) -> LogEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => return blank(position(&entry.log_id)),
         EntryPayload::Normal(proposal) => proposal.0.clone(),
@@ -160,21 +160,21 @@ pub fn form(entry: &LogEntry) -> u32 {
 }
 
 /// Converts a log entry to the state machine's input.
-pub fn applied(entry: &LogEntry) -> crate::index::Entry<'_> {
+pub fn applied(entry: &LogEntry) -> crate::index::CommittedEntry<'_> {
     match entry.payload.first() {
-        Some(&BLANK) | None => crate::index::Entry::Blank,
-        Some(&MEMBERSHIP) => crate::index::Entry::Membership(entry.payload.slice(1..)),
-        Some(_) => crate::index::Entry::Command(&entry.payload),
+        Some(&BLANK) | None => crate::index::CommittedEntry::Blank,
+        Some(&MEMBERSHIP) => crate::index::CommittedEntry::Membership(entry.payload.slice(1..)),
+        Some(_) => crate::index::CommittedEntry::Command(&entry.payload),
     }
 }
 
 /// The inverse of [`log_entry`].
-pub fn entry(entry: LogEntry) -> io::Result<Entry> {
+pub fn entry(entry: LogEntry) -> io::Result<RaftLogEntry> {
     let payload = match entry.payload.first() {
         Some(&BLANK) => EntryPayload::Blank,
-        Some(&MEMBERSHIP) => EntryPayload::Membership(membership(&Members::decode(&entry.payload[1..])?)?),
+        Some(&MEMBERSHIP) => EntryPayload::Membership(membership(&MemberSets::decode(&entry.payload[1..])?)?),
         Some(_) => EntryPayload::Normal(Proposal(entry.payload)),
         None => return Err(io::Error::new(io::ErrorKind::InvalidData, "log entry has no payload")),
     };
-    Ok(Entry::new(log_id(entry.position), payload))
+    Ok(RaftLogEntry::new(log_id(entry.position), payload))
 }

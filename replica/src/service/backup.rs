@@ -9,7 +9,7 @@ use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::request::Response;
-use holdfast_wire::service::{Answer, Body};
+use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::Instant;
 
 use crate::node::Host;
@@ -18,7 +18,7 @@ use crate::node::Host;
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Answers one request.
-pub async fn backup(host: &Arc<Host>, request: BackupRequest, deadline: Instant) -> Answer {
+pub async fn backup(host: &Arc<Host>, request: BackupRequest, deadline: Instant) -> ServiceResponse {
     match request {
         BackupRequest::Cut { group } => cut(host, group, deadline).await,
         BackupRequest::Blob { group, blob } => whole_blob(host, group, blob).await,
@@ -33,7 +33,7 @@ pub async fn backup(host: &Arc<Host>, request: BackupRequest, deadline: Instant)
     }
 }
 
-async fn cut(host: &Host, group: GroupId, deadline: Instant) -> Answer {
+async fn cut(host: &Host, group: GroupId, deadline: Instant) -> ServiceResponse {
     let group = host.group(group)?;
     let index = group.read_index(deadline).await?;
     group.wait_applied(index, deadline).await?;
@@ -50,7 +50,7 @@ async fn cut(host: &Host, group: GroupId, deadline: Instant) -> Answer {
     Ok((Response::Cut { index }, Body::streamed(chunks)))
 }
 
-async fn whole_blob(host: &Host, group: GroupId, blob: BlobId) -> Answer {
+async fn whole_blob(host: &Host, group: GroupId, blob: BlobId) -> ServiceResponse {
     let reader = host.blobs().open_blob(group, blob).await?.ok_or(CallError::NotHeld)?;
     let len = reader.len();
     let stream = reader.read(0..len).map_err(CallError::from).boxed();

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use holdfast_cluster::membership::View;
+use holdfast_cluster::membership::MembershipView;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{NodeInfo, Role};
+use holdfast_wire::heartbeat::{NodeInfo, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::placement::GroupPlace;
+use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::request::Read;
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use super::unavailable;
 use crate::node::Host;
 
 /// Timeout for the shards to confirm their quorums.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(3);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Groups that a message lists.
 const LISTED_MAX: usize = 8;
 
@@ -49,14 +49,14 @@ pub async fn check(host: &Host, node: &NodeInfo, deadline: Instant) -> Result<()
     // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A strong read
     // is answered only after a quorum of the actual voters has responded.
     let probe = Read::Usage { bucket: None };
-    let confirmed = host.router().every_shard(&probe, CONFIRM_WITHIN).await;
+    let confirmed = host.router().every_shard(&probe, CONFIRM_TIMEOUT).await;
     confirmed
         .map(drop)
         .map_err(|(shard, error)| unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
 }
 
 /// The groups that, by their heartbeats, have no live majority without `old`, if there are any.
-pub fn without_quorum(view: &View, old: &NodeInfo, now: Instant) -> Option<NeedsOldVolume> {
+pub fn without_quorum(view: &MembershipView, old: &NodeInfo, now: Instant) -> Option<NeedsOldVolume> {
     let places = view.layout().map.groups.iter();
     let stuck: Vec<GroupId> = places.filter(|place| !has_quorum(view, place, old.id, now)).map(|it| it.group).collect();
     let title =
@@ -70,11 +70,11 @@ pub fn without_quorum(view: &View, old: &NodeInfo, now: Instant) -> Option<Needs
 
 /// The voters are those that the members report. The map names the voters that a group is moving to, such as an earlier
 /// replacement that is still a learner.
-fn has_quorum(view: &View, place: &GroupPlace, without: NodeId, now: Instant) -> bool {
+fn has_quorum(view: &MembershipView, place: &GroupPlacement, without: NodeId, now: Instant) -> bool {
     let live = view.nodes().filter(|node| node.link.node != without && node.alive(now));
     let members: Vec<_> = live.filter_map(|node| Some((node.link.node, node.status(place.group)?))).collect();
     let reports = members.iter().map(|(_, status)| status).filter(|status| !status.voters.is_empty());
-    let newest = reports.max_by_key(|status| (status.term, status.role == Role::Leader, status.committed));
+    let newest = reports.max_by_key(|status| (status.term, status.role == RaftRole::Leader, status.committed));
     let voters = newest.map_or(&place.voters, |status| &status.voters);
     2 * members.iter().filter(|(node, _)| voters.contains(node)).count() > voters.len()
 }

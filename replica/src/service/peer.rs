@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use holdfast_wire::audit::{AUDIT_FIND, AUDIT_TELL, Entry};
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry};
 use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
@@ -21,35 +21,36 @@ use tokio::time::Instant;
 
 use super::upload::{self, RECLAIM};
 use crate::blob::peer as blob_peer;
-use crate::custody::holders::{self, BlobAsk, HOLDS, PULL};
+use crate::custody::holders::{self, BlobQuery, HOLDS, PULL};
 use crate::custody::report::{self, REPORT};
 use crate::index::command::Command;
 use crate::node::{Host, MARKS};
 use crate::raft::message::{
-    APPEND, Append, Appended, ROUND, RoundAnswer, RoundAsk, SNAPSHOT, TRANSFER, Transfer, VOTE, VoteAnswer, VoteAsk,
+    APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
+    VoteQuery, VoteReply,
 };
 use crate::raft::snapshot;
-use crate::task::repair::{self, SOUND};
+use crate::task::repair::{self, INTACT_PATH};
 use crate::task::split;
 
-/// The path of a [`ShardAsk`].
+/// The path of a [`ShardCommand`].
 pub const SHARD: &str = "/shard/propose";
 /// The longest batch of entries, bytes.
 const ENTRIES_MAX: usize = 64 << 20;
 
 /// A command that root's leader has for a shard; answered with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardAsk {
+pub struct ShardCommand {
     /// The shard.
     pub group: GroupId,
     /// The command.
     pub command: Command,
 }
 
-type Answered = Result<(Bytes, Body), CallError>;
+type PeerResult = Result<(Bytes, Body), CallError>;
 
 /// Answers one peer's request.
-pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Answered> {
+pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, PeerResult> {
     match path {
         CALL => async move {
             let (context, request, payload) = read_call(&head, payload)?;
@@ -69,8 +70,8 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
         ROUND => round(host, head).boxed(),
         MARKS => async move { Ok((encode(&host.marks_of(decode(&head)?)), Body::empty())) }.boxed(),
         SHARD => shard(host, head).boxed(),
-        AUDIT_TELL => async move {
-            let entries: Vec<Entry> = decode(&head)?;
+        AUDIT_PUBLISH => async move {
+            let entries: Vec<AuditEntry> = decode(&head)?;
             host.activity().lock().add(entries);
             Ok((Bytes::new(), Body::empty()))
         }
@@ -103,13 +104,13 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
         MIDDLE => async move { Ok((encode(&split::middle(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
         HOLDS => async move { Ok((encode(&holders::holds(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
         PULL => async move { Ok((encode(&repair::pull(&host, decode(&head)?).await), Body::empty())) }.boxed(),
-        SOUND => {
+        INTACT_PATH => {
             async move { Ok((encode(&repair::has_sound_copy(&host, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         REPORT => async move { Ok((encode(&report::own(&host, decode(&head)?)?), Body::empty())) }.boxed(),
         blob_peer::DROP => async move { blob_peer::serve_drop(host.blobs(), head).await }.boxed(),
         RECLAIM => async move {
-            let ask: BlobAsk = decode(&head)?;
+            let ask: BlobQuery = decode(&head)?;
             upload::drop_here(&host, ask.group, ask.blob).await?;
             Ok((Bytes::new(), Body::empty()))
         }
@@ -123,7 +124,7 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
     }
 }
 
-async fn append(host: Arc<Host>, head: Bytes, payload: Body) -> Answered {
+async fn append(host: Arc<Host>, head: Bytes, payload: Body) -> PeerResult {
     let head: Append = decode(&head)?;
     let group = host.group_soon(head.group).await?;
     let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
@@ -133,14 +134,14 @@ async fn append(host: Arc<Host>, head: Bytes, payload: Body) -> Answered {
     Ok((encode(&Appended::from(answer)), Body::empty()))
 }
 
-async fn round(host: Arc<Host>, head: Bytes) -> Answered {
-    let ask: RoundAsk = decode(&head)?;
+async fn round(host: Arc<Host>, head: Bytes) -> PeerResult {
+    let ask: RoundRequest = decode(&head)?;
     let answers = ask.questions.iter().map(|question| {
         let group = host.group(question.group);
         async move {
             match group {
                 Ok(group) => group.answer(ask.from, question).await,
-                Err(_) => RoundAnswer::No,
+                Err(_) => RoundResponse::No,
             }
         }
     });
@@ -148,8 +149,8 @@ async fn round(host: Arc<Host>, head: Bytes) -> Answered {
     Ok((encode(&answers), Body::empty()))
 }
 
-async fn vote(host: Arc<Host>, head: Bytes) -> Answered {
-    let ask: VoteAsk = decode(&head)?;
+async fn vote(host: Arc<Host>, head: Bytes) -> PeerResult {
+    let ask: VoteQuery = decode(&head)?;
     let group = host.group_soon(ask.group).await?;
     if !group.may_vote_for(ask.last) {
         let reason = "this node has come back to the group, which had come further when it left than the candidate has";
@@ -159,19 +160,19 @@ async fn vote(host: Arc<Host>, head: Bytes) -> Answered {
         true => group.raft().pre_vote(ask.request()).await,
         false => group.raft().vote(ask.request()).await,
     };
-    Ok((encode(&VoteAnswer::from(answer.map_err(super::unavailable)?)), Body::empty()))
+    Ok((encode(&VoteReply::from(answer.map_err(super::unavailable)?)), Body::empty()))
 }
 
-async fn transfer(host: Arc<Host>, head: Bytes) -> Answered {
-    let ask: Transfer = decode(&head)?;
+async fn transfer(host: Arc<Host>, head: Bytes) -> PeerResult {
+    let ask: LeadershipTransfer = decode(&head)?;
     let group = host.group(ask.group)?;
     let answer = group.raft().handle_transfer_leader(ask.request()).await.map_err(super::unavailable)?;
     answer.map_err(super::unavailable)?;
     Ok((encode(&()), Body::empty()))
 }
 
-async fn shard(host: Arc<Host>, head: Bytes) -> Answered {
-    let ask: ShardAsk = decode(&head)?;
+async fn shard(host: Arc<Host>, head: Bytes) -> PeerResult {
+    let ask: ShardCommand = decode(&head)?;
     let group = host.group(ask.group)?;
     let deadline = Instant::now() + Duration::from_secs(2);
     let proposed = group.propose(None, ask.command, AckMode::Majority, deadline).await?;

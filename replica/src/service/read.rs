@@ -9,27 +9,27 @@ use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::due::DuePage;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, BucketId, Seq};
-use holdfast_wire::moving::{Keys, Stage, Standing};
-use holdfast_wire::object::{Object, Piece, Source};
+use holdfast_wire::moving::{KeySelection, MigrationStage, ShardBucketState};
+use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response};
 use holdfast_wire::sealed;
-use holdfast_wire::service::{Answer, Body};
+use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
 
 use crate::blob::{BlobError, BlobReader};
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::node::Host;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 
 /// Answers a read.
-pub async fn read(host: &Arc<Host>, request: ReadRequest, deadline: Instant) -> Answer {
+pub async fn read(host: &Arc<Host>, request: ReadRequest, deadline: Instant) -> ServiceResponse {
     let started = Instant::now();
     let group = host.group_soon(request.group).await?;
     let bucket = bucket_of(&request.read);
-    let stale = Fault::StaleList.is_planted() && matches!(request.read, Read::List(_))
-        || Fault::LeaseUnchecked.is_planted() && group.leads();
+    let stale = PlantedBug::StaleList.is_planted() && matches!(request.read, Read::List(_))
+        || PlantedBug::LeaseUnchecked.is_planted() && group.leads();
     let freshness = if stale { Freshness::Mode(ReadMode::Eventual) } else { request.freshness };
     freshen(&group, bucket, freshness, deadline).await?;
     let answer = answer(host, &group, request.read, request.range.0).await;
@@ -53,7 +53,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
 
 /// Waits until this replica is as fresh as asked.
 async fn freshen(
-    group: &Group,
+    group: &RaftGroup,
     bucket: Option<BucketId>,
     freshness: Freshness,
     deadline: Instant,
@@ -77,13 +77,13 @@ async fn freshen(
     }
 }
 
-async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<HashRange>) -> Answer {
+async fn answer(host: &Arc<Host>, group: &Arc<RaftGroup>, read: Read, asked: Option<HashRange>) -> ServiceResponse {
     let done = |response| Ok((response, Body::empty()));
     let index = group.index();
     let reader = index.reader();
     // Joined with others' by an old map, it would be short, or show something twice.
     let fits = |held: Option<HashRange>| match asked.is_none_or(|asked| held.is_none_or(|held| held == asked))
-        || Fault::GapListed.is_planted()
+        || PlantedBug::GapListed.is_planted()
     {
         true => Ok(()),
         false => Err(moved(group)),
@@ -94,12 +94,12 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
         return done(Response::NotRead(NotRead::NoSuchBucket));
     }
     let home = home.flatten();
-    let away = home.as_deref().is_some_and(|home| Standing::of(home) == Standing::Away);
+    let away = home.as_deref().is_some_and(|home| ShardBucketState::of(home) == ShardBucketState::Away);
     match read {
         Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Elsewhere)),
         Read::KeyStates { bucket, keys } => {
             // Without a range it was sent to this shard alone.
-            if let (Keys::These(keys), Some(home), None) = (&keys, &home, asked)
+            if let (KeySelection::These(keys), Some(home), None) = (&keys, &home, asked)
                 && !keys.iter().all(|key| reader.holds(home, key))
             {
                 return Err(moved(group));
@@ -148,25 +148,30 @@ async fn answer(host: &Arc<Host>, group: &Arc<Group>, read: Read, asked: Option<
 }
 
 /// The refusal of a read that came by an old map.
-fn moved(group: &Group) -> CallError {
+fn moved(group: &RaftGroup) -> CallError {
     group.index().last_split().map_or(CallError::NotHosted, CallError::Moved)
 }
 
 /// How often a body that vanished between record and bytes (the object was replaced meanwhile) is looked up anew.
-const LOOKS: usize = 4;
+const ATTEMPTS: usize = 4;
 
-async fn get_object(host: &Arc<Host>, group: &Arc<Group>, home: Option<&Bucket>, get: GetObject) -> Answer {
+async fn get_object(
+    host: &Arc<Host>,
+    group: &Arc<RaftGroup>,
+    home: Option<&Bucket>,
+    get: GetObject,
+) -> ServiceResponse {
     let not_read = |reason| Ok((Response::NotRead(reason), Body::empty()));
-    for _ in 0..LOOKS {
+    for _ in 0..ATTEMPTS {
         let applied = group.applied();
         let reader = group.index().reader();
         // Asked by an old map: whoever has the key now is to answer.
-        if !home.is_some_and(|home| reader.holds(home, &get.key)) && !Fault::MovedRead.is_planted() {
+        if !home.is_some_and(|home| reader.holds(home, &get.key)) && !PlantedBug::MovedRead.is_planted() {
             return Err(moved(group));
         }
         // This reader is newer than `home`: an abort may have begun to remove the copies.
-        if home.and_then(Stage::of).is_some_and(Stage::is_moving)
-            && reader.standing(get.bucket).map_err(super::unavailable)? == Standing::Away
+        if home.and_then(MigrationStage::of).is_some_and(MigrationStage::is_moving)
+            && reader.standing(get.bucket).map_err(super::unavailable)? == ShardBucketState::Away
         {
             return not_read(NotRead::Elsewhere);
         }
@@ -203,7 +208,7 @@ async fn get_object(host: &Arc<Host>, group: &Arc<Group>, home: Option<&Bucket>,
 }
 
 /// A run of bytes to send.
-enum Run {
+enum ByteRun {
     Here(Bytes),
     Blob(BlobId, BlobReader, std::ops::Range<u64>),
 }
@@ -211,7 +216,7 @@ enum Run {
 /// The stored bytes of `range`; `None` if an inline body is gone because the object was replaced.
 async fn body(
     host: &Arc<Host>,
-    group: &Arc<Group>,
+    group: &Arc<RaftGroup>,
     object: &Object,
     (first, count): (u64, u64),
 ) -> Result<Option<Body>, CallError> {
@@ -223,12 +228,12 @@ async fn body(
         if from < to {
             let within = from - at..to - at;
             match source {
-                Source::Inline(number) => match group.index().inline_body(*number).map_err(super::unavailable)? {
-                    Some(bytes) => runs.push(Run::Here(bytes.slice(within.start as usize..within.end as usize))),
+                PieceSource::Inline(number) => match group.index().inline_body(*number).map_err(super::unavailable)? {
+                    Some(bytes) => runs.push(ByteRun::Here(bytes.slice(within.start as usize..within.end as usize))),
                     None => return Ok(None),
                 },
-                Source::Blob(blob) => match host.blobs().open_blob(group.id(), *blob).await {
-                    Ok(Some(reader)) => runs.push(Run::Blob(*blob, reader, within)),
+                PieceSource::Blob(blob) => match host.blobs().open_blob(group.id(), *blob).await {
+                    Ok(Some(reader)) => runs.push(ByteRun::Blob(*blob, reader, within)),
                     Ok(None) => {
                         host.repair().want(group.id(), *blob);
                         return Err(CallError::NotHeld);
@@ -243,14 +248,14 @@ async fn body(
         }
         at += len;
     }
-    if let [Run::Here(bytes)] = &runs[..] {
+    if let [ByteRun::Here(bytes)] = &runs[..] {
         return Ok(Some(Body::from(bytes.clone())));
     }
     let id = group.id();
     let stream = futures::stream::iter(runs).flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
         match run {
-            Run::Here(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
-            Run::Blob(blob, reader, range) => {
+            ByteRun::Here(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
+            ByteRun::Blob(blob, reader, range) => {
                 let failed = move |error: BlobError| {
                     tracing::warn!(group = %id, %blob, %error, "a blob cannot be read");
                     CallError::NotHeld

@@ -4,24 +4,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::membership::Link;
+use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteRefusal;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
-use holdfast_wire::moving::MoveChange;
+use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
-use super::{SHARD, ShardAsk, form, join, quota};
+use super::{SHARD, ShardCommand, format, join, quota};
 use crate::custody::living_nodes_upgraded;
-use crate::index::command::{Command, Outcome, RootCommand};
+use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::node::Host;
 
 /// One try to reach a shard's leader.
-const TRY_WITHIN: Duration = Duration::from_secs(2);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What root's leader does one at a time.
 #[derive(Default)]
@@ -30,7 +30,7 @@ pub(crate) struct RootLocks {
     deleting: tokio::sync::Mutex<()>,
     /// Changes of buckets go beside each other, but one that depends on what a bucket is goes alone.
     bucket_changes: tokio::sync::RwLock<()>,
-    pub(super) quotas: quota::Rounds,
+    pub(super) quotas: quota::QuotaRounds,
 }
 
 /// Answers one request to root.
@@ -58,14 +58,14 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
                 return Ok(refused);
             }
             let placement = match placement {
-                Placement::RootDirectory if form::read_by_all(host).is_ok() => {
+                Placement::RootDirectory if format::read_by_all(host).is_ok() => {
                     Placement::nested(host.layout().borrow().map.shards().count())
                 }
                 placement => placement,
             };
             let command = RootCommand::CreateBucket { name, owner, placement, tags, lock, documents };
             match propose(host, Some(request), command, deadline).await? {
-                Outcome::Bucket(bucket) => activate(host, bucket, deadline).await,
+                CommandOutcome::Bucket(bucket) => activate(host, bucket, deadline).await,
                 outcome => respond(host, outcome),
             }
         }
@@ -78,7 +78,7 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
                     .map_err(|_| bucket_changes_wait())?;
                 propose(host, Some(request), command, deadline).await?
             };
-            if let Outcome::Bucket(bucket) = &outcome {
+            if let CommandOutcome::Bucket(bucket) = &outcome {
                 install_everywhere(host, bucket, deadline).await?;
                 if quota && bucket.configuration.quota.is_some() {
                     quota::share_out(host, bucket.id, None, deadline).await?;
@@ -88,7 +88,7 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
         }
         RootRequest::ReplaceDocument { request, name, kind, from, to } => {
             let outcome = replace_document(host, request, name, (kind, from, to), deadline).await?;
-            if let Outcome::Bucket(bucket) = &outcome {
+            if let CommandOutcome::Bucket(bucket) = &outcome {
                 install_everywhere(host, bucket, deadline).await?;
             }
             respond(host, outcome)
@@ -137,9 +137,9 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
             host.group(GroupId::ROOT)?.index().reader().moves(bucket).map(Response::Moves).map_err(super::unavailable)
         }
         RootRequest::ChangeMove(change) => {
-            let concerns_shards = matches!(change, MoveChange::Save(_));
+            let concerns_shards = matches!(change, MigrationChange::Save(_));
             let outcome = propose(host, None, RootCommand::ChangeMove(change), deadline).await?;
-            if let (Outcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
+            if let (CommandOutcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
                 install_everywhere(host, bucket, deadline).await?;
             }
             respond(host, outcome)
@@ -162,7 +162,7 @@ pub async fn root(host: &Host, request: RootRequest, deadline: Instant) -> Resul
 /// Refuses what somebody who is connected could not read. Only root's leader can say that.
 fn too_early(host: &Host) -> Result<Option<Response>, CallError> {
     let leads = host.group(GroupId::ROOT)?.leads();
-    let older = form::read_by_all(host).err().filter(|_| leads);
+    let older = format::read_by_all(host).err().filter(|_| leads);
     Ok(older.map(|older| Response::RootRefused(RootRefusal::Remote(RemoteRefusal::TooEarly(older.to_string())))))
 }
 
@@ -175,18 +175,18 @@ fn known(host: &Host, name: &BucketName) -> Result<Response, CallError> {
     }))
 }
 
-fn respond(host: &Host, outcome: Outcome) -> Result<Response, CallError> {
+fn respond(host: &Host, outcome: CommandOutcome) -> Result<Response, CallError> {
     match outcome {
-        Outcome::Bucket(bucket) => Ok(Response::Bucket(Box::new(bucket))),
-        Outcome::RootRefused(refusal) => Ok(Response::RootRefused(refusal)),
-        Outcome::Joined { node } => Ok(Response::Joined { cluster: host.identity().cluster, node }),
-        Outcome::Done => Ok(Response::Done),
-        Outcome::None
-        | Outcome::Written(_)
-        | Outcome::BucketInstalled { .. }
-        | Outcome::Expired(_)
-        | Outcome::Shared { .. }
-        | Outcome::Round(_) => {
+        CommandOutcome::Bucket(bucket) => Ok(Response::Bucket(Box::new(bucket))),
+        CommandOutcome::RootRefused(refusal) => Ok(Response::RootRefused(refusal)),
+        CommandOutcome::Joined { node } => Ok(Response::Joined { cluster: host.identity().cluster, node }),
+        CommandOutcome::Done => Ok(Response::Done),
+        CommandOutcome::None
+        | CommandOutcome::Written(_)
+        | CommandOutcome::BucketInstalled { .. }
+        | CommandOutcome::Expired(_)
+        | CommandOutcome::Shared { .. }
+        | CommandOutcome::Round(_) => {
             Err(CallError::Malformed { reason: format!("the request id belongs to another request: {outcome}") })
         }
     }
@@ -204,7 +204,7 @@ pub async fn propose(
     request: Option<RequestId>,
     command: RootCommand,
     deadline: Instant,
-) -> Result<Outcome, CallError> {
+) -> Result<CommandOutcome, CallError> {
     let group = host.group(GroupId::ROOT)?;
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != host.id());
@@ -222,7 +222,7 @@ async fn replace_document(
     name: BucketName,
     (kind, from, to): (Document, Option<String>, Option<String>),
     deadline: Instant,
-) -> Result<Outcome, CallError> {
+) -> Result<CommandOutcome, CallError> {
     let _alone =
         timeout_at(deadline, host.root_locks().bucket_changes.write()).await.map_err(|_| bucket_changes_wait())?;
     let group = host.group(GroupId::ROOT)?;
@@ -230,10 +230,10 @@ async fn replace_document(
     // Changes whose callers have given up may still be under way: they are applied before this, which changes nothing.
     propose(host, None, RootCommand::BeginRound, deadline).await?;
     let Some(bucket) = group.index().bucket_named(&name) else {
-        return Ok(Outcome::RootRefused(RootRefusal::NoSuchBucket));
+        return Ok(CommandOutcome::RootRefused(RootRefusal::NoSuchBucket));
     };
     if ![&from, &to].map(Option::as_deref).contains(&bucket.document(kind)) {
-        return Ok(Outcome::RootRefused(RootRefusal::Changed));
+        return Ok(CommandOutcome::RootRefused(RootRefusal::Changed));
     }
     let command = Command::Root(RootCommand::ChangeBucket { name, change: BucketChange::Document(kind, to) });
     Ok(group.propose_in(leadership, Some(request), command, deadline).await?.outcome)
@@ -252,7 +252,7 @@ pub async fn activate(host: &Host, bucket: Bucket, deadline: Instant) -> Result<
             install_everywhere(host, &copy, deadline).await?;
             propose(host, None, RootCommand::ActivateBucket { bucket: bucket.id }, deadline).await?
         }
-        BucketState::Active | BucketState::Deleting => Outcome::Bucket(bucket),
+        BucketState::Active | BucketState::Deleting => CommandOutcome::Bucket(bucket),
     };
     respond(host, active)
 }
@@ -265,7 +265,7 @@ async fn delete_bucket(
 ) -> Result<Response, CallError> {
     let begun = propose(host, Some(request), RootCommand::BeginDeleteBucket { name: name.clone() }, deadline).await?;
     match begun {
-        Outcome::Bucket(bucket) => {
+        CommandOutcome::Bucket(bucket) => {
             // A repetition of the request gets the first outcome: look at what has become of the bucket since.
             let now = host.group(GroupId::ROOT)?.index().bucket_named(&name);
             match now {
@@ -293,7 +293,7 @@ pub async fn finish_delete(host: &Host, bucket: Bucket, deadline: Instant) -> Re
     let empty = install_everywhere(host, &bucket, deadline).await?;
     if !empty {
         let active = propose(host, None, RootCommand::AbandonDeleteBucket { bucket: bucket.id }, deadline).await?;
-        if let Outcome::Bucket(bucket) = &active {
+        if let CommandOutcome::Bucket(bucket) = &active {
             install_everywhere(host, bucket, deadline).await?;
         }
         return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty));
@@ -303,7 +303,9 @@ pub async fn finish_delete(host: &Host, bucket: Bucket, deadline: Instant) -> Re
         return busy();
     }
     match propose(host, None, RootCommand::RemoveBucket { bucket: bucket.id }, deadline).await? {
-        Outcome::RootRefused(refusal) if refusal != RootRefusal::NoSuchBucket => Ok(Response::RootRefused(refusal)),
+        CommandOutcome::RootRefused(refusal) if refusal != RootRefusal::NoSuchBucket => {
+            Ok(Response::RootRefused(refusal))
+        }
         _ => Ok(Response::Done),
     }
 }
@@ -318,19 +320,24 @@ async fn everywhere(host: &Host, command: &Command, deadline: Instant) -> Result
     let shards: Vec<GroupId> = host.layout().borrow().map.shards().map(|place| place.group).collect();
     let pushes = shards.into_iter().map(|shard| push(host, shard, command, deadline));
     let outcomes = futures::future::try_join_all(pushes).await?;
-    Ok(outcomes.iter().all(|outcome| matches!(outcome, Outcome::BucketInstalled { empty: true })))
+    Ok(outcomes.iter().all(|outcome| matches!(outcome, CommandOutcome::BucketInstalled { empty: true })))
 }
 
 /// Has a shard's leader propose `command`, trying again as leaders change. The command must bear repetition.
-pub async fn push(host: &Host, group: GroupId, command: &Command, deadline: Instant) -> Result<Outcome, CallError> {
-    let propose = |leader: Arc<Link>, within| async move {
+pub async fn push(
+    host: &Host,
+    group: GroupId,
+    command: &Command,
+    deadline: Instant,
+) -> Result<CommandOutcome, CallError> {
+    let propose = |leader: Arc<NodeLink>, within| async move {
         let command = command.clone();
         if !leader.local {
-            return host.ask_peer(leader.node, SHARD, &ShardAsk { group, command }, within).await;
+            return host.ask_peer(leader.node, SHARD, &ShardCommand { group, command }, within).await;
         }
         Ok(host.group(group)?.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
     };
-    host.router().at_leader(group, TRY_WITHIN, deadline, propose).await.map_err(|error| {
+    host.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, propose).await.map_err(|error| {
         tracing::info!(%group, %error, "a shard could not be told in time");
         // Root or other shards may have done their part.
         CallError::Unknown { reason: format!("group {group}: {error}") }

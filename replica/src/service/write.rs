@@ -8,15 +8,15 @@ use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteReques
 use tokio::time::Instant;
 
 use super::quota;
-use crate::custody::ack_all::{self, Destination, Stored};
+use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::holders;
-use crate::group::Group;
-use crate::index::command::{Command, Outcome};
+use crate::group::RaftGroup;
+use crate::index::command::{Command, CommandOutcome};
 use crate::node::Host;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 
 /// Room in the log that a write needs besides its inline body, bytes.
-const ENTRY_ROOM: u64 = 64 << 10;
+const ENTRY_OVERHEAD: u64 = 64 << 10;
 
 /// Proposes a write and answers as its ack mode says.
 pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Result<Response, CallError> {
@@ -31,12 +31,12 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
         return refuse_unknown_bucket(&group, &write, deadline).await;
     };
     let mut ack = request.ack.unwrap_or_else(|| bucket.ack());
-    if Fault::OneReplica.is_planted() {
+    if PlantedBug::OneReplica.is_planted() {
         ack = AckMode::Leader;
     }
     // A full disk refuses new bytes before anything is proposed; deletes and what frees room go on.
     if let Some(NewBody::Inline(bytes)) = write.new_body()
-        && !host.log().has_room(bytes.len() as u64 + ENTRY_ROOM)
+        && !host.log().has_room(bytes.len() as u64 + ENTRY_OVERHEAD)
     {
         return Err(CallError::NoSpace);
     }
@@ -49,7 +49,7 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
             full = !quota::ask(host, &bucket, group.id(), need, deadline).await?;
         }
     }
-    let request = (!Fault::AppliedTwice.is_planted()).then_some(request.request);
+    let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(request.request);
     let answer = propose(host, &group, &bucket, request, write, ack, deadline).await?;
     match answer {
         Response::Written { outcome: WriteOutcome::Refused(Refusal::ShareUsedUp { need }), ack } => {
@@ -63,7 +63,7 @@ pub async fn write(host: &Host, request: WriteRequest, deadline: Instant) -> Res
 
 async fn propose(
     host: &Host,
-    group: &Group,
+    group: &RaftGroup,
     bucket: &Bucket,
     request: Option<RequestId>,
     write: Write,
@@ -79,14 +79,14 @@ async fn propose(
     };
     let awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
     let proposed = group.propose_with(permit, request, Command::Write(write), ack, deadline).await?;
-    let Outcome::Written(mut outcome) = proposed.outcome else {
+    let CommandOutcome::Written(mut outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
     if let (Some(destination), WriteOutcome::Stored { seq, .. }) = (awaited, &outcome)
-        && !Fault::AllIsMajority.is_planted()
+        && !PlantedBug::AllIsMajority.is_planted()
     {
-        let stored = Stored { bucket, destination, seq: *seq, index: proposed.index, holders };
+        let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(host, group, stored, deadline)).await?;
     }
     for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
@@ -96,7 +96,7 @@ async fn propose(
 }
 
 /// The blob that the write would be the first to name, and its length.
-fn new_blob(group: &Group, bucket: &Bucket, write: &Write) -> Result<Option<(BlobId, u64)>, CallError> {
+fn new_blob(group: &RaftGroup, bucket: &Bucket, write: &Write) -> Result<Option<(BlobId, u64)>, CallError> {
     let (Some(NewBody::Blob { id, len }), Some(key)) = (write.new_body(), write.stored_key()) else { return Ok(None) };
     let reader = group.index().reader();
     // A key that has moved is refused. A blob that is named already belongs to a repetition of a request that went through.
@@ -104,7 +104,7 @@ fn new_blob(group: &Group, bucket: &Bucket, write: &Write) -> Result<Option<(Blo
     Ok(new.then_some((*id, *len)))
 }
 
-async fn refuse_unknown_bucket(group: &Group, write: &Write, deadline: Instant) -> Result<Response, CallError> {
+async fn refuse_unknown_bucket(group: &RaftGroup, write: &Write, deadline: Instant) -> Result<Response, CallError> {
     group.confirm(deadline).await?;
     if group.index().bucket(write.bucket()).is_some() {
         return Err(CallError::Unavailable { reason: "the bucket has just become known".to_owned() });

@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::index::engine::Trouble;
+use crate::index::engine::EngineOutage;
 use crate::node::Host;
 
 /// Between looks.
-const EVERY: Duration = Duration::from_millis(100);
+const INTERVAL: Duration = Duration::from_millis(100);
 /// Between attempts to be rid of leaderships.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// A silence that is borne: a hiccup is no reason to move leaderships.
-pub(crate) const BORNE: Duration = Duration::from_millis(300);
+pub(crate) const TOLERATED_OUTAGE: Duration = Duration::from_millis(300);
 
 /// Looks after the engine.
 pub async fn run(host: Arc<Host>) {
     let mut aside: Option<Instant> = None;
     loop {
-        sleep(EVERY).await;
+        sleep(INTERVAL).await;
         match host.trouble() {
-            Some(Trouble::Lost(reason)) => return host.fail(reason),
-            Some(Trouble::Silent { since, .. }) if since >= BORNE => {
-                if aside.is_some_and(|last| last.elapsed() < AGAIN) {
+            Some(EngineOutage::Lost(reason)) => return host.fail(reason),
+            Some(EngineOutage::Silent { since, .. }) if since >= TOLERATED_OUTAGE => {
+                if aside.is_some_and(|last| last.elapsed() < RETRY_DELAY) {
                     continue;
                 }
                 aside = Some(Instant::now());

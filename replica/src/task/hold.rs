@@ -7,9 +7,9 @@ use tokio::time::Instant;
 
 /// When the hold of each backup expires. Backups that give no id share the key `None`.
 #[derive(Debug, Default)]
-pub struct Hold(Mutex<BTreeMap<Option<u64>, Instant>>);
+pub struct BackupHolds(Mutex<BTreeMap<Option<u64>, Instant>>);
 
-impl Hold {
+impl BackupHolds {
     /// Extends the hold of backups without an id. It cannot be shortened, because several of them may share it.
     pub fn extend(&self, until: Instant) {
         let mut holds = self.0.lock();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use tokio::time::sleep;
 
 use crate::node::Host;
@@ -22,7 +22,7 @@ pub async fn run(host: Arc<Host>) {
         sleep(INTERVAL).await;
         let host = &host;
         let invitations = addresses(host).into_iter().map(|address| async move {
-            let target = Target { address, cluster: Some(host.identity().cluster), node: None };
+            let target = PeerTarget { address, cluster: Some(host.identity().cluster), node: None };
             let sent = host.client().question::<_, ()>(&target, INVITE, &host.config().address, INTERVAL).await;
             if let Err(error) = sent {
                 tracing::trace!(address = target.address, %error, "failed to deliver an invitation");

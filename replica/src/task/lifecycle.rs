@@ -13,25 +13,25 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use tokio::time::{Instant, sleep};
 
-use crate::group::Group;
-use crate::index::command::{Command, Expired, Outcome};
+use crate::group::RaftGroup;
+use crate::index::command::{Command, CommandOutcome, Expired};
 use crate::node::Host;
 
 /// Between looks.
-const EVERY: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(1);
 /// Between two commands of one look: clients go first.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Rows that one command looks at.
-const EXPIRE_AT_ONCE: u32 = 100;
+const EXPIRE_BATCH_SIZE: u32 = 100;
 /// Rows that one command makes anew after the rules have changed.
-const REINDEX_AT_ONCE: u32 = 500;
+const REINDEX_BATCH_SIZE: u32 = 500;
 /// Commands of one look that clear away what moves have left: rules do not wait for all of that.
-const CLEARINGS: usize = 20;
-const WITHIN: Duration = Duration::from_secs(5);
+const CLEANUP_COMMANDS_MAX: usize = 20;
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What was done since the start, and when last.
 #[derive(Debug, Default)]
-pub struct Done {
+pub struct LifecycleStats {
     objects: AtomicU64,
     versions: AtomicU64,
     markers: AtomicU64,
@@ -39,7 +39,7 @@ pub struct Done {
     last_ms: AtomicU64,
 }
 
-impl Done {
+impl LifecycleStats {
     fn note(&self, expired: &Expired, now_ms: u64) {
         self.objects.fetch_add(expired.objects.into(), Ordering::Relaxed);
         self.versions.fetch_add(expired.versions.into(), Ordering::Relaxed);
@@ -63,7 +63,7 @@ impl Done {
 /// Looks after the groups that this node leads.
 pub async fn run(host: Arc<Host>) {
     loop {
-        sleep(EVERY).await;
+        sleep(INTERVAL).await;
         if !host.knows_the_time() {
             continue;
         }
@@ -78,15 +78,15 @@ pub async fn run(host: Arc<Host>) {
     }
 }
 
-async fn look(host: &Host, group: &Group) -> Result<(), CallError> {
+async fn look(host: &Host, group: &RaftGroup) -> Result<(), CallError> {
     let failed = |error: crate::index::IndexError| CallError::Unavailable { reason: error.to_string() };
-    for _ in 0..CLEARINGS {
+    for _ in 0..CLEANUP_COMMANDS_MAX {
         let Some(bucket) = group.index().reader().uncleared().map_err(failed)? else { break };
         propose(group, Command::ClearMove { bucket }).await?;
         sleep(PAUSE).await;
     }
     while let Some(bucket) = group.index().reader().unindexed().map_err(failed)? {
-        propose(group, Command::Reindex { bucket, limit: REINDEX_AT_ONCE }).await?;
+        propose(group, Command::Reindex { bucket, limit: REINDEX_BATCH_SIZE }).await?;
         sleep(PAUSE).await;
     }
     loop {
@@ -94,13 +94,13 @@ async fn look(host: &Host, group: &Group) -> Result<(), CallError> {
         if !group.index().reader().is_due(now_ms).map_err(failed)? {
             return Ok(());
         }
-        if let Outcome::Expired(expired) = propose(group, Command::Expire { limit: EXPIRE_AT_ONCE }).await? {
+        if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit: EXPIRE_BATCH_SIZE }).await? {
             host.tasks().lifecycle.note(&expired, now_ms);
         }
         sleep(PAUSE).await;
     }
 }
 
-async fn propose(group: &Group, command: Command) -> Result<Outcome, CallError> {
-    Ok(group.propose(None, command, AckMode::Majority, Instant::now() + WITHIN).await?.outcome)
+async fn propose(group: &RaftGroup, command: Command) -> Result<CommandOutcome, CallError> {
+    Ok(group.propose(None, command, AckMode::Majority, Instant::now() + TIMEOUT).await?.outcome)
 }

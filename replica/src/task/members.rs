@@ -7,27 +7,27 @@ use std::time::Duration;
 
 use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::{Epoch, NodeId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::{Instant, timeout};
 
-use super::each::each_group;
-use crate::custody::report::{self, Report, Reports};
-use crate::group::{Group, MemberFacts};
+use super::per_group::each_group;
+use crate::custody::report::{self, CustodyReport, CustodyReports};
+use crate::group::{MemberFacts, RaftGroup};
 use crate::node::Host;
 
 /// Between looks.
-const EVERY: Duration = Duration::from_millis(300);
+const INTERVAL: Duration = Duration::from_millis(300);
 /// One step may take so long; the next look takes it up again.
-const STEP_WITHIN: Duration = Duration::from_secs(8);
+const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long one look waits for the new voters to reach the barrier.
 const REPORT_WAIT: Duration = Duration::from_millis(100);
 /// A member within so many entries and blobs of the leader has nearly caught up. This only decides when to try a change.
 /// It never excuses a missing blob.
-const CLOSE: u64 = 200;
+const CAUGHT_UP_LAG: u64 = 200;
 
 /// Looks after the groups that this node leads.
 pub async fn run(host: Arc<Host>) {
-    each_group(&host, EVERY, async |group| match timeout(STEP_WITHIN, step(&host, &group)).await {
+    each_group(&host, INTERVAL, async |group| match timeout(STEP_TIMEOUT, step(&host, &group)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(group = %group.id(), error, "a step towards the map's voters has to wait"),
         Err(_) => tracing::warn!(group = %group.id(), "a step towards the map's voters is not committed yet"),
@@ -38,16 +38,18 @@ pub async fn run(host: Arc<Host>) {
 /// Whether a member has entries and blobs, all but the newest, of a log that ends at `last`. For planning only.
 pub fn is_whole(status: &GroupStatus, last: u64) -> bool {
     let old_blobs = status.whole_to > 0;
-    status.applied + CLOSE >= last && old_blobs && status.missing_blobs <= CLOSE
+    status.applied + CAUGHT_UP_LAG >= last && old_blobs && status.missing_blobs <= CAUGHT_UP_LAG
 }
 
 /// Whether a learner has the log and is done, or nearly done, with the blobs of its snapshot. From then on uploads wait
 /// for it, so that its backlog can only shrink.
 pub fn keeps_up(status: &GroupStatus, last: u64) -> bool {
-    status.applied > 0 && status.applied + CLOSE >= last && (status.whole_to > 0 || status.missing_blobs <= CLOSE)
+    status.applied > 0
+        && status.applied + CAUGHT_UP_LAG >= last
+        && (status.whole_to > 0 || status.missing_blobs <= CAUGHT_UP_LAG)
 }
 
-async fn step(host: &Host, group: &Group) -> Result<(), String> {
+async fn step(host: &Host, group: &RaftGroup) -> Result<(), String> {
     let Some(facts) = group.member_facts() else { return Ok(()) };
     let Some(place) = host.layout().borrow().map.group(group.id()).cloned() else { return Ok(()) };
     // A change stopped half way, with its leader perhaps: nobody else finishes it.
@@ -60,31 +62,32 @@ async fn step(host: &Host, group: &Group) -> Result<(), String> {
     }
     let wanted: BTreeSet<NodeId> = place.voters.into_iter().collect();
     match decide(host.id(), &wanted, &facts, |node| node == host.id() || host.peer(node).is_some()) {
-        Step::Nothing => Ok(()),
-        Step::AddLearners(nodes) => {
+        MembershipStep::Nothing => Ok(()),
+        MembershipStep::AddLearners(nodes) => {
             tracing::info!(group = %group.id(), ?nodes, "adding learners to the group");
             group.add_learners(&nodes).await
         }
-        Step::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
-        Step::ChangeVoters { successor } => change_voters(host, group, &wanted, place.epoch, successor).await,
+        MembershipStep::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
+        MembershipStep::ChangeVoters { successor } => change_voters(host, group, &wanted, place.epoch, successor).await,
     }
 }
 
 async fn change_voters(
     host: &Host,
-    group: &Group,
+    group: &RaftGroup,
     wanted: &BTreeSet<NodeId>,
     epoch: Epoch,
     successor: Option<NodeId>,
 ) -> Result<(), String> {
-    let raised = group.raise_barrier(wanted, epoch, Instant::now() + STEP_WITHIN).await;
+    let raised = group.raise_barrier(wanted, epoch, Instant::now() + STEP_TIMEOUT).await;
     let Some(barrier) = raised.map_err(|error| error.to_string())? else { return Ok(()) };
     // A blob that no node has must not keep all others from being replicated. It still fails the handover test.
-    let reached = |report: &Report| report.obtainable_to >= barrier.index;
-    let planted =
-        |report: &Report| Fault::VoteEarly.is_planted() || Fault::OldHeartbeat.is_planted() && report.whole_to > 0;
+    let reached = |report: &CustodyReport| report.obtainable_to >= barrier.index;
+    let planted = |report: &CustodyReport| {
+        PlantedBug::VoteEarly.is_planted() || PlantedBug::OldHeartbeat.is_planted() && report.whole_to > 0
+    };
     let passed =
-        |reports: &Reports| barrier.is_met_by(&reports.nodes_with(|report| reached(report) || planted(report)));
+        |reports: &CustodyReports| barrier.is_met_by(&reports.nodes_with(|report| reached(report) || planted(report)));
     if !passed(&report::gather(host, group.id(), wanted, Instant::now() + REPORT_WAIT, passed).await) {
         return Ok(());
     }
@@ -100,7 +103,7 @@ async fn change_voters(
 
 /// The next step.
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum MembershipStep {
     Nothing,
     AddLearners(BTreeSet<NodeId>),
     /// Learners that are not to vote any more leave.
@@ -111,39 +114,44 @@ enum Step {
     },
 }
 
-fn decide(own: NodeId, wanted: &BTreeSet<NodeId>, facts: &MemberFacts, alive: impl Fn(NodeId) -> bool) -> Step {
+fn decide(
+    own: NodeId,
+    wanted: &BTreeSet<NodeId>,
+    facts: &MemberFacts,
+    alive: impl Fn(NodeId) -> bool,
+) -> MembershipStep {
     if wanted.is_empty() {
-        return Step::Nothing;
+        return MembershipStep::Nothing;
     }
     let surplus = &(&facts.members - &facts.voters) - wanted;
     if !surplus.is_empty() {
-        return Step::RemoveLearners(surplus);
+        return MembershipStep::RemoveLearners(surplus);
     }
     if facts.voters == *wanted {
-        return Step::Nothing;
+        return MembershipStep::Nothing;
     }
     let strangers = wanted - &facts.members;
     if !strangers.is_empty() {
-        return Step::AddLearners(strangers);
+        return MembershipStep::AddLearners(strangers);
     }
     let ready = |node: &NodeId| {
         let matched = if *node == own { facts.last } else { facts.matched.get(node).copied().unwrap_or(0) };
-        alive(*node) && facts.last.saturating_sub(matched) <= CLOSE
+        alive(*node) && facts.last.saturating_sub(matched) <= CAUGHT_UP_LAG
     };
     // With half of the new voters dead, the step could be neither finished nor taken back.
     let living = wanted.iter().filter(|node| alive(**node)).count();
     if !wanted.difference(&facts.voters).all(ready) || 2 * living <= wanted.len() {
-        return Step::Nothing;
+        return MembershipStep::Nothing;
     }
     let successor = wanted.intersection(&facts.voters).copied().find(ready);
-    Step::ChangeVoters { successor: successor.filter(|_| !wanted.contains(&own)) }
+    MembershipStep::ChangeVoters { successor: successor.filter(|_| !wanted.contains(&own)) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const CHANGE: Step = Step::ChangeVoters { successor: None };
+    const CHANGE: MembershipStep = MembershipStep::ChangeVoters { successor: None };
 
     fn set(ids: &[u64]) -> BTreeSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()
@@ -158,25 +166,25 @@ mod tests {
         }
     }
 
-    fn step(wanted: &[u64], facts: &MemberFacts) -> Step {
+    fn step(wanted: &[u64], facts: &MemberFacts) -> MembershipStep {
         decide(NodeId(1), &set(wanted), facts, |_| true)
     }
 
     #[test]
     fn a_replacement_learns_then_votes_while_the_old_one_leaves() {
         let at = [(2, 1000), (3, 1000), (4, 900)];
-        assert_eq!(step(&[1, 2, 3], &facts(&[1, 2, 3], &[1, 2, 3], &at)), Step::Nothing);
-        assert_eq!(step(&[1, 2, 4], &facts(&[1, 2, 3], &[1, 2, 3], &at)), Step::AddLearners(set(&[4])));
+        assert_eq!(step(&[1, 2, 3], &facts(&[1, 2, 3], &[1, 2, 3], &at)), MembershipStep::Nothing);
+        assert_eq!(step(&[1, 2, 4], &facts(&[1, 2, 3], &[1, 2, 3], &at)), MembershipStep::AddLearners(set(&[4])));
         assert_eq!(step(&[1, 2, 4], &facts(&[1, 2, 3], &[1, 2, 3, 4], &at)), CHANGE);
         let behind = facts(&[1, 2, 3], &[1, 2, 3, 4], &[(2, 1000), (3, 1000), (4, 10)]);
-        assert_eq!(step(&[1, 2, 4], &behind), Step::Nothing);
+        assert_eq!(step(&[1, 2, 4], &behind), MembershipStep::Nothing);
     }
 
     #[test]
     fn nobody_leaves_while_those_that_stay_have_no_majority() {
         let all = facts(&[1, 2, 3], &[1, 2, 3], &[(2, 1000), (3, 10)]);
         let step = |dead| decide(NodeId(1), &set(&[1, 3]), &all, |node| Some(node) != dead);
-        assert_eq!(step(Some(NodeId(3))), Step::Nothing, "one of two would be left, for good");
+        assert_eq!(step(Some(NodeId(3))), MembershipStep::Nothing, "one of two would be left, for good");
         assert_eq!(step(None), CHANGE);
     }
 
@@ -184,14 +192,17 @@ mod tests {
     fn a_leader_that_is_to_leave_hands_over_first_where_it_can() {
         let at = [(2, 1000), (3, 1000), (4, 1000)];
         let successor = Some(NodeId(2));
-        assert_eq!(step(&[2, 3, 4], &facts(&[1, 2, 3], &[1, 2, 3, 4], &at)), Step::ChangeVoters { successor });
+        assert_eq!(
+            step(&[2, 3, 4], &facts(&[1, 2, 3], &[1, 2, 3, 4], &at)),
+            MembershipStep::ChangeVoters { successor }
+        );
         assert_eq!(step(&[4], &facts(&[1], &[1, 4], &at)), CHANGE);
     }
 
     #[test]
     fn learners_that_are_not_wanted_leave() {
         let leftover = facts(&[1, 2, 3], &[1, 2, 3, 4], &[(2, 1000), (3, 1000), (4, 1000)]);
-        assert_eq!(step(&[1, 2, 3], &leftover), Step::RemoveLearners(set(&[4])));
-        assert_eq!(step(&[1, 2, 5], &leftover), Step::RemoveLearners(set(&[4])));
+        assert_eq!(step(&[1, 2, 3], &leftover), MembershipStep::RemoveLearners(set(&[4])));
+        assert_eq!(step(&[1, 2, 5], &leftover), MembershipStep::RemoveLearners(set(&[4])));
     }
 }

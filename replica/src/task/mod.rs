@@ -10,28 +10,28 @@
 //! | [`sweep`] | the index holds what is in force, and little else |
 //! | [`repair`] | every blob that the index names is here, and sound |
 //! | [`lifecycle`] | what lifecycle rules say is over goes |
-//! | [`collect`] | what nothing names any more goes, after its grace |
+//! | [`gc`] | what nothing names any more goes, after its grace |
 //! | [`scrub`] | what lies here is read again, from time to time |
-//! | [`slow`] | whoever leads has a disk that keeps up |
-//! | [`full`] | whoever leads has room on its disk |
+//! | [`slow_disk`] | whoever leads has a disk that keeps up |
+//! | [`disk_full`] | whoever leads has room on its disk |
 //! | [`root`] | what root has begun is finished; the map follows the nodes |
 //! | [`invite`] | a node that has lost its disk or its peers finds the cluster |
 
-pub mod collect;
-pub(crate) mod each;
+pub mod disk_full;
 pub mod engine;
-pub mod full;
-pub mod heir;
+pub mod gc;
 pub mod hold;
 pub mod invite;
+pub mod leader_transfer;
 pub mod lifecycle;
 pub mod members;
 mod orphans;
+pub(crate) mod per_group;
 pub mod plan;
 pub mod repair;
 pub mod root;
 pub mod scrub;
-pub mod slow;
+pub mod slow_disk;
 pub mod split;
 pub mod sweep;
 pub mod trim;
@@ -49,13 +49,13 @@ use crate::node::Host;
 /// What tasks show to the rest of the node, and are told by it.
 pub(crate) struct Tasks {
     pub balancing: plan::Balancing,
-    pub collected: collect::Collected,
-    pub hold: hold::Hold,
-    pub lifecycle: lifecycle::Done,
+    pub collected: gc::GcStats,
+    pub hold: hold::BackupHolds,
+    pub lifecycle: lifecycle::LifecycleStats,
     pub repair: repair::Repair,
     pub root_changed: Notify,
     pub scrub: scrub::Scrub,
-    pub slow_disk: slow::SlowDisk,
+    pub slow_disk: slow_disk::SlowDisk,
     pub splitting: split::Splitting,
     /// For long work on log and index.
     pub lane: Lane,
@@ -90,10 +90,10 @@ pub(crate) fn all(host: &Arc<Host>) -> Vec<BoxFuture<'static, ()>> {
         sweep::run(host.clone()).boxed(),
         repair::run(host.clone()).boxed(),
         lifecycle::run(host.clone()).boxed(),
-        collect::run(host.clone()).boxed(),
+        gc::run(host.clone()).boxed(),
         scrub::run(host.clone()).boxed(),
-        slow::run(host.clone()).boxed(),
-        full::run(host.clone()).boxed(),
+        slow_disk::run(host.clone()).boxed(),
+        disk_full::run(host.clone()).boxed(),
         root::run(host.clone()).boxed(),
         invite::run(host.clone()).boxed(),
     ]

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::id::BlobId;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
 use tokio::time::Instant;
 
-use crate::custody::Proof;
-use crate::group::Group;
+use crate::custody::DeletionProof;
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// A file that looks old must also stay unreferenced for this long in monotonic time: its age comes from the wall clock and
@@ -36,12 +36,12 @@ impl Orphans {
     pub async fn collect(
         &mut self,
         host: &Host,
-        group: &Group,
+        group: &RaftGroup,
         search: bool,
         removed: &AtomicU64,
     ) -> Result<(), String> {
         let split = group.index().last_split();
-        if search || split != self.searched_after || Fault::CollectsUploads.is_planted() {
+        if search || split != self.searched_after || PlantedBug::CollectsUploads.is_planted() {
             self.search(host, group, split != self.searched_after).await?;
             self.searched_after = split;
         }
@@ -58,7 +58,7 @@ impl Orphans {
                     false => unknown.push(*blob),
                 }
             }
-            let proof = Proof::unreferenced(host, group, &unknown).await.map_err(|error| error.to_string())?;
+            let proof = DeletionProof::unreferenced(host, group, &unknown).await.map_err(|error| error.to_string())?;
             let blobs = proof.blobs().unwrap_or_default().to_vec();
             host.blobs().delete(proof).await.map_err(|error| error.to_string())?;
             if !blobs.is_empty() {
@@ -74,7 +74,7 @@ impl Orphans {
 
     /// Suspects the files without a row that are older than any upload can be. After a split it suspects all of them, since
     /// most belong to the new shard; they go after the usual grace.
-    async fn search(&mut self, host: &Host, group: &Group, after_split: bool) -> Result<(), String> {
+    async fn search(&mut self, host: &Host, group: &RaftGroup, after_split: bool) -> Result<(), String> {
         let (config, now_ms) = (host.config(), host.seams().clock.unix_millis());
         let mut after = None;
         loop {
@@ -85,7 +85,7 @@ impl Orphans {
             for file in page {
                 let old = u128::from(now_ms.saturating_sub(file.stored_ms)) > config.upload_max.as_millis();
                 let wait = match () {
-                    () if Fault::CollectsUploads.is_planted() => Duration::ZERO,
+                    () if PlantedBug::CollectsUploads.is_planted() => Duration::ZERO,
                     () if after_split => config.gc_grace,
                     () if old => OBSERVATION.min(config.upload_max),
                     () => continue,

@@ -8,40 +8,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{Balance, FIGURES, Figures, Move, Pause, What};
+use holdfast_wire::balance::{Balance, BalanceMove, FIGURES, MoveKind, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, Role};
+use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::Request;
 use holdfast_wire::service::Body;
-use holdfast_wire::split::{SplitOrder, SplitReason, SplitRefusal};
+use holdfast_wire::split::{SplitReason, SplitRefusal, SplitRequest};
 use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::heir::is_full;
+use super::leader_transfer::is_full;
 use super::members::is_whole;
-use super::slow::SLOW_MEAN_US;
+use super::slow_disk::SLOW_MEAN_US;
 use crate::custody::living_nodes_upgraded;
 use crate::file::{self, Files};
 use crate::index::command::RootCommand;
 use crate::node::Host;
-use crate::plan::demand::{Demand, Measured, Work};
-use crate::plan::split::{self, Size};
-use crate::plan::{Amounts, GroupReport, NodeReport, Plan, is_stranded, plan};
+use crate::plan::demand::{Measured, ResourceDemand, Work};
+use crate::plan::split::{self, ShardSize};
+use crate::plan::{Amounts, BalancePlan, GroupReport, NodeReport, is_stranded, plan};
 use crate::service::root as service;
 
 /// The file in the data directory with the newest [`Pause`].
 const PAUSE: &str = "rebalance";
 /// Between looks.
-const EVERY: Duration = Duration::from_secs(10);
-const WITHIN: Duration = Duration::from_secs(5);
+const INTERVAL: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two shards that split by themselves.
-const SPLIT_REST: Duration = Duration::from_secs(600);
+const SPLIT_COOLDOWN: Duration = Duration::from_secs(600);
 /// Before a shard that could not be split is tried again.
-const SPLIT_AGAIN: Duration = Duration::from_secs(6 * 3600);
+const SPLIT_RETRY_DELAY: Duration = Duration::from_secs(6 * 3600);
 /// A node that was to get a replica and is silent for so long gets none.
-const SILENT: Duration = Duration::from_secs(60);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a node knows of the cluster's balance.
 pub struct Balancing {
@@ -101,13 +101,13 @@ impl Balancing {
 pub async fn run(host: Arc<Host>) {
     let mut looks = None;
     loop {
-        sleep(EVERY).await;
+        sleep(INTERVAL).await;
         if !host.group(GroupId::ROOT).is_ok_and(|root| root.leads()) {
             looks = None;
             *host.tasks().balancing.last.lock() = None;
             continue;
         }
-        let found = looks.get_or_insert_with(Looks::new).look(&host).await;
+        let found = looks.get_or_insert_with(PlannerHistory::new).look(&host).await;
         if let Err(reason) = &found {
             tracing::debug!(reason, "nothing is planned");
         }
@@ -117,14 +117,14 @@ pub async fn run(host: Arc<Host>) {
 }
 
 /// What is remembered from look to look.
-struct Looks {
+struct PlannerHistory {
     began: Instant,
     last: Instant,
-    demand: Demand,
-    groups: BTreeMap<GroupId, Past>,
+    demand: ResourceDemand,
+    groups: BTreeMap<GroupId, GroupSample>,
     /// Groups on their way to silent nodes, and since when.
     stranded: BTreeMap<GroupId, Instant>,
-    sizes: Vec<Size>,
+    sizes: Vec<ShardSize>,
     /// When a shard was last told to split.
     split: Option<Instant>,
     /// Shards that could not be split, and when: they are not to keep all others waiting.
@@ -133,30 +133,30 @@ struct Looks {
 
 /// A group as of the last look.
 #[derive(Clone, Copy, Default)]
-struct Past {
+struct GroupSample {
     leader: Option<NodeId>,
     written: u64,
     read: u64,
-    /// Since [`Looks::began`].
+    /// Since [`PlannerHistory::began`].
     moved_ms: u64,
     led_ms: u64,
 }
 
 /// A group as those who live have it.
-struct Seen<'a> {
+struct ObservedGroup<'a> {
     group: GroupId,
     led: &'a GroupStatus,
     leader: NodeId,
     whole: Vec<NodeId>,
 }
 
-impl Looks {
+impl PlannerHistory {
     fn new() -> Self {
         let now = Instant::now();
         Self {
             began: now,
             last: now,
-            demand: Demand::default(),
+            demand: ResourceDemand::default(),
             groups: BTreeMap::new(),
             stranded: BTreeMap::new(),
             sizes: Vec::new(),
@@ -166,7 +166,7 @@ impl Looks {
     }
 
     async fn look(&mut self, host: &Host) -> Result<Balance, String> {
-        let deadline = Instant::now() + WITHIN;
+        let deadline = Instant::now() + TIMEOUT;
         let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
         root.confirm(deadline).await.map_err(|error| error.to_string())?;
         let layout = root.index().layout();
@@ -174,18 +174,18 @@ impl Looks {
         self.take_back(host, &layout, &nodes).await;
         let (reports, groups) = self.reports(host, &layout, &nodes);
         let now_ms = self.began.elapsed().as_millis() as u64;
-        let Plan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, host.config().rests);
+        let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, host.config().rests);
         let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
         moves.retain(|step| Some(step.group) != splitting);
         let upgrade = living_nodes_upgraded(host).err();
-        moves.retain(|step| upgrade.is_none() || step.what != What::Replica);
-        self.refused.retain(|_, at| at.elapsed() < SPLIT_AGAIN);
+        moves.retain(|step| upgrade.is_none() || step.what != MoveKind::Replica);
+        self.refused.retain(|_, at| at.elapsed() < SPLIT_RETRY_DELAY);
         self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
         let hot = split::hot(&reports, &groups);
         let next_split = split::due(&layout, &self.sizes, &hot, host.config().split_rows);
         if !host.tasks().balancing.pause.lock().paused {
             join_all(moves.iter().map(|step| carry_out(host, &layout, step))).await;
-            let rests = self.split.is_some_and(|at| at.elapsed() < SPLIT_REST);
+            let rests = self.split.is_some_and(|at| at.elapsed() < SPLIT_COOLDOWN);
             if let Some(due) = next_split.filter(|_| !rests && splitting.is_none()) {
                 self.split(host, due).await;
             }
@@ -196,7 +196,7 @@ impl Looks {
 
     async fn split(&mut self, host: &Host, (group, why): (GroupId, SplitReason)) {
         self.split = Some(Instant::now());
-        match super::split::order(host, SplitOrder { shard: group, dry_run: false }).await {
+        match super::split::order(host, SplitRequest { shard: group, dry_run: false }).await {
             Ok(Ok((split, _))) => tracing::info!(%group, child = %split.child, ?why, "a shard splits by itself"),
             Ok(Err(refusal)) => {
                 tracing::info!(%group, %refusal, "a shard that has grown too large is not split");
@@ -209,19 +209,19 @@ impl Looks {
     }
 
     /// Leaves groups where they are whose new member does not come: they can move elsewhere then.
-    async fn take_back(&mut self, host: &Host, layout: &Layout, nodes: &[(Arc<Heartbeat>, Figures)]) {
+    async fn take_back(&mut self, host: &Host, layout: &Layout, nodes: &[(Arc<Heartbeat>, NodeFigures)]) {
         let alive = |node: NodeId| nodes.iter().any(|(heartbeat, _)| heartbeat.node.id == node);
         for place in &layout.map.groups {
             let stranded = see(place.group, nodes).filter(|seen| is_stranded(layout, place, &seen.led.voters, alive));
-            let Some(Seen { group, led, .. }) = stranded else {
+            let Some(ObservedGroup { group, led, .. }) = stranded else {
                 self.stranded.remove(&place.group);
                 continue;
             };
-            if self.stranded.entry(group).or_insert_with(Instant::now).elapsed() < SILENT {
+            if self.stranded.entry(group).or_insert_with(Instant::now).elapsed() < SILENCE_TIMEOUT {
                 continue;
             }
             let command = RootCommand::SetVoters { group, voters: led.voters.clone() };
-            match service::propose(host, None, command, Instant::now() + WITHIN).await {
+            match service::propose(host, None, command, Instant::now() + TIMEOUT).await {
                 Ok(_) => tracing::info!(%group, "a node that was to get a copy is silent: the group stays where it is"),
                 Err(error) => tracing::info!(%group, %error, "a move to a silent node is not taken back yet"),
             }
@@ -232,7 +232,7 @@ impl Looks {
         &mut self,
         host: &Host,
         layout: &Layout,
-        nodes: &[(Arc<Heartbeat>, Figures)],
+        nodes: &[(Arc<Heartbeat>, NodeFigures)],
     ) -> (Vec<NodeReport>, Vec<GroupReport>) {
         let (now_ms, time) = (self.began.elapsed().as_millis() as u64, self.last.elapsed());
         self.last = Instant::now();
@@ -249,10 +249,14 @@ impl Looks {
             let (disk, free) = (least(|load| load.disk_total), least(|load| load.disk_free));
             let (disk, free) = (disk.unwrap_or_default(), free.unwrap_or_default());
             let index = disks.map(|(_, figures)| figures.index_bytes.0.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
-            self.sizes.push(Size { group: seen.group, rows, bytes, index, disk, free });
+            self.sizes.push(ShardSize { group: seen.group, rows, bytes, index, disk, free });
             let past = self.groups.get(&seen.group).copied();
-            let before =
-                past.unwrap_or(Past { written: seen.led.committed, read, moved_ms: now_ms, ..Past::default() });
+            let before = past.unwrap_or(GroupSample {
+                written: seen.led.committed,
+                read,
+                moved_ms: now_ms,
+                ..GroupSample::default()
+            });
             let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / time.as_secs_f64().max(1.0);
             works.push(Work {
                 group: seen.group,
@@ -263,7 +267,7 @@ impl Looks {
                 rows: rows as f64,
             });
             let arrived = layout.map.group(seen.group).is_some_and(|place| place.voters == seen.led.voters);
-            let now = Past {
+            let now = GroupSample {
                 leader: Some(seen.leader),
                 written: seen.led.committed,
                 read,
@@ -279,7 +283,7 @@ impl Looks {
             memory: heartbeat.load.memory as f64,
         });
         self.demand.observe(time, &measured.collect::<Vec<_>>(), &works);
-        let groups = groups.into_iter().map(|(seen, bytes, Past { moved_ms, led_ms, .. })| {
+        let groups = groups.into_iter().map(|(seen, bytes, GroupSample { moved_ms, led_ms, .. })| {
             let (takes, leading) = self.demand.of_group(seen.group, bytes);
             let (voters, leader) = (seen.led.voters.clone(), Some(seen.leader));
             GroupReport { group: seen.group, voters, whole: seen.whole, leader, takes, leading, moved_ms, led_ms }
@@ -305,7 +309,7 @@ impl Looks {
 }
 
 /// The figures of every node that lives, with its heartbeat.
-async fn ask_all(host: &Host, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, Figures)>, String> {
+async fn ask_all(host: &Host, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, NodeFigures)>, String> {
     let pause = *host.tasks().balancing.pause.lock();
     let alive = layout.nodes.iter().filter_map(|node| match node.id == host.id() {
         true => Some(Arc::new(host.heartbeat())),
@@ -316,7 +320,7 @@ async fn ask_all(host: &Host, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, Fi
         if node == host.id() {
             return Ok((heartbeat, host.figures(pause)));
         }
-        let figures: Result<Figures, _> = host.ask_peer(node, FIGURES, &pause, WITHIN).await;
+        let figures: Result<NodeFigures, _> = host.ask_peer(node, FIGURES, &pause, TIMEOUT).await;
         figures.map(|figures| (heartbeat.clone(), figures)).map_err(|error| {
             format!("{} (version {}) does not say how busy it is: {error}", heartbeat.node.name, heartbeat.node.version)
         })
@@ -332,23 +336,23 @@ async fn ask_all(host: &Host, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, Fi
 }
 
 /// A group by the word of its leader; `None` while nobody leads it.
-fn see(group: GroupId, nodes: &[(Arc<Heartbeat>, Figures)]) -> Option<Seen<'_>> {
+fn see(group: GroupId, nodes: &[(Arc<Heartbeat>, NodeFigures)]) -> Option<ObservedGroup<'_>> {
     let statuses = || {
         let of = |heartbeat: &'_ Arc<Heartbeat>| heartbeat.groups.iter().position(|status| status.group == group);
         nodes.iter().filter_map(move |(heartbeat, _)| Some((heartbeat.node.id, &heartbeat.groups[of(heartbeat)?])))
     };
-    let leaders = statuses().filter(|(_, status)| status.role == Role::Leader);
+    let leaders = statuses().filter(|(_, status)| status.role == RaftRole::Leader);
     let (leader, led) = leaders.max_by_key(|(_, status)| status.term)?;
     let whole = statuses().filter(|(node, status)| led.voters.contains(node) && is_whole(status, led.last_log));
     let mut whole: Vec<NodeId> = whole.map(|(node, _)| node).collect();
     whole.sort_unstable();
-    Some(Seen { group, led, leader, whole })
+    Some(ObservedGroup { group, led, leader, whole })
 }
 
-async fn carry_out(host: &Host, layout: &Layout, step: &Move) {
-    let Move { group, what, from, to, why } = *step;
+async fn carry_out(host: &Host, layout: &Layout, step: &BalanceMove) {
+    let BalanceMove { group, what, from, to, why } = *step;
     let done = match what {
-        What::Replica => {
+        MoveKind::Replica => {
             // Who joined, left or was drained since the look counts for more.
             let root = host.group(GroupId::ROOT).ok();
             let now = root.and_then(|root| root.index().layout().map.group(group).cloned());
@@ -356,9 +360,9 @@ async fn carry_out(host: &Host, layout: &Layout, step: &Move) {
             let mut voters: Vec<NodeId> = place.voters.iter().copied().filter(|voter| *voter != from).collect();
             voters.push(to);
             let command = RootCommand::SetVoters { group, voters };
-            service::propose(host, None, command, Instant::now() + WITHIN).await.map(drop)
+            service::propose(host, None, command, Instant::now() + TIMEOUT).await.map(drop)
         }
-        What::Leader => transfer(host, group, from, to).await,
+        MoveKind::Leader => transfer(host, group, from, to).await,
     };
     match done {
         Ok(()) => tracing::info!(%group, ?what, %from, %to, ?why, "the cluster is evened out"),

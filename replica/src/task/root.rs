@@ -13,18 +13,18 @@ use crate::node::Host;
 use crate::service::{quota, root as service};
 
 /// Between looks.
-const EVERY: Duration = Duration::from_millis(500);
+const INTERVAL: Duration = Duration::from_millis(500);
 /// An interrupted operation may still be under way in the hands of a request: left alone for so long.
 const INTERRUPTED_AFTER: Duration = Duration::from_secs(10);
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Looks after root while this node leads it.
 pub async fn run(host: Arc<Host>) {
-    let mut state = Seen::default();
+    let mut state = RootObservations::default();
     loop {
         let leads = host.group(GroupId::ROOT).is_ok_and(|root| root.leads());
         if !leads {
-            state = Seen::default();
+            state = RootObservations::default();
         } else if let Err(error) = look(&host, &mut state).await {
             tracing::debug!(error, "root's housekeeping has to wait");
         }
@@ -33,14 +33,14 @@ pub async fn run(host: Arc<Host>) {
             || !leads
                 && host.layout().borrow().version > 0
                 && host.group(GroupId::ROOT).map_or(true, |root| root.index().cluster().is_some());
-        let pause = if founded { EVERY } else { Duration::from_millis(20) };
+        let pause = if founded { INTERVAL } else { Duration::from_millis(20) };
         let _ = timeout(pause, host.tasks().root_changed.notified()).await;
         sleep(Duration::from_millis(5)).await;
     }
 }
 
 #[derive(Default)]
-struct Seen {
+struct RootObservations {
     founded: bool,
     ranges: bool,
     /// Since when each bucket is in a state between, by id.
@@ -51,9 +51,9 @@ struct Seen {
     telling: std::collections::BTreeSet<u64>,
 }
 
-async fn look(host: &Host, seen: &mut Seen) -> Result<(), String> {
+async fn look(host: &Host, seen: &mut RootObservations) -> Result<(), String> {
     let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
-    let deadline = Instant::now() + WITHIN;
+    let deadline = Instant::now() + TIMEOUT;
     let index = root.read_index(deadline).await.map_err(|error| error.to_string())?;
     root.wait_applied(index, deadline).await.map_err(|error| error.to_string())?;
 
@@ -104,7 +104,7 @@ async fn follow_nodes(host: &Host, deadline: Instant) -> Result<(), String> {
 }
 
 /// Finishes what was interrupted, and once after a change of leader tells all shards all buckets.
-async fn finish_buckets(host: &Host, seen: &mut Seen, deadline: Instant) -> Result<(), String> {
+async fn finish_buckets(host: &Host, seen: &mut RootObservations, deadline: Instant) -> Result<(), String> {
     let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
     let buckets = root.index().buckets();
     seen.between.retain(|id, _| buckets.iter().any(|bucket| bucket.id.0 == *id && bucket.state != BucketState::Active));

@@ -13,33 +13,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::scrub::{ScrubOrder, ScrubReport, ScrubState};
+use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::file;
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// Its place is kept after so many blobs.
-const SAVE_EVERY: u64 = 200;
+const SAVE_INTERVAL: u64 = 200;
 /// Blobs looked up in the index in one go.
 const PAGE: usize = 200;
 /// Between looks whether one is due.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The scrub of one node.
 #[derive(Default)]
 pub struct Scrub {
-    kept: Mutex<Kept>,
+    kept: Mutex<ScrubCheckpoint>,
     ordered: Notify,
 }
 
 /// What is kept between starts.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct Kept {
+struct ScrubCheckpoint {
     running: Option<ScrubReport>,
     last: Option<ScrubReport>,
     /// The last blob that was looked at, while one is under way.
@@ -51,14 +51,14 @@ struct Kept {
 
 /// As it was kept before logs and indexes were read, too.
 #[derive(Clone, Copy, Deserialize)]
-struct KeptBefore {
-    running: Option<ReportBefore>,
-    last: Option<ReportBefore>,
+struct LegacyScrubCheckpoint {
+    running: Option<LegacyScrubReport>,
+    last: Option<LegacyScrubReport>,
     at: Option<(GroupId, BlobId)>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
-struct ReportBefore {
+struct LegacyScrubReport {
     started_ms: u64,
     finished_ms: u64,
     blobs: u64,
@@ -67,9 +67,9 @@ struct ReportBefore {
     missing: u64,
 }
 
-impl From<ReportBefore> for ScrubReport {
-    fn from(before: ReportBefore) -> Self {
-        let ReportBefore { started_ms, finished_ms, blobs, bytes, corrupt, missing } = before;
+impl From<LegacyScrubReport> for ScrubReport {
+    fn from(before: LegacyScrubReport) -> Self {
+        let LegacyScrubReport { started_ms, finished_ms, blobs, bytes, corrupt, missing } = before;
         Self { started_ms, finished_ms, blobs, bytes, corrupt, missing, ..Self::default() }
     }
 }
@@ -77,7 +77,7 @@ impl From<ReportBefore> for ScrubReport {
 /// The first byte of the file; before there was one, it began with whether a scrub was under way: 0 or 1.
 const VERSION: u8 = 2;
 
-impl Kept {
+impl ScrubCheckpoint {
     fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, vec![VERSION]).expect("numbers are always encodable")
     }
@@ -86,7 +86,7 @@ impl Kept {
         match bytes.split_first() {
             Some((&VERSION, rest)) => postcard::from_bytes(rest).ok(),
             _ => {
-                let KeptBefore { running, last, at } = postcard::from_bytes(bytes).ok()?;
+                let LegacyScrubCheckpoint { running, last, at } = postcard::from_bytes(bytes).ok()?;
                 Some(Self { running: running.map(Into::into), last: last.map(Into::into), at, ..Self::default() })
             }
         }
@@ -95,9 +95,9 @@ impl Kept {
 
 impl Scrub {
     /// Carries an order out and says how it stands.
-    pub fn obey(&self, order: ScrubOrder, now_ms: u64) -> ScrubState {
+    pub fn obey(&self, order: ScrubCommand, now_ms: u64) -> ScrubState {
         let mut kept = self.kept.lock();
-        if order == ScrubOrder::Start && kept.running.is_none() {
+        if order == ScrubCommand::Start && kept.running.is_none() {
             kept.running = Some(ScrubReport { started_ms: now_ms, ..ScrubReport::default() });
             kept.at = None;
             self.ordered.notify_one();
@@ -143,9 +143,9 @@ fn load(host: &Host) {
     let found = file::read(host.files(), &path(host)).ok().flatten();
     let now = host.seams().clock.unix_millis();
     // Without a report this is a new directory, or the file is damaged: as if one had just ended with nothing to see.
-    let kept = found.and_then(|bytes| Kept::decode(&bytes)).unwrap_or(Kept {
+    let kept = found.and_then(|bytes| ScrubCheckpoint::decode(&bytes)).unwrap_or(ScrubCheckpoint {
         last: Some(ScrubReport { started_ms: now, finished_ms: now, ..ScrubReport::default() }),
-        ..Kept::default()
+        ..ScrubCheckpoint::default()
     });
     *host.tasks().scrub.kept.lock() = kept;
 }
@@ -157,12 +157,12 @@ pub async fn run(host: Arc<Host>) {
     loop {
         let now = host.seams().clock.unix_millis();
         if host.tasks().scrub.due(now, host.config().scrub_every) {
-            host.tasks().scrub.obey(ScrubOrder::Start, now);
+            host.tasks().scrub.obey(ScrubCommand::Start, now);
         }
         if host.tasks().scrub.kept.lock().running.is_some() {
             scrub(&host).await;
         }
-        let _ = timeout(LOOK_EVERY, host.tasks().scrub.ordered.notified()).await;
+        let _ = timeout(POLL_INTERVAL, host.tasks().scrub.ordered.notified()).await;
     }
 }
 
@@ -205,7 +205,7 @@ fn repaired(host: &Host) -> u64 {
 }
 
 /// Bytes of the blobs that a group names.
-fn named_bytes(group: &Group) -> u64 {
+fn named_bytes(group: &RaftGroup) -> u64 {
     let (mut sum, mut after) = (0, None);
     while let Ok(page) = group.index().blobs(after, PAGE) {
         let Some((last, _)) = page.last() else { break };
@@ -215,7 +215,7 @@ fn named_bytes(group: &Group) -> u64 {
     sum
 }
 
-async fn scrub_group(host: &Host, group: &Group, mut after: Option<BlobId>) -> Result<(), String> {
+async fn scrub_group(host: &Host, group: &RaftGroup, mut after: Option<BlobId>) -> Result<(), String> {
     loop {
         let page = group.index().blobs(after, PAGE).map_err(|error| error.to_string())?;
         let Some((last, _)) = page.last() else { return Ok(()) };
@@ -236,7 +236,7 @@ async fn scrub_group(host: &Host, group: &Group, mut after: Option<BlobId>) -> R
                 // The store has told repair.
                 Ok(Some(_)) | Err(_) => host.tasks().scrub.count(at, |report| report.corrupt += 1),
             };
-            if done.is_multiple_of(SAVE_EVERY) {
+            if done.is_multiple_of(SAVE_INTERVAL) {
                 save(host);
             }
             let allowed = Duration::from_secs_f64(len as f64 / host.config().scrub_bytes_per_second.max(1) as f64);

@@ -6,39 +6,39 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_cluster::membership::Link;
+use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{MIDDLE, Middle, PREPARED, Prepared, Split, SplitOrder, SplitProgress, SplitRefusal};
+use holdfast_wire::split::{MIDDLE, PREPARED, Prepared, Split, SplitPoint, SplitProgress, SplitRefusal, SplitRequest};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::each::each_group;
-use crate::custody::{self, Proof};
-use crate::group::Group;
-use crate::index::command::{Command, Outcome, RootCommand};
-use crate::index::{SplitUnderWay, middle as middle_of};
+use super::per_group::each_group;
+use crate::custody::{self, DeletionProof};
+use crate::group::RaftGroup;
+use crate::index::command::{Command, CommandOutcome, RootCommand};
+use crate::index::{ActiveSplit, middle as middle_of};
 use crate::node::Host;
-use crate::service::{form, root as service};
+use crate::service::{format, root as service};
 
 /// Between looks whether there is something to split.
-const EVERY: Duration = Duration::from_millis(500);
+const INTERVAL: Duration = Duration::from_millis(500);
 /// The same while there is, and between views of a shard that is ready.
-const SOON: Duration = Duration::from_millis(50);
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(50);
 /// After something went wrong.
-const AGAIN: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Preparing rests so many times as long as it works: clients go first.
-const REST: u32 = 3;
+const PAUSE_FACTOR: u32 = 3;
 /// Blobs that get their second name together.
-const TOGETHER: usize = 4096;
+const LINK_BATCH_SIZE: usize = 4096;
 /// A split that does not come nearer for so long is given up.
-const GIVE_UP: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
-const WITHIN: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Looking for the middle of a shard reads all its keys.
-const MIDDLE_WITHIN: Duration = Duration::from_secs(60);
+const SPLIT_POINT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a node knows of splits.
 #[derive(Default)]
@@ -60,7 +60,7 @@ impl Splitting {
 
     /// How far the split is that is under way, if this node leads root.
     pub fn progress(&self, host: &Host) -> Option<SplitProgress> {
-        let SplitUnderWay { split, .. } = host.group(GroupId::ROOT).ok()?.index().split_under_way()?;
+        let ActiveSplit { split, .. } = host.group(GroupId::ROOT).ok()?.index().split_under_way()?;
         let heard = self.progress.lock().clone().filter(|progress| progress.split == split);
         Some(heard.unwrap_or(SplitProgress { split, rows: 0, waits_for: Vec::new() }))
     }
@@ -78,25 +78,25 @@ impl Splitting {
             if Instant::now() >= deadline {
                 return Err(late());
             }
-            sleep(SOON / 5).await;
+            sleep(ACTIVE_INTERVAL / 5).await;
         }
     }
 }
 
 /// Gets the shards of this node ready that are to be split.
 pub async fn prepare(host: Arc<Host>) {
-    each_group(&host, EVERY, async |group| {
+    each_group(&host, INTERVAL, async |group| {
         let Some(split) = group.index().planned() else { return };
         if let Err(error) = prepare_one(&host, &group, split).await {
             tracing::warn!(group = %group.id(), error, "a shard does not get ready to be split");
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
         host.tasks().splitting.prepared.lock().remove(&group.id());
     })
     .await;
 }
 
-async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), String> {
+async fn prepare_one(host: &Host, group: &RaftGroup, split: Split) -> Result<(), String> {
     let (mut blobs, mut flushed) = (Vec::new(), false);
     while group.index().planned() == Some(split) {
         host.blobs().check_space().map_err(|error| error.to_string())?;
@@ -106,7 +106,7 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
         let prepared = host.tasks().lane.run(move || index.prepare()).await;
         let Some(prepared) = prepared.map_err(|error| error.to_string())? else { break };
         blobs.append(&mut group.index().to_be_shared());
-        if blobs.len() >= TOGETHER || prepared.ready && !blobs.is_empty() {
+        if blobs.len() >= LINK_BATCH_SIZE || prepared.ready && !blobs.is_empty() {
             let together = std::mem::take(&mut blobs);
             host.blobs().share(split.child, together).await.map_err(|error| error.to_string())?;
         }
@@ -118,13 +118,13 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
         host.tasks().splitting.prepared.lock().insert(split.parent, (split, prepared));
         match group.index().is_catching_up() {
             true => yield_now().await,
-            false => sleep(if prepared.ready { SOON } else { REST * began.elapsed() }).await,
+            false => sleep(if prepared.ready { ACTIVE_INTERVAL } else { PAUSE_FACTOR * began.elapsed() }).await,
         }
     }
     if group.index().lineage().child == Some(split.child) {
         return host.blobs().share(split.child, blobs).await.map_err(|error| error.to_string());
     }
-    if let Some(proof) = Proof::split_abandoned(host, group, split) {
+    if let Some(proof) = DeletionProof::split_abandoned(host, group, split) {
         tracing::info!(group = %group.id(), "the shard is not split after all");
         host.blobs().delete(proof).await.map_err(|error| error.to_string())?;
     }
@@ -132,19 +132,19 @@ async fn prepare_one(host: &Host, group: &Group, split: Split) -> Result<(), Str
 }
 
 /// The point that divides a shard of this node best.
-pub async fn middle(host: &Host, group: GroupId) -> Result<Option<Middle>, CallError> {
+pub async fn middle(host: &Host, group: GroupId) -> Result<Option<SplitPoint>, CallError> {
     let reader = host.group(group)?.index().reader();
     let found = host.tasks().lane.run(move || middle_of(&reader)).await;
     found.map_err(|error| CallError::Unavailable { reason: error.to_string() })
 }
 
 /// Has a shard split, or says what would come of that, if this node leads root.
-pub async fn order(host: &Host, order: SplitOrder) -> Result<Result<(Split, Middle), SplitRefusal>, CallError> {
+pub async fn order(host: &Host, order: SplitRequest) -> Result<Result<(Split, SplitPoint), SplitRefusal>, CallError> {
     let (root, group) = (host.group(GroupId::ROOT)?, order.shard);
     if !root.leads() {
         return Err(CallError::NotLeader { leader: host.leader_of(GroupId::ROOT) });
     }
-    if let Err(older) = form::read_by_all(host) {
+    if let Err(older) = format::read_by_all(host) {
         return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
     }
     if let Err(pending) = custody::all_nodes_upgraded(host) {
@@ -153,26 +153,26 @@ pub async fn order(host: &Host, order: SplitOrder) -> Result<Result<(Split, Midd
     if host.layout().borrow().map.group(group).is_none_or(|place| place.range.is_none()) {
         return Ok(Err(SplitRefusal::NoSuchShard(group)));
     }
-    if let Some(SplitUnderWay { split, .. }) = root.index().split_under_way() {
+    if let Some(ActiveSplit { split, .. }) = root.index().split_under_way() {
         return Ok(Err(SplitRefusal::UnderWay(split.parent)));
     }
     // The leader: another member may be empty still, or not have applied the last split.
-    let look = |leader: Arc<Link>, within| async move {
+    let look = |leader: Arc<NodeLink>, within| async move {
         match leader.local {
             true => middle(host, group).await,
             false => host.ask_peer(leader.node, MIDDLE, &group, within).await,
         }
     };
-    let found = host.router().at_leader(group, MIDDLE_WITHIN, Instant::now() + MIDDLE_WITHIN, look).await;
+    let found = host.router().at_leader(group, SPLIT_POINT_TIMEOUT, Instant::now() + SPLIT_POINT_TIMEOUT, look).await;
     let found = found.map_err(|error| CallError::Unavailable { reason: format!("shard {group}: {error}") })?;
-    let Some(middle @ Middle { at, .. }) = found else { return Ok(Err(SplitRefusal::Indivisible(group))) };
+    let Some(middle @ SplitPoint { at, .. }) = found else { return Ok(Err(SplitRefusal::Indivisible(group))) };
     if order.dry_run {
         return Ok(Ok((Split { parent: group, child: root.index().next_shard(), at }, middle)));
     }
-    match service::propose(host, None, RootCommand::PlanSplit { group, at }, Instant::now() + WITHIN).await? {
-        Outcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
+    match service::propose(host, None, RootCommand::PlanSplit { group, at }, Instant::now() + TIMEOUT).await? {
+        CommandOutcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
         _ => match root.index().split_under_way() {
-            Some(SplitUnderWay { split, .. }) if split.parent == group => Ok(Ok((split, middle))),
+            Some(ActiveSplit { split, .. }) if split.parent == group => Ok(Ok((split, middle))),
             _ => Err(CallError::Unknown { reason: "root has gone on meanwhile".to_owned() }),
         },
     }
@@ -186,32 +186,32 @@ pub async fn run(host: Arc<Host>) {
         let under_way = root.and_then(|root| root.index().split_under_way());
         let Some((under_way, progress)) = under_way.zip(host.tasks().splitting.progress(&host)) else {
             came = None;
-            sleep(EVERY).await;
+            sleep(INTERVAL).await;
             continue;
         };
         let child = under_way.split.child;
         if came.as_ref().is_none_or(|(known, _)| *known != progress) {
             came = Some((progress, Instant::now()));
         }
-        let stands = came.as_ref().is_some_and(|(_, since)| since.elapsed() > GIVE_UP);
-        match timeout(WITHIN, go_on(&host, under_way, stands)).await {
+        let stands = came.as_ref().is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT);
+        match timeout(TIMEOUT, go_on(&host, under_way, stands)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::debug!(%child, %error, "a split has to wait"),
             Err(_) => tracing::info!(%child, "a split does not go on yet"),
         }
-        sleep(SOON).await;
+        sleep(ACTIVE_INTERVAL).await;
     }
 }
 
-async fn go_on(host: &Host, SplitUnderWay { split, round }: SplitUnderWay, give_up: bool) -> Result<(), CallError> {
+async fn go_on(host: &Host, ActiveSplit { split, round }: ActiveSplit, give_up: bool) -> Result<(), CallError> {
     let Split { parent, child, .. } = split;
-    let deadline = Instant::now() + WITHIN;
+    let deadline = Instant::now() + TIMEOUT;
     if round > 0 {
         let _alone = host.tasks().splitting.shards.write().await;
         return cut(host, split, deadline).await;
     }
     let planned = service::push(host, parent, &Command::PlanSplit(split), deadline).await?;
-    if give_up || planned == Outcome::None {
+    if give_up || planned == CommandOutcome::None {
         tracing::info!(%parent, %child, "the shard stays as it is");
         service::push(host, parent, &Command::DropSplit { child }, deadline).await?;
         return service::propose(host, None, RootCommand::DropSplit { child }, deadline).await.map(drop);
@@ -221,7 +221,9 @@ async fn go_on(host: &Host, SplitUnderWay { split, round }: SplitUnderWay, give_
     let asked = alive.map(|voter| async move {
         match *voter == host.id() {
             true => Ok((*voter, host.tasks().splitting.prepared(host, split))),
-            false => host.ask_peer(*voter, PREPARED, &split, WITHIN).await.map(|prepared: Prepared| (*voter, prepared)),
+            false => {
+                host.ask_peer(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared: Prepared| (*voter, prepared))
+            }
         }
     });
     let answers = join_all(asked).await.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -253,9 +255,9 @@ fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
 async fn cut(host: &Host, split: Split, deadline: Instant) -> Result<(), CallError> {
     let Split { parent, child, .. } = split;
     let root = host.group(GroupId::ROOT)?;
-    let Some(SplitUnderWay { round: round @ 1.., .. }) = root.index().split_under_way() else { return Ok(()) };
+    let Some(ActiveSplit { round: round @ 1.., .. }) = root.index().split_under_way() else { return Ok(()) };
     let began = Instant::now();
-    if service::push(host, parent, &Command::Split { child, round }, deadline).await? != Outcome::Done {
+    if service::push(host, parent, &Command::Split { child, round }, deadline).await? != CommandOutcome::Done {
         return Err(CallError::Unavailable { reason: format!("shard {parent} does not know that it is to be split") });
     }
     loop {

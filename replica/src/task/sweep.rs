@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::each::each_group;
+use super::per_group::each_group;
 use crate::index::{Index, IndexError};
 use crate::node::Host;
 
 /// Between looks.
-const EVERY: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(2);
 /// Between two steps.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// Sweeps the groups of this node.
 pub async fn run(host: Arc<Host>) {
-    each_group(&host, EVERY, async |group| {
+    each_group(&host, INTERVAL, async |group| {
         if let Err(error) = sweep(group.index()).await {
             tracing::warn!(group = %group.id(), %error, "rows that are not in force stay for a while");
         }

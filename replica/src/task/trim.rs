@@ -4,21 +4,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::each::each_group;
-use crate::group::Group;
+use super::per_group::each_group;
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// Between looks.
-const EVERY: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Looks after the log of all groups.
 pub async fn run(host: Arc<Host>) {
-    each_group(&host, EVERY, async |group| {
+    each_group(&host, INTERVAL, async |group| {
         if host.blobs().has_failed() {
             return host.fail("a sync of the blob store has failed".to_owned());
         }
         let share = host.config().log_retain_bytes / host.groups().len().max(1) as u64;
-        let keep = Keep { bytes: share, entries: host.config().log_retain_entries };
+        let keep = LogRetention { bytes: share, entries: host.config().log_retain_entries };
         if let Some(upto) = purge_point(&group, &keep)
             && let Err(error) = group.snapshot_and_purge(upto).await
         {
@@ -29,13 +29,13 @@ pub async fn run(host: Arc<Host>) {
 }
 
 /// What a group may keep.
-struct Keep {
+struct LogRetention {
     bytes: u64,
     entries: u64,
 }
 
 /// Up to where to purge, if the group holds twice what it may keep: what stays behind is about what it may keep.
-fn purge_point(group: &Group, keep: &Keep) -> Option<u64> {
+fn purge_point(group: &RaftGroup, keep: &LogRetention) -> Option<u64> {
     let state = group.log().state();
     let last = state.last?.index;
     let purged = state.purged.map_or(0, |position| position.index);

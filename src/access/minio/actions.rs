@@ -1,6 +1,6 @@
 //! Which of MinIO's actions decide each of Holdfast's. The source is the handlers of MinIO RELEASE.2025-01-20.
 
-use holdfast_gateway::policy::action::{self, Level};
+use holdfast_gateway::policy::action::{self, ActionLevel};
 use holdfast_gateway::policy::pattern::Pattern;
 use holdfast_gateway::policy::review::enforced_actions;
 
@@ -44,7 +44,7 @@ const SAME: [&str; 34] = [
 
 /// What the resources of a MinIO statement are matched against for an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum MinioTarget {
     /// The bucket.
     Bucket,
     /// The object.
@@ -89,14 +89,14 @@ fn matches(pattern: &str, name: &str) -> bool {
 }
 
 /// Holdfast's actions on buckets and objects.
-pub fn all() -> Vec<(&'static str, Target)> {
+pub fn all() -> Vec<(&'static str, MinioTarget)> {
     let target = |action: &'static str| {
         let (name, level) = action::all().find(|(name, _)| action.strip_prefix("s3:") == Some(*name))?;
         match level {
-            Level::Account => None,
-            Level::Bucket => Some((action, Target::Bucket)),
-            Level::Object if name.ends_with("Acl") => Some((action, Target::BucketOfObject)),
-            Level::Object => Some((action, Target::Object)),
+            ActionLevel::Account => None,
+            ActionLevel::Bucket => Some((action, MinioTarget::Bucket)),
+            ActionLevel::Object if name.ends_with("Acl") => Some((action, MinioTarget::BucketOfObject)),
+            ActionLevel::Object => Some((action, MinioTarget::Object)),
         }
     };
     enforced_actions().into_iter().filter_map(target).collect()

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use holdfast_gateway::policy::Facts;
+use holdfast_gateway::policy::ConditionFacts;
 use holdfast_gateway::policy::condition::{Condition, Operator, fold};
-use holdfast_gateway::policy::keys::{ActionKey, GlobalKey, Key};
+use holdfast_gateway::policy::keys::{ActionKey, ConditionKey, GlobalKey};
 use serde_json::{Map, Value};
 
 use super::resource::check_variables;
@@ -28,10 +28,10 @@ pub fn translate(element: &Value, action: &str) -> Result<Translated, String> {
         for (key, values) in keys.as_object().ok_or_else(|| format!("the condition {operator} is not an object"))? {
             let condition = parse(operator, key, values)?;
             match source(&condition, action) {
-                Source::Same => kept.entry(operator).or_insert(Map::new().into())[key] = values.clone(),
-                Source::Constant => never |= !condition.holds(&OrdinaryRequest),
-                Source::PrefixOfUploads => by_prefix = true,
-                Source::Different => {
+                KeyMapping::Same => kept.entry(operator).or_insert(Map::new().into())[key] = values.clone(),
+                KeyMapping::Constant => never |= !condition.holds(&OrdinaryRequest),
+                KeyMapping::PrefixOfUploads => by_prefix = true,
+                KeyMapping::Different => {
                     return Err(format!("for {action}, {operator} on {key} means something else here"));
                 }
             }
@@ -59,7 +59,7 @@ pub fn holds_at_top_level(element: &Value) -> Result<bool, String> {
 /// A listing of the top level of a bucket by some user.
 struct TopLevel;
 
-impl Facts for TopLevel {
+impl ConditionFacts for TopLevel {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
         match key {
             "s3:prefix" => Some(vec!["".into()]),
@@ -74,7 +74,7 @@ pub fn global(element: &Value) -> Map<String, Value> {
     let mut kept = element.as_object().cloned().unwrap_or_default();
     kept.retain(|_, keys| {
         let Some(keys) = keys.as_object_mut() else { return false };
-        keys.retain(|key, _| matches!(Key::parse(&fold(key)), Some(Key::Global(_))));
+        keys.retain(|key, _| matches!(ConditionKey::parse(&fold(key)), Some(ConditionKey::Global(_))));
         !keys.is_empty()
     });
     kept
@@ -91,7 +91,7 @@ fn parse(operator: &str, key: &str, values: &Value) -> Result<Condition, String>
 }
 
 /// How the value of a key in MinIO relates to its value here.
-enum Source {
+enum KeyMapping {
     Same,
     /// It is that of an [`OrdinaryRequest`] in MinIO, and there is none here.
     Constant,
@@ -99,16 +99,16 @@ enum Source {
     Different,
 }
 
-fn source(condition: &Condition, action: &str) -> Source {
+fn source(condition: &Condition, action: &str) -> KeyMapping {
     use {ActionKey as A, GlobalKey as G};
     let name = action.trim_start_matches("s3:");
     let reads = matches!(name, "GetObject" | "GetObjectVersion");
     let on_lock = name.ends_with("Retention") || name.ends_with("LegalHold");
     let operator = condition.operator.as_str();
-    match Key::parse(&condition.key) {
+    match ConditionKey::parse(&condition.key) {
         // MinIO gives these an empty value where a request has none.
-        Some(Key::Global(G::Referer | G::UserAgent)) if operator == "Null" => Source::Different,
-        Some(Key::Global(
+        Some(ConditionKey::Global(G::Referer | G::UserAgent)) if operator == "Null" => KeyMapping::Different,
+        Some(ConditionKey::Global(
             G::CurrentTime
             | G::EpochTime
             | G::Referer
@@ -117,33 +117,41 @@ fn source(condition: &Condition, action: &str) -> Source {
             | G::UserAgent
             | G::UserId
             | G::UserName,
-        )) => Source::Same,
+        )) => KeyMapping::Same,
         // In MinIO these two fail without a value, and in IAM they hold.
-        Some(Key::Action(..)) if matches!(operator, "NumericNotEquals" | "DateNotEquals") => Source::Different,
-        // MinIO takes the tags of the request for the existing ones, and the other way round.
-        Some(Key::Action(A::ExistingTag, _)) if matches!(name, "PutObject" | "PutObjectTagging") => Source::Different,
-        Some(Key::Action(A::RequestTag | A::RequestTagKeys | A::CustomerAlgorithm, _)) if reads => Source::Different,
-        Some(Key::Action(key, _)) if key.applies_to(action) => Source::Same,
-        Some(Key::Action(A::Prefix | A::Delimiter, _)) if name == "ListBucketMultipartUploads" => {
-            Source::PrefixOfUploads
+        Some(ConditionKey::Action(..)) if matches!(operator, "NumericNotEquals" | "DateNotEquals") => {
+            KeyMapping::Different
         }
-        Some(Key::Action(A::VersionId, _)) if on_lock => Source::Different,
-        Some(Key::Action(A::LockMode | A::RemainingRetentionDays | A::RetainUntil, _))
+        // MinIO takes the tags of the request for the existing ones, and the other way round.
+        Some(ConditionKey::Action(A::ExistingTag, _)) if matches!(name, "PutObject" | "PutObjectTagging") => {
+            KeyMapping::Different
+        }
+        Some(ConditionKey::Action(A::RequestTag | A::RequestTagKeys | A::CustomerAlgorithm, _)) if reads => {
+            KeyMapping::Different
+        }
+        Some(ConditionKey::Action(key, _)) if key.applies_to(action) => KeyMapping::Same,
+        Some(ConditionKey::Action(A::Prefix | A::Delimiter, _)) if name == "ListBucketMultipartUploads" => {
+            KeyMapping::PrefixOfUploads
+        }
+        Some(ConditionKey::Action(A::VersionId, _)) if on_lock => KeyMapping::Different,
+        Some(ConditionKey::Action(A::LockMode | A::RemainingRetentionDays | A::RetainUntil, _))
             if name == "BypassGovernanceRetention" =>
         {
-            Source::Different
+            KeyMapping::Different
         }
-        Some(Key::Action(..)) => Source::Constant,
+        Some(ConditionKey::Action(..)) => KeyMapping::Constant,
         // These have a value only for users of an identity provider or a directory.
-        None if condition.key.starts_with("jwt:") || condition.key.starts_with("ldap:") => Source::Constant,
-        Some(Key::Global(_) | Key::Claim(..) | Key::ServiceOnly) | None => Source::Different,
+        None if condition.key.starts_with("jwt:") || condition.key.starts_with("ldap:") => KeyMapping::Constant,
+        Some(ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly) | None => {
+            KeyMapping::Different
+        }
     }
 }
 
 /// A request to MinIO by a local user, with only the parameters of its own operation.
 struct OrdinaryRequest;
 
-impl Facts for OrdinaryRequest {
+impl ConditionFacts for OrdinaryRequest {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
         (key == "s3:versionid").then(|| vec!["".into()])
     }

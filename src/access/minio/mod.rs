@@ -31,8 +31,8 @@ const IN_FILE_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 /// The files of an export, as they are.
 #[derive(Debug, Default)]
 pub struct Export {
-    users: BTreeMap<String, User>,
-    groups: BTreeMap<String, Group>,
+    users: BTreeMap<String, MinioUser>,
+    groups: BTreeMap<String, MinioGroup>,
     policies: BTreeMap<String, Value>,
     accounts: BTreeMap<String, Account>,
     of_users: BTreeMap<String, Mapping>,
@@ -41,23 +41,23 @@ pub struct Export {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct User {
+struct MinioUser {
     secret_key: String,
     #[serde(default)]
-    status: Status,
+    status: MinioStatus,
 }
 
 #[derive(Debug, Deserialize)]
-struct Group {
+struct MinioGroup {
     members: Option<Vec<String>>,
     #[serde(default)]
-    status: Status,
+    status: MinioStatus,
 }
 
 /// Any other word is refused: taken for `enabled`, it would let in somebody who was shut out.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Status {
+enum MinioStatus {
     #[default]
     #[serde(alias = "on", alias = "")]
     Enabled,
@@ -79,7 +79,7 @@ struct Account {
     parent: String,
     secret_key: String,
     #[serde(default)]
-    status: Status,
+    status: MinioStatus,
     claims: Option<Map<String, Value>>,
     session_policy: Option<Value>,
     expiration: Option<String>,
@@ -87,7 +87,7 @@ struct Account {
 
 /// What an export becomes.
 #[derive(Debug, Default)]
-pub struct Moved {
+pub struct ConvertedExport {
     /// The file; secrets are in files of their own.
     pub provision: Provision,
     /// Those files, beside it, with what they hold.
@@ -122,8 +122,8 @@ impl Export {
     }
 
     /// The same users with the same keys, groups and rights; secrets go into the folder `secrets`.
-    pub fn moved(&self, secrets: &str) -> Moved {
-        let mut moved = Moved::default();
+    pub fn moved(&self, secrets: &str) -> ConvertedExport {
+        let mut moved = ConvertedExport::default();
         let failed = self.translate_policies(&mut moved);
         let kept: BTreeSet<_> = moved.provision.policies.iter().map(|policy| policy.name.clone()).collect();
         let attached = |mapping| Some(names(mapping).filter(|name| kept.contains(*name)).map(str::to_owned).collect());
@@ -138,7 +138,7 @@ impl Export {
             moved
                 .notes
                 .extend(closed.map(|group| format!("user {name:?} is disabled, as its group {group:?} is in MinIO")));
-            let enabled = Some(user.status == Status::Enabled && obstacles.is_empty() && closed.is_none());
+            let enabled = Some(user.status == MinioStatus::Enabled && obstacles.is_empty() && closed.is_none());
             moved.provision.users.push(UserEntry {
                 name: name.clone(),
                 enabled,
@@ -167,18 +167,21 @@ impl Export {
 
     /// MinIO denies everything to a member of a disabled group, whatever other policies it has.
     fn disabled_group_of(&self, user: &String) -> Option<&String> {
-        let shuts_out =
-            |group: &Group| group.status == Status::Disabled && group.members.iter().flatten().any(|it| it == user);
+        let shuts_out = |group: &MinioGroup| {
+            group.status == MinioStatus::Disabled && group.members.iter().flatten().any(|it| it == user)
+        };
         self.groups.iter().find(|(_, group)| shuts_out(group)).map(|(name, _)| name)
     }
 
     /// The policies of a group; a disabled group has none.
     fn of_group(&self, name: &str) -> Option<&Mapping> {
-        self.of_groups.get(name).filter(|_| self.groups.get(name).is_some_and(|group| group.status == Status::Enabled))
+        self.of_groups
+            .get(name)
+            .filter(|_| self.groups.get(name).is_some_and(|group| group.status == MinioStatus::Enabled))
     }
 
     /// Adds the policies that somebody has. Returns those that cannot be translated, each with the reason.
-    fn translate_policies(&self, moved: &mut Moved) -> BTreeMap<&str, String> {
+    fn translate_policies(&self, moved: &mut ConvertedExport) -> BTreeMap<&str, String> {
         let mappings = self.of_users.values().chain(self.of_groups.values());
         let mut failed = BTreeMap::new();
         for name in mappings.flat_map(|mapping| names(Some(mapping))).collect::<BTreeSet<_>>() {
@@ -202,7 +205,7 @@ impl Export {
 
     /// The reasons for which a user would not have the same rights here.
     fn obstacles(&self, user: &str, failed: &BTreeMap<&str, String>) -> BTreeSet<String> {
-        let is_member = |group: &Group| group.members.iter().flatten().any(|member| member == user);
+        let is_member = |group: &MinioGroup| group.members.iter().flatten().any(|member| member == user);
         let groups: Vec<&String> =
             self.groups.iter().filter(|(_, group)| is_member(group)).map(|(name, _)| name).collect();
         let policies =
@@ -213,8 +216,8 @@ impl Export {
         untranslated.chain(lost.map(|group| format!("its group {group:?} is left out"))).collect()
     }
 
-    fn account(&self, moved: &mut Moved, secrets: &str, id: &str, account: &Account) {
-        let (parent, mut enabled) = (&account.parent, account.status == Status::Enabled);
+    fn account(&self, moved: &mut ConvertedExport, secrets: &str, id: &str, account: &Account) {
+        let (parent, mut enabled) = (&account.parent, account.status == MinioStatus::Enabled);
         let about = format!("access key {id:?} of {parent:?}");
         let user = match self.users.contains_key(parent) {
             true if edit::principal_name(parent).is_ok() => parent.clone(),
@@ -265,7 +268,7 @@ impl Account {
     }
 }
 
-impl Moved {
+impl ConvertedExport {
     /// Adds the user for the keys of MinIO's root user, unless it is there. Returns its name, which nothing else has.
     fn add_root(&mut self, export: &Export) -> String {
         let is_free = |name: &String| !export.users.contains_key(name) && !export.policies.contains_key(name);

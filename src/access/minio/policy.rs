@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use holdfast_gateway::policy::evaluate::{OWNER_ACCESS, SHOW_BUCKET, SHOW_BY_PREFIX};
 use holdfast_gateway::policy::keys::ActionKey;
-use holdfast_gateway::policy::{Kind, Policy};
+use holdfast_gateway::policy::{Policy, PolicyKind};
 use serde_json::{Map, Value, json};
 
-use super::actions::{self, Actions, Target};
+use super::actions::{self, Actions, MinioTarget};
 use super::condition::{self, Translated};
-use super::resource::{Element, Resources};
+use super::resource::{ResourceElement, Resources};
 use crate::access::edit::list;
 
 const LIST_BUCKETS: &str = "s3:ListAllMyBuckets";
@@ -43,7 +43,7 @@ pub fn translate(document: &Value) -> Result<Translation, String> {
         return Ok(Translation { text: None, notes: output.notes });
     }
     let document = json!({ "Version": "2012-10-17", "Statement": output.statements });
-    let check = |text: String| Policy::parse_new(&text, Kind::Identity, "").map(|_| text);
+    let check = |text: String| Policy::parse_new(&text, PolicyKind::Identity, "").map(|_| text);
     // Without indentation a long policy may still fit.
     let text =
         check(format!("{document:#}")).or_else(|_| check(document.to_string())).map_err(|error| error.to_string())?;
@@ -57,9 +57,9 @@ struct Output {
 }
 
 /// Actions of one MinIO statement that share resources and conditions here.
-struct Group {
+struct ActionGroup {
     actions: Vec<&'static str>,
-    resources: Element,
+    resources: ResourceElement,
     conditions: Map<String, Value>,
 }
 
@@ -100,32 +100,37 @@ impl Output {
             // Where ListAllMyBuckets is denied, MinIO still lists the buckets that the user has access to.
             let entirely = !denies || (has("s3:ListBucket") && has("s3:GetBucketLocation"));
             let actions = if entirely { &[LIST_BUCKETS, SHOW_BUCKET][..] } else { &[SHOW_BUCKET] };
-            self.push(denies, actions, &Element::everything(), conditions);
+            self.push(denies, actions, &ResourceElement::everything(), conditions);
         } else if !denies && ((has("s3:ListBucket") && lists_top_level) || has("s3:GetBucketLocation")) {
-            self.push(false, &[LIST_BUCKETS], &Element::everything(), condition::global(conditions));
+            self.push(false, &[LIST_BUCKETS], &ResourceElement::everything(), condition::global(conditions));
         }
         if !denies && has("s3:ListBucket") && !lists_top_level {
-            self.push(true, &[SHOW_BY_PREFIX], &Element::everything(), Map::new());
+            self.push(true, &[SHOW_BY_PREFIX], &ResourceElement::everything(), Map::new());
         }
         if !denies && (has("s3:PutObject") || has("s3:GetObject") || has("s3:DeleteObject")) {
             let implied = json!({ "Bool": { ActionKey::ImpliedAction.name(): "true" } });
-            self.push(false, &IMPLIED, &Element::everything(), implied.as_object().cloned().unwrap_or_default());
+            self.push(
+                false,
+                &IMPLIED,
+                &ResourceElement::everything(),
+                implied.as_object().cloned().unwrap_or_default(),
+            );
         }
         // In MinIO, creating a bucket gives no right to it.
         if !denies && has("s3:CreateBucket") {
-            self.push(true, &[OWNER_ACCESS], &Element::everything(), Map::new());
+            self.push(true, &[OWNER_ACCESS], &ResourceElement::everything(), Map::new());
         }
         Ok(())
     }
 
     fn groups(
         &mut self,
-        decided: &[(&'static str, Target)],
+        decided: &[(&'static str, MinioTarget)],
         resources: &Resources,
         conditions: &Value,
         denies: bool,
-    ) -> Result<Vec<Group>, String> {
-        let mut groups: Vec<Group> = Vec::new();
+    ) -> Result<Vec<ActionGroup>, String> {
+        let mut groups: Vec<ActionGroup> = Vec::new();
         for (action, target) in decided {
             let Some(resources) = resources.element(*target) else { continue };
             let conditions = match condition::translate(conditions, action)? {
@@ -142,13 +147,13 @@ impl Output {
             };
             match groups.iter_mut().find(|group| group.resources == resources && group.conditions == conditions) {
                 Some(group) => group.actions.push(action),
-                None => groups.push(Group { actions: vec![action], resources, conditions }),
+                None => groups.push(ActionGroup { actions: vec![action], resources, conditions }),
             }
         }
         Ok(groups)
     }
 
-    fn push_group(&mut self, group: &Group, denies: bool) {
+    fn push_group(&mut self, group: &ActionGroup, denies: bool) {
         let mut conditions = group.conditions.clone();
         if denies && IMPLIED.iter().any(|action| group.actions.contains(action)) {
             conditions.entry("BoolIfExists").or_insert(Map::new().into())[ActionKey::ImpliedAction.name()] =
@@ -156,19 +161,20 @@ impl Output {
         }
         let all = actions::all();
         let has_all = |on_buckets: bool| {
-            all.iter()
-                .all(|(action, target)| (*target == Target::Bucket) != on_buckets || group.actions.contains(action))
+            all.iter().all(|(action, target)| {
+                (*target == MinioTarget::Bucket) != on_buckets || group.actions.contains(action)
+            })
         };
-        let complete = (has_all(true) && group.resources.matches_only(Target::Bucket))
-            || (has_all(false) && group.resources.matches_only(Target::Object));
+        let complete = (has_all(true) && group.resources.matches_only(MinioTarget::Bucket))
+            || (has_all(false) && group.resources.matches_only(MinioTarget::Object));
         // On every resource `s3:*` would include ListAllMyBuckets, which is translated by itself.
-        let everything = has_all(true) && has_all(false) && group.resources == Element::everything() && !denies;
+        let everything = has_all(true) && has_all(false) && group.resources == ResourceElement::everything() && !denies;
         let wildcard =
             (complete || everything) && group.conditions == condition::global(&group.conditions.clone().into());
         self.push(denies, if wildcard { &["s3:*"] } else { &group.actions }, &group.resources, conditions);
     }
 
-    fn push(&mut self, denies: bool, actions: &[&str], resources: &Element, conditions: Map<String, Value>) {
+    fn push(&mut self, denies: bool, actions: &[&str], resources: &ResourceElement, conditions: Map<String, Value>) {
         let effect = if denies { "Deny" } else { "Allow" };
         let mut statement = json!({ "Effect": effect, "Action": actions, resources.name: resources.arns });
         if !conditions.is_empty() {

@@ -2,7 +2,7 @@
 
 use holdfast_gateway::policy::pattern::Pattern;
 
-use super::actions::Target;
+use super::actions::MinioTarget;
 
 const ARN: &str = "arn:aws:s3:::";
 
@@ -15,23 +15,24 @@ pub struct Resources {
 
 /// The resources of a translated statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Element {
+pub struct ResourceElement {
     /// `Resource` or `NotResource`.
     pub name: &'static str,
     /// The ARNs.
     pub arns: Vec<String>,
 }
 
-impl Element {
+impl ResourceElement {
     /// Every resource.
     pub fn everything() -> Self {
         Self { name: "Resource", arns: vec!["*".to_owned()] }
     }
 
     /// Whether it can match nothing but resources of this kind, so that `s3:*` may stand for all actions on them.
-    pub fn matches_only(&self, target: Target) -> bool {
-        let only =
-            |arn: &String| if target == Target::Bucket { !arn.contains(['*', '?', '$']) } else { arn.contains('/') };
+    pub fn matches_only(&self, target: MinioTarget) -> bool {
+        let only = |arn: &String| {
+            if target == MinioTarget::Bucket { !arn.contains(['*', '?', '$']) } else { arn.contains('/') }
+        };
         self.name == "Resource" && self.arns.iter().all(only)
     }
 }
@@ -60,20 +61,22 @@ impl Resources {
     }
 
     /// The element for actions on `target`; `None` if the statement applies to none.
-    pub fn element(&self, target: Target) -> Option<Element> {
+    pub fn element(&self, target: MinioTarget) -> Option<ResourceElement> {
         let buckets = self.patterns.iter().filter_map(|pattern| bucket_pattern(pattern));
         let mut patterns: Vec<String> = match target {
-            Target::Bucket => buckets.collect(),
-            Target::BucketOfObject => buckets.map(|it| if it == "*" { it } else { format!("{it}/*") }).collect(),
-            Target::Object => self.patterns.iter().filter(|it| it.contains(['/', '*', '?'])).cloned().collect(),
+            MinioTarget::Bucket => buckets.collect(),
+            MinioTarget::BucketOfObject => buckets.map(|it| if it == "*" { it } else { format!("{it}/*") }).collect(),
+            MinioTarget::Object => self.patterns.iter().filter(|it| it.contains(['/', '*', '?'])).cloned().collect(),
         };
         patterns.sort();
         patterns.dedup();
         let arns = patterns.iter().map(|pattern| format!("{ARN}{pattern}")).collect();
         match (patterns.is_empty(), patterns.iter().any(|pattern| pattern == "*"), self.negated) {
             (true, _, false) | (_, true, true) => None,
-            (true, _, true) | (_, true, false) => Some(Element::everything()),
-            (false, false, negated) => Some(Element { name: if negated { "NotResource" } else { "Resource" }, arns }),
+            (true, _, true) | (_, true, false) => Some(ResourceElement::everything()),
+            (false, false, negated) => {
+                Some(ResourceElement { name: if negated { "NotResource" } else { "Resource" }, arns })
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Exports become provision files, and policies decide here as they did in MinIO.
 
 use holdfast_gateway::policy::review::review;
-use holdfast_gateway::policy::{Caller, Facts, Kind, Policy, PolicySet, Question, evaluate};
+use holdfast_gateway::policy::{AccessQuery, Caller, ConditionFacts, Policy, PolicyKind, PolicySet, evaluate};
 
 use super::*;
 
@@ -68,7 +68,7 @@ fn users_keep_their_keys_groups_and_rights() {
     }
 }
 
-fn moved(files: &Value) -> Moved {
+fn moved(files: &Value) -> ConvertedExport {
     let read = |name: &str| Ok(files.get(name.trim_end_matches(".json")).map(|file| file.to_string().into_bytes()));
     Export::read(read).unwrap().moved("secrets")
 }
@@ -112,7 +112,7 @@ fn secrets_arrive_as_they_are() {
 
 struct Given<'a>(&'a [(&'a str, &'a str)]);
 
-impl Facts for Given<'_> {
+impl ConditionFacts for Given<'_> {
     fn values(&self, key: &str) -> Option<Vec<std::borrow::Cow<'_, str>>> {
         let all = self.0.iter().chain(&[("holdfast:impliedaction", "false"), ("aws:username", "ann")]);
         all.into_iter().find(|(name, _)| *name == key).map(|(_, value)| vec![(*value).into()])
@@ -123,10 +123,11 @@ impl Facts for Given<'_> {
 fn allows(statements: &[Value], request: &str, facts: &[(&str, &str)]) -> bool {
     let text = policy::translate(&json!({ "Statement": statements })).unwrap().text.unwrap();
     let policy = Policy::identity(&text).unwrap();
-    assert_eq!(review(&policy, Kind::Identity), [], "{text}");
+    assert_eq!(review(&policy, PolicyKind::Identity), [], "{text}");
     let (action, resource) = request.split_once(' ').unwrap();
     let (action, resource) = (format!("s3:{action}"), format!("arn:aws:s3:::{resource}"));
-    let question = Question { action: &action, resource: &resource, caller: Caller::User("ann"), facts: &Given(facts) };
+    let question =
+        AccessQuery { action: &action, resource: &resource, caller: Caller::User("ann"), facts: &Given(facts) };
     let owner = resource.contains("own");
     evaluate(&question, &PolicySet { identity: &[("p", &policy)], owner, ..PolicySet::default() }).is_allowed()
 }

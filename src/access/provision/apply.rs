@@ -7,18 +7,19 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::check::{named, remote_wish};
-use super::{BadFile, BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry};
+use super::{BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, ProvisionFileError, RoleEntry, UserEntry};
 use crate::access::keys::KeyUpdate;
 use crate::access::{Access, AccessError, edit};
 
 /// What was done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Applied {
+#[schemars(rename = "Applied")]
+pub struct ProvisionResult {
     /// What was made or changed, one line each.
     pub changed: Vec<String>,
 }
 
-fn partly(Applied { changed }: Applied, error: AccessError) -> AccessError {
+fn partly(ProvisionResult { changed }: ProvisionResult, error: AccessError) -> AccessError {
     match changed.is_empty() {
         true => error,
         false => AccessError::Partly { done: changed, error: Box::new(error) },
@@ -27,9 +28,9 @@ fn partly(Applied { changed }: Applied, error: AccessError) -> AccessError {
 
 impl Access {
     /// Brings about what `wish` says. It is checked as a whole first: what cannot be is refused before anything is done.
-    pub async fn provision(&self, wish: &Provision) -> Result<Applied, AccessError> {
+    pub async fn provision(&self, wish: &Provision) -> Result<ProvisionResult, AccessError> {
         self.check_provision(wish).await?;
-        let mut applied = Applied::default();
+        let mut applied = ProvisionResult::default();
         let named = parking_lot::Mutex::new(Vec::new());
         self.change(|now| {
             let changes = self.identity_changes(now, wish)?;
@@ -57,21 +58,21 @@ impl Access {
     fn identity_changes(&self, now: &Identities, wish: &Provision) -> Result<Vec<IdentityChange>, AccessError> {
         let mut changes = Vec::new();
         for PolicyEntry { name, document, document_file } in &wish.policies {
-            let missing = || BadFile::Incomplete { what: "policy", name: name.clone(), element: "document" };
+            let missing = || ProvisionFileError::Incomplete { what: "policy", name: name.clone(), element: "document" };
             let document = document.clone().ok_or_else(missing)?;
-            let change = edit::policy(now, name, &edit::PolicyWish { document });
+            let change = edit::policy(now, name, &edit::PolicySpec { document });
             changes.extend(change.map_err(|error| named(error, document_file.as_ref()))?);
         }
         for UserEntry { name, enabled, policies } in &wish.users {
-            changes.extend(edit::user(now, name, &edit::UserWish { enabled: *enabled, policies: policies.clone() })?);
+            changes.extend(edit::user(now, name, &edit::UserSpec { enabled: *enabled, policies: policies.clone() })?);
         }
         for GroupEntry { name, members, policies } in &wish.groups {
-            let group = edit::GroupWish { members: members.clone(), policies: policies.clone() };
+            let group = edit::GroupSpec { members: members.clone(), policies: policies.clone() };
             changes.extend(edit::group(now, name, &group)?);
         }
         for RoleEntry { name, trust, trust_file, policies, session_max_s } in &wish.roles {
             let role =
-                edit::RoleWish { trust: trust.clone(), policies: policies.clone(), session_max_s: *session_max_s };
+                edit::RoleSpec { trust: trust.clone(), policies: policies.clone(), session_max_s: *session_max_s };
             changes.extend(edit::role(now, name, &role).map_err(|error| named(error, trust_file.as_ref()))?);
         }
         for key in &wish.keys {
@@ -82,7 +83,7 @@ impl Access {
 
     fn key_change(&self, now: &Identities, wish: &KeyEntry) -> Result<Vec<IdentityChange>, AccessError> {
         let id = &wish.access_key;
-        let missing = |element| BadFile::Incomplete { what: "key", name: id.clone(), element };
+        let missing = |element| ProvisionFileError::Incomplete { what: "key", name: id.clone(), element };
         let secret = wish.secret_key.as_deref().ok_or_else(|| missing("secret_key"))?;
         edit::key_halves(id, secret)?;
         // The server reads no files. Without its policy the key would get all rights of its user.
@@ -99,13 +100,13 @@ impl Access {
         self.key_changes(now, id, update).map_err(|error| named(error, wish.policy_file.as_ref()))
     }
 
-    async fn provision_bucket(&self, wish: &BucketEntry, applied: &mut Applied) -> Result<(), AccessError> {
+    async fn provision_bucket(&self, wish: &BucketEntry, applied: &mut ProvisionResult) -> Result<(), AccessError> {
         let name = &wish.name;
         let mut bucket = match self.bucket(name).await {
             Ok(bucket) => bucket,
             Err(AccessError::NoSuchBucket(_)) => {
                 let owner = wish.owner.as_deref().or(self.root());
-                let owner = owner.ok_or_else(|| BadFile::NoOwner(name.clone()))?;
+                let owner = owner.ok_or_else(|| ProvisionFileError::NoOwner(name.clone()))?;
                 let made = self.make_bucket(name, owner, wish.on.as_deref(), wish.existing.as_deref()).await?;
                 applied.changed.push(format!("bucket {name}"));
                 made

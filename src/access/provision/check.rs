@@ -2,16 +2,16 @@
 
 use std::path::PathBuf;
 
-use holdfast_gateway::policy::{Kind, Policy};
+use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::{AckMode, Bucket, ReadMode};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::BucketName;
 
-use super::{BadFile, BucketEntry, Provision, RemoteEntry};
+use super::{BucketEntry, Provision, ProvisionFileError, RemoteEntry};
 use crate::access::clusters::LEAST_BUSY;
 use crate::access::limits::{lifecycle, quota};
-use crate::access::remote::RemoteWish;
+use crate::access::remote::RemoteSpec;
 use crate::access::{Access, AccessError, edit};
 
 impl Access {
@@ -40,19 +40,19 @@ impl Access {
         let name = &wish.name;
         if there.is_none() {
             name.parse::<BucketName>().map_err(|_| AccessError::BucketName(name.clone()))?;
-            wish.owner.as_deref().or(self.root()).ok_or_else(|| BadFile::NoOwner(name.clone()))?;
+            wish.owner.as_deref().or(self.root()).ok_or_else(|| ProvisionFileError::NoOwner(name.clone()))?;
         }
         let kept = there.and_then(|bucket| bucket.document(Document::Policy));
         if let Some(policy) = wish.policy.as_ref().map(edit::document).filter(|policy| Some(policy.as_str()) != kept) {
-            Policy::parse_replacing(&policy, Kind::Bucket, name, kept)
+            Policy::parse_replacing(&policy, PolicyKind::Bucket, name, kept)
                 .map_err(|error| AccessError::Policy { name: name.clone(), error })?;
         }
-        let elsewhere = wish.on.is_some() || there.is_some_and(|bucket| Elsewhere::of(bucket).is_some());
+        let elsewhere = wish.on.is_some() || there.is_some_and(|bucket| RemoteBucket::of(bucket).is_some());
         if elsewhere && (wish.versioning.is_some() || wish.quota.is_some() || wish.lifecycle.is_some()) {
-            return Err(BadFile::Elsewhere(name.clone()).into());
+            return Err(ProvisionFileError::Elsewhere(name.clone()).into());
         }
         if wish.existing.is_some() && wish.on.as_deref().is_none_or(|on| on == LEAST_BUSY) {
-            return Err(BadFile::Nowhere(name.clone()).into());
+            return Err(ProvisionFileError::Nowhere(name.clone()).into());
         }
         for (tag, value) in wish.tags.iter().flatten() {
             // As with policies: what a bucket has already keeps no node from starting.
@@ -71,7 +71,7 @@ impl Access {
 }
 
 /// Refuses a tag that is meant to set a mode and would not: the bucket would promise less than its owner believes.
-fn check_mode(bucket: &str, tag: &str, value: &str) -> Result<(), BadFile> {
+fn check_mode(bucket: &str, tag: &str, value: &str) -> Result<(), ProvisionFileError> {
     let (what, value, expected) = match tag {
         AckMode::TAG if AckMode::parse(value).is_none() => (tag, value, "majority, all or leader"),
         ReadMode::TAG if ReadMode::parse(value).is_none() => (tag, value, "strong, session or eventual"),
@@ -79,12 +79,13 @@ fn check_mode(bucket: &str, tag: &str, value: &str) -> Result<(), BadFile> {
         _ if tag.starts_with("holdfast.") => ("a tag", tag, "holdfast.ack, holdfast.read, or another prefix"),
         _ => return Ok(()),
     };
-    Err(BadFile::Value { what: format!("{what} of bucket {bucket:?}"), value: value.to_owned(), expected })
+    Err(ProvisionFileError::Value { what: format!("{what} of bucket {bucket:?}"), value: value.to_owned(), expected })
 }
 
-pub(super) fn remote_wish(remote: &RemoteEntry) -> Result<RemoteWish, AccessError> {
-    let missing = || BadFile::Incomplete { what: "remote", name: remote.name.clone(), element: "secret_key" };
-    Ok(RemoteWish {
+pub(super) fn remote_wish(remote: &RemoteEntry) -> Result<RemoteSpec, AccessError> {
+    let missing =
+        || ProvisionFileError::Incomplete { what: "remote", name: remote.name.clone(), element: "secret_key" };
+    Ok(RemoteSpec {
         endpoint: remote.endpoint.clone(),
         region: remote.region.clone(),
         access_key: remote.access_key.clone(),

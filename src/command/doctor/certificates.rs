@@ -7,9 +7,9 @@ use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 
-use super::{Check, Status, check};
+use super::{Check, CheckStatus, check};
 use crate::config::Config;
-use crate::tls::{self, Material, Pair, PeerTls, Sources};
+use crate::tls::{self, CertKeyPair, CertificateMaterial, PeerTls, Sources};
 
 /// A certificate that ends within so many days should be renewed.
 const DAYS_LEFT: i64 = 30;
@@ -30,7 +30,7 @@ pub fn examine(config: &Config, sources: &Sources) -> Vec<Check> {
         let (checked, material) = pair_check(pair, "peers", sources);
         found.push(checked);
         match (tls::authorities(sources, ca), material) {
-            (Err(error), _) => found.push(check(WHAT, Status::Fail, error.to_string())),
+            (Err(error), _) => found.push(check(WHAT, CheckStatus::Fail, error.to_string())),
             (Ok(_), None) => {}
             (Ok(roots), Some(material)) => found.push(believed(config, pair, &roots, &material, sources)),
         }
@@ -38,15 +38,15 @@ pub fn examine(config: &Config, sources: &Sources) -> Vec<Check> {
     found
 }
 
-fn pair_check(pair: &Pair, whom: &str, sources: &Sources) -> (Check, Option<Material>) {
-    match Material::load(sources, pair) {
-        Err(error) => (check(WHAT, Status::Fail, error.to_string()), None),
+fn pair_check(pair: &CertKeyPair, whom: &str, sources: &Sources) -> (Check, Option<CertificateMaterial>) {
+    match CertificateMaterial::load(sources, pair) {
+        Err(error) => (check(WHAT, CheckStatus::Fail, error.to_string()), None),
         Ok(material) => {
             let days = (material.not_after - (sources.clock.unix_millis() / 1000) as i64) / DAY;
             let text = format!("{}: for {whom}, valid for {days} days", pair.cert.display());
             let checked = match days < DAYS_LEFT {
-                true => check(WHAT, Status::Warn, format!("{text}: renew it; it is taken over while running")),
-                false => check(WHAT, Status::Ok, text),
+                true => check(WHAT, CheckStatus::Warn, format!("{text}: renew it; it is taken over while running")),
+                false => check(WHAT, CheckStatus::Ok, text),
             };
             (checked, Some(material))
         }
@@ -54,7 +54,13 @@ fn pair_check(pair: &Pair, whom: &str, sources: &Sources) -> (Check, Option<Mate
 }
 
 /// Whether peers will take it: signed by the authority they know, for the name they dial.
-fn believed(config: &Config, pair: &Pair, roots: &RootCertStore, material: &Material, sources: &Sources) -> Check {
+fn believed(
+    config: &Config,
+    pair: &CertKeyPair,
+    roots: &RootCertStore,
+    material: &CertificateMaterial,
+    sources: &Sources,
+) -> Check {
     let shown = pair.cert.display();
     let address = if config.role.has_replica() { config.peer_address.as_str() } else { "" };
     // Nobody dials a gateway: there the chain alone counts, and any name that the certificate has.
@@ -62,14 +68,14 @@ fn believed(config: &Config, pair: &Pair, roots: &RootCertStore, material: &Mate
         "" => None,
         address => match tls::server_name(address) {
             Ok(name) => Some(name),
-            Err(_) => return check(WHAT, Status::Fail, format!("{address}: not an address that TLS can check")),
+            Err(_) => return check(WHAT, CheckStatus::Fail, format!("{address}: not an address that TLS can check")),
         },
     };
     let now = UnixTime::since_unix_epoch(Duration::from_millis(sources.clock.unix_millis()));
     match verify(&material.key.cert, roots, name.as_ref(), now) {
-        Ok(()) if name.is_none() => check(WHAT, Status::Ok, format!("{shown}: signed by the peers' authority")),
-        Ok(()) => check(WHAT, Status::Ok, format!("{shown}: signed by the peers' authority, for {address}")),
-        Err(why) => check(WHAT, Status::Fail, format!("{shown}: peers will refuse it: {why}")),
+        Ok(()) if name.is_none() => check(WHAT, CheckStatus::Ok, format!("{shown}: signed by the peers' authority")),
+        Ok(()) => check(WHAT, CheckStatus::Ok, format!("{shown}: signed by the peers' authority, for {address}")),
+        Err(why) => check(WHAT, CheckStatus::Fail, format!("{shown}: peers will refuse it: {why}")),
     }
 }
 
@@ -91,7 +97,7 @@ fn verify(
 }
 
 /// Names of buckets stand before these domains: the certificate must be for all of them.
-fn domains(config: &Config, pair: &Pair, material: &Material) -> Vec<Check> {
+fn domains(config: &Config, pair: &CertKeyPair, material: &CertificateMaterial) -> Vec<Check> {
     let Some(Ok(parsed)) = material.key.cert.first().map(ParsedCertificate::try_from) else { return Vec::new() };
     let missing = config.s3_domains.iter().filter(|domain| {
         let host = format!("a-bucket.{domain}");
@@ -100,7 +106,7 @@ fn domains(config: &Config, pair: &Pair, material: &Material) -> Vec<Check> {
     missing
         .map(|domain| {
             let text = format!("{}: not for *.{domain}, under which clients name buckets", pair.cert.display());
-            check(WHAT, Status::Warn, text)
+            check(WHAT, CheckStatus::Warn, text)
         })
         .collect()
 }

@@ -3,7 +3,7 @@
 use holdfast_replica::file::Files;
 use rustix::process::{Resource, getrlimit};
 
-use super::{Check, Status, check};
+use super::{Check, CheckStatus, check};
 use crate::config::Config;
 use crate::config::cgroup::MemoryLimit;
 use crate::process::metrics::process;
@@ -22,16 +22,16 @@ const WHAT: &str = "limits";
 /// Every limit that is known to have hurt somebody.
 pub fn examine(config: &Config, files: &dyn Files) -> Vec<Check> {
     let mut found = vec![
-        at_least(getrlimit(Resource::Nofile).maximum, DESCRIPTORS, Status::Warn, "file descriptors (ulimit -Hn)"),
-        at_least(getrlimit(Resource::Nproc).current, PROCESSES, Status::Warn, "threads and processes (ulimit -u)"),
+        at_least(getrlimit(Resource::Nofile).maximum, DESCRIPTORS, CheckStatus::Warn, "file descriptors (ulimit -Hn)"),
+        at_least(getrlimit(Resource::Nproc).current, PROCESSES, CheckStatus::Warn, "threads and processes (ulimit -u)"),
     ];
     if config.role.has_replica() {
         let bytes = getrlimit(Resource::Fsize).current;
-        found.push(at_least(bytes, FILE_BYTES, Status::Fail, "bytes in a file (ulimit -f)"));
+        found.push(at_least(bytes, FILE_BYTES, CheckStatus::Fail, "bytes in a file (ulimit -f)"));
     }
     if let Some(backlog) = number(files, "/proc/sys/net/core/somaxconn") {
         let what = "connections waiting to be accepted (net.core.somaxconn)";
-        found.push(at_least(Some(backlog), BACKLOG, Status::Warn, what));
+        found.push(at_least(Some(backlog), BACKLOG, CheckStatus::Warn, what));
     }
     if let Some(memory) = MemoryLimit::read(&crate::read).lowest {
         found.push(memory_check(memory, config.memory.budget));
@@ -46,17 +46,17 @@ fn memory_check(limit: u64, budget: u64) -> Check {
             let text = format!(
                 "{limit_mib} MiB of memory for the container; under load the process may take {budget_mib} (memory)"
             );
-            check(WHAT, Status::Warn, text)
+            check(WHAT, CheckStatus::Warn, text)
         }
-        false => check(WHAT, Status::Ok, format!("{limit_mib} MiB of memory for the container")),
+        false => check(WHAT, CheckStatus::Ok, format!("{limit_mib} MiB of memory for the container")),
     }
 }
 
-fn at_least(limit: Option<u64>, needed: u64, otherwise: Status, what: &str) -> Check {
+fn at_least(limit: Option<u64>, needed: u64, otherwise: CheckStatus, what: &str) -> Check {
     match limit {
         Some(limit) if limit < needed => check(WHAT, otherwise, format!("{limit} {what}; a busy node needs {needed}")),
-        Some(limit) => check(WHAT, Status::Ok, format!("{limit} {what}")),
-        None => check(WHAT, Status::Ok, format!("no limit: {what}")),
+        Some(limit) => check(WHAT, CheckStatus::Ok, format!("{limit} {what}")),
+        None => check(WHAT, CheckStatus::Ok, format!("no limit: {what}")),
     }
 }
 
@@ -70,14 +70,14 @@ mod tests {
 
     #[test]
     fn what_is_too_little_is_said_with_what_would_do() {
-        let low = at_least(Some(1024), DESCRIPTORS, Status::Warn, "file descriptors");
-        assert_eq!(low.status, Status::Warn);
+        let low = at_least(Some(1024), DESCRIPTORS, CheckStatus::Warn, "file descriptors");
+        assert_eq!(low.status, CheckStatus::Warn);
         assert_eq!(low.found, "1024 file descriptors; a busy node needs 16384");
-        assert_eq!(at_least(Some(1), 2, Status::Fail, "x").status, Status::Fail);
+        assert_eq!(at_least(Some(1), 2, CheckStatus::Fail, "x").status, CheckStatus::Fail);
         for enough in [Some(16_384), None] {
-            assert_eq!(at_least(enough, DESCRIPTORS, Status::Warn, "x").status, Status::Ok);
+            assert_eq!(at_least(enough, DESCRIPTORS, CheckStatus::Warn, "x").status, CheckStatus::Ok);
         }
-        assert_eq!(memory_check(256 << 20, 1 << 30).status, Status::Warn);
-        assert_eq!(memory_check(2 << 30, 1 << 30).status, Status::Ok);
+        assert_eq!(memory_check(256 << 20, 1 << 30).status, CheckStatus::Warn);
+        assert_eq!(memory_check(2 << 30, 1 << 30).status, CheckStatus::Ok);
     }
 }

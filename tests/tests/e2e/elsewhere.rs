@@ -211,9 +211,9 @@ async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
         let check = works(here, &["remote", "check", "old"], "").await?;
         must(check["state"] == "ok" && check["buckets"]["reports"] == "ok", check.to_string())?;
         let used = holdfast(here, &["remote", "remove", "old"], "").await?.unwrap_err();
-        must(used.contains("delete or release it first"), used)?;
+        must(used.contains("delete or release the bucket first"), used)?;
         let quota = holdfast(here, &["bucket", "quota", "reports", "--objects", "5"], "").await?.unwrap_err();
-        must(quota.contains("in another store"), quota)?;
+        must(quota.contains("this is a remote bucket"), quota)?;
         works(here, &["bucket", "release", "reports"], "").await?;
         done(&mut theirs, Call::bucket(Method::HEAD, "archive")).await?;
         done(&mut ours, Call::bucket(Method::DELETE, "new")).await?;

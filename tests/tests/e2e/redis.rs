@@ -59,7 +59,7 @@ async fn every_redis_may_die_or_forget_everything_even_all_at_once() {
         let ended = cluster.node(2).ended(Duration::from_secs(20)).await?;
         let said = cluster.node(2).log_tail(40);
         assert_eq!(ended.code(), Some(1), "{said}");
-        assert!(said.contains("can no longer be believed") && said.contains("emptied"), "{said}");
+        assert!(said.contains("can no longer be trusted") && said.contains("emptied"), "{said}");
         storm.goes_on(Instant::now(), 50).await?;
         cluster.node(2).start()?;
         cluster.ready().await?;

@@ -241,7 +241,10 @@ async fn a_node_of_another_cluster_is_refused_in_one_line() {
         let ended = stray.ended(Duration::from_secs(20)).await?;
         let said = stray.log_tail(1);
         assert_eq!(ended.code(), Some(2), "{said}");
-        assert!(said.starts_with("holdfast: the data directory is of cluster ") && said.contains("(n2)"), "{said}");
+        assert!(
+            said.starts_with("holdfast: the data directory belongs to cluster ") && said.contains("(n2)"),
+            "{said}"
+        );
         // Nobody else is disturbed, and neither is it where it belongs.
         own.ready().await?;
         stray.args[peers + 1] = stray.args[peers + 1].split(',').next().unwrap_or_default().to_owned();

@@ -149,8 +149,7 @@ async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
         cluster.node(far).start()?;
         let said = || async {
             let log = cluster.nodes().nth(far).map(|node| node.log_tail(200)).unwrap_or_default();
-            let wanted =
-                "speaks version 2 of the peer protocol and this one version 4: upgrade by one version at a time";
+            let wanted = "uses protocol version 2 and this process uses version 4: upgrade by one version at a time";
             if log.contains(wanted) { Ok(()) } else { Err(log) }
         };
         wait::until("a word on the version", WITHIN, said).await?;
@@ -188,7 +187,10 @@ async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
         let ended = cluster.node(0).ended(WITHIN).await?;
         let last = cluster.node(0).log_tail(1);
         assert_eq!(ended.code(), Some(2), "{last}");
-        assert!(last.contains("a newer version of Holdfast wrote it (format 3, this one knows 2)"), "{last}");
+        assert!(
+            last.contains("a newer version of Holdfast wrote it (format 3, this version supports up to 2)"),
+            "{last}"
+        );
         assert_eq!(cluster.node(0).files(), before, "nothing was touched");
         cluster.node(0).becomes(&later);
         cluster.node(0).start()?;

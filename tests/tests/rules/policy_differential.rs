@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_fuzz::second::policy::{self as naive, Request};
-use holdfast_gateway::policy::lists::{Listed, Lists, judge};
-use holdfast_gateway::policy::{Caller, Policy, PolicySet, Question, evaluate};
+use holdfast_gateway::policy::acl::{Acls, OwnedAcl, judge};
+use holdfast_gateway::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
 use holdfast_wire::acl::{Acl, Grantee, Permission};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -168,7 +168,7 @@ proptest! {
         let limits: Vec<(&str, &Policy)> = limits.iter().map(|(name, policy)| (*name, policy)).collect();
         let policies = PolicySet { identity: &ours, session: &limits, bucket: compiled.as_ref(), owner, granted, restricted: false };
         let caller = request.user.map_or(Caller::Anonymous, Caller::User);
-        let question = Question { action: request.action, resource: request.resource, caller, facts: &request };
+        let question = AccessQuery { action: request.action, resource: request.resource, caller, facts: &request };
         let decision = evaluate(&question, &policies);
         let expected = naive::allowed(&identity, &session, bucket.as_ref(), owner || granted, &request);
         prop_assert_eq!(decision.is_allowed(), expected, "{:?}", decision);
@@ -274,9 +274,9 @@ proptest! {
             caller, action, ("ann", &bucket), object.as_ref().map(|(owner, grants)| (*owner, grants)), ignore_public,
         );
         let (of_bucket, of_object) = (list(&bucket), object.as_ref().map(|(_, grants)| list(grants)));
-        let lists = Lists {
-            bucket: Listed { owner: "ann", list: Some(&of_bucket) },
-            object: object.as_ref().map(|(owner, _)| Listed { owner, list: of_object.as_ref() }),
+        let lists = Acls {
+            bucket: OwnedAcl { owner: "ann", list: Some(&of_bucket) },
+            object: object.as_ref().map(|(owner, _)| OwnedAcl { owner, list: of_object.as_ref() }),
             public: !ignore_public,
         };
         let grant = judge(action, caller, &lists);

@@ -1,33 +1,35 @@
-//! One key of a moving bucket: what its shard knows of it, and how its versions arrive.
+//! Per-key state of a bucket that is being migrated, and how its versions are ingested.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Origin, Stage};
+use super::{MigrationOrigin, MigrationStage};
 use crate::bucket::Bucket;
 use crate::condition::WriteCondition;
 use crate::configuration::Document;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId};
 use crate::object::{NewBody, Object};
 
-/// The owner of uploads in which a move collects the parts of large objects. No client has this name, or sees them.
+/// The owner of the uploads in which a migration stages the parts of large objects. No client can have this name or see
+/// these uploads.
 pub const STAGING: &str = "\0move";
-/// Bits of a brought version's number that are a hash of its old id.
+/// The number of bits in an ingested version's sequence number that hold a hash of its source version ID.
 const ID_BITS: u32 = 44;
-/// The most versions of one key that can be brought.
+/// Maximum number of versions of one key that can be migrated.
 pub const VERSIONS_MAX: u32 = (1 << (64 - ID_BITS)) - 1;
 
-/// The number of a brought version; `place`: among those of its key in the other store, 0 for the newest.
+/// Returns the sequence number of an ingested version. `place` is its position among the key's versions in the source,
+/// 0 for the newest.
 ///
 /// ```text
 /// group 0 | VERSIONS_MAX - place, 20 bits | hash of the old id, 44 bits
 /// ```
-/// Shards begin at 1, so it is older than everything that clients write here.
+/// Shard IDs start at 1, so the result is older than any local write.
 pub fn seq_of(place: u32, old_id: &str) -> Seq {
     Seq { group: GroupId::ROOT, index: u64::from(VERSIONS_MAX.saturating_sub(place)) << ID_BITS | hash(old_id) }
 }
 
-/// Whether this is the number of a version that was brought with that id.
+/// Whether `seq` belongs to a version that was ingested with this source version ID.
 pub fn had_id(seq: Seq, old_id: &str) -> bool {
     seq.group == GroupId::ROOT && seq.index % (1 << ID_BITS) == hash(old_id)
 }
@@ -36,18 +38,18 @@ fn hash(old_id: &str) -> u64 {
     xxh3_64(old_id.as_bytes()) % (1 << ID_BITS)
 }
 
-/// What a shard knows of a key. It only ever advances, so a gateway can act on what it has read.
+/// A shard's migration state for a key. It only ever advances, so a gateway can act on what it has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyState {
-    /// The fingerprint of its versions in the other store, since the first one came.
+    /// The fingerprint of the key's versions in the source, set when the first one is ingested.
     pub history: Option<u64>,
-    /// So many of them have come, newest first. None comes twice, so none returns after it was deleted.
+    /// The number of versions ingested, newest first. None is ingested twice, so a deleted version never reappears.
     pub brought: u32,
-    /// All have.
+    /// Whether all versions have been ingested.
     pub complete: bool,
     /// How often clients have written or deleted the current object.
     pub writes: u64,
-    /// A client has replaced or deleted the version `null`: that of the other store is not wanted.
+    /// Whether a client has replaced or deleted the `null` version, in which case the source's must not be ingested.
     pub null_dropped: bool,
     /// A client has changed something.
     pub changed: bool,
@@ -58,115 +60,118 @@ pub struct KeyState {
 }
 
 impl KeyState {
-    /// Whether the shard alone says what the current object is.
+    /// Whether the shard can determine the current version without consulting the source.
     pub fn knows_current(&self) -> bool {
         self.complete || self.writes > 0 || self.brought > 0
     }
 
-    /// Whether the version at this place in the other store is still to come; `versioned`: it is not `null`.
+    /// Whether the source's version at `place` is still to be ingested. `versioned` is false for the `null` version.
     pub fn awaits(&self, place: u32, versioned: bool) -> bool {
         !self.complete && place >= self.brought && (versioned || !self.null_dropped)
     }
 }
 
-/// What a bucket is to a shard.
+/// Where a bucket's objects are, from a shard's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
-    /// All its objects are here.
+pub enum ShardBucketState {
+    /// All objects are local.
     Here,
-    /// They arrive, in the move with this id.
+    /// The objects are being ingested by the migration with this ID.
     Moving(u64),
-    /// They are in another store; what is left here does not count.
+    /// The objects are in a remote store, and any local leftovers are ignored.
     Away,
 }
 
-impl Standing {
-    /// By a shard's copy of the bucket.
+impl ShardBucketState {
+    /// Derives it from a shard's copy of the bucket record.
     pub fn of(bucket: &Bucket) -> Self {
-        match Origin::of(bucket) {
-            Some(origin) if origin.stage.is_moving() || origin.stage == Stage::Opening => Self::Moving(origin.id),
+        match MigrationOrigin::of(bucket) {
+            Some(origin) if origin.stage.is_moving() || origin.stage == MigrationStage::Opening => {
+                Self::Moving(origin.id)
+            }
             _ if bucket.document(Document::Elsewhere).is_some() => Self::Away,
             _ => Self::Here,
         }
     }
 }
 
-/// Which keys' states are asked for.
+/// Selects the keys whose migration state to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Keys {
-    /// These, in order.
+pub enum KeySelection {
+    /// These keys, in order.
     These(Vec<ObjectKey>),
-    /// A page of those that have one.
+    /// A page of the keys that have a state.
     Page {
         /// Only keys with this prefix.
         prefix: String,
-        /// Only behind this text.
+        /// Start after this string.
         after: String,
-        /// At most this many.
+        /// Maximum number of entries to return.
         limit: u32,
     },
 }
 
-/// States of keys. A key that nothing has happened to has none.
+/// The migration states of keys. An untouched key has none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyStates {
-    /// What the bucket was at that moment.
-    pub standing: Standing,
-    /// In order of their keys.
+    /// The bucket's standing at the time of the read.
+    pub standing: ShardBucketState,
+    /// Ordered by key.
     pub states: Vec<(ObjectKey, KeyState)>,
 }
 
-/// A version from the other store with its bytes, tags and locks, in one entry: it is never half here, or unprotected.
+/// Ingests a source version with its data, tags and locks in one log entry, so that it is never incomplete or
+/// unprotected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bring {
-    /// The bucket.
+pub struct IngestVersion {
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// The move's id.
+    /// The ID of the migration.
     pub id: u64,
-    /// The fingerprint of the key's versions there.
+    /// The fingerprint of the key's versions in the source.
     pub history: u64,
-    /// Where it goes among the key's versions.
-    pub rank: Rank,
-    /// Its record, without pieces and parts, and its bytes. `None`: the key has no versions there, or this one is not wanted.
-    pub version: Option<(Object, Content)>,
+    pub rank: VersionRank,
+    /// The version's record, without pieces and parts, and its data. `None` if the key has no versions in the source,
+    /// or this version is skipped.
+    pub version: Option<(Object, IngestContent)>,
 }
 
-impl Bring {
-    /// The bytes that the entry carries or names.
+impl IngestVersion {
+    /// The body that the entry carries or references.
     pub fn body(&self) -> Option<&NewBody> {
         match &self.version {
-            Some((_, Content::Body(body))) => Some(body),
-            Some((_, Content::Parts(_))) | None => None,
+            Some((_, IngestContent::Body(body))) => Some(body),
+            Some((_, IngestContent::Parts(_))) | None => None,
         }
     }
 }
 
-/// Where a version goes among those of its key.
+/// The position of an ingested version among the versions of its key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Rank {
-    /// Behind all that are here.
+pub enum VersionRank {
+    /// Older than all local versions.
     Behind {
-        /// Its place in the other store, 0 for the newest.
+        /// Its position in the source, 0 for the newest.
         place: u32,
-        /// How many there are.
+        /// The number of versions in the source.
         of: u32,
     },
-    /// On top, as a client's write: an upload that was begun in the other store has been completed there.
+    /// The newest version, like a client's write. Used when a multipart upload that began in the source was completed
+    /// there.
     Newest {
-        /// The client's.
+        /// The condition of the client's request.
         condition: WriteCondition,
-        /// [`KeyState::writes`] when the client asked. Fetching may outlast its patience, and what it writes then is newer.
+        /// [`KeyState::writes`] at the time of the request. The client may time out during the fetch, and its later
+        /// writes are newer.
         writes: u64,
     },
 }
 
 /// The bytes of a version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Content {
-    /// In one piece.
+pub enum IngestContent {
+    /// A single body.
     Body(NewBody),
-    /// All parts of this upload of [`STAGING`].
+    /// All parts of this upload, which is owned by [`STAGING`].
     Parts(UploadId),
 }

@@ -1,7 +1,8 @@
-//! Buckets that move here from another store while clients use them.
+//! Live migration of a bucket from a remote store while clients keep using it.
 //!
-//! Root keeps a [`Move`] per bucket. Its [`Origin`] is also a document of the bucket, which is how shards and gateways learn the [`Stage`].
-//! Shards keep a [`KeyState`] per key, and take versions by [`Bring`].
+//! The root group keeps one [`Migration`] per bucket. Its [`MigrationOrigin`] is also stored as a bucket document,
+//! which is how shards and gateways learn the [`MigrationStage`]. Shards keep a [`KeyState`] per key and ingest
+//! versions with [`IngestVersion`].
 
 mod key;
 mod record;
@@ -10,13 +11,18 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::key::{Bring, Content, KeyState, KeyStates, Keys, Rank, STAGING, Standing, VERSIONS_MAX, had_id, seq_of};
-pub use self::record::{Counts, Cursor, Findings, Move, MoveChange, Settings};
+pub use self::key::{
+    IngestContent, IngestVersion, KeySelection, KeyState, KeyStates, STAGING, ShardBucketState, VERSIONS_MAX,
+    VersionRank, had_id, seq_of,
+};
+pub use self::record::{
+    Migration, MigrationChange, MigrationCounts, MigrationCursor, MigrationFindings, SourceSettings,
+};
 use crate::bucket::Bucket;
 use crate::configuration::Document;
-use crate::elsewhere::Elsewhere;
+use crate::elsewhere::RemoteBucket;
 
-/// How far a move is.
+/// The stage of a migration.
 ///
 /// ```text
 /// Announced ─▶ Draining ─▶ Opening ─▶ Copying ─▶ Comparing ─▶ Compared ◀─▶ Finishing ─▶ Finished
@@ -24,35 +30,35 @@ use crate::elsewhere::Elsewhere;
 ///     └───────────┴─▶ Aborted ◀─ Closing ◀─ Frozen ◀─ Reviewing
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stage {
-    /// Still elsewhere. Gateways ask root before each request, and register their writes.
+pub enum MigrationStage {
+    /// The bucket is still remote. Gateways check with the root group before each request and register their writes.
     Announced,
     /// New writes wait until the registered ones have ended.
     Draining,
-    /// Nothing is written there any more. Writes wait until every shard knows.
+    /// Nothing is written to the source any more. Writes wait until every shard knows the stage.
     Opening,
-    /// Clients write here, and the other store's objects are fetched.
+    /// Clients write locally while the source's objects are fetched.
     Copying,
-    /// Both sides are compared; what could not be fetched is tried again.
+    /// Source and target are compared, and failed fetches are retried.
     Comparing,
     /// The report is ready.
     Compared,
-    /// Both sides are compared for the last time.
+    /// Source and target are compared for the last time.
     Finishing,
-    /// A bucket like any other, in which the other store's version ids still work.
+    /// An ordinary local bucket, in which the source's version IDs still work.
     Finished,
-    /// An abort was asked for: what would it lose?
+    /// An abort was requested, and the changes that it would lose are being collected.
     Reviewing,
-    /// The same again while shards refuse writes, so that the answer is complete.
+    /// The review is repeated while shards reject writes, so that its result is complete.
     Frozen,
-    /// Elsewhere again. Writes wait until no shard answers from its copies.
+    /// The bucket is remote again. Writes wait until no shard serves its local copies.
     Closing,
-    /// A bucket elsewhere like any other.
+    /// An ordinary remote bucket.
     Aborted,
 }
 
-impl Stage {
-    /// As they are stored and shown.
+impl MigrationStage {
+    /// The names that are stored and displayed.
     const NAMES: [(Self, &str); 12] = [
         (Self::Announced, "announced"),
         (Self::Draining, "draining"),
@@ -68,59 +74,57 @@ impl Stage {
         (Self::Aborted, "aborted"),
     ];
 
-    /// Of a bucket; `None`: it never moved, or the move was aborted.
+    /// Reads it from a bucket; `None` if the bucket was never migrated or the migration was aborted.
     pub fn of(bucket: &Bucket) -> Option<Self> {
         let word = bucket.document(Document::Origin)?.split(' ').next()?;
         Self::NAMES.into_iter().find(|(_, name)| *name == word).map(|(stage, _)| stage)
     }
 
-    /// Its name.
     pub fn as_str(self) -> &'static str {
         Self::NAMES[self as usize].1
     }
 
-    /// Whether gateways send requests to the other store.
+    /// Whether gateways send requests to the remote store.
     pub fn is_elsewhere(self) -> bool {
         matches!(self, Self::Announced | Self::Draining | Self::Opening | Self::Closing | Self::Aborted)
     }
 
-    /// Whether the move is over.
+    /// Whether the migration has finished or was aborted.
     pub fn has_ended(self) -> bool {
         matches!(self, Self::Finished | Self::Aborted)
     }
 
-    /// Whether gateways show both sides as one.
+    /// Whether gateways present a merged view of source and target.
     pub fn is_moving(self) -> bool {
         !self.is_elsewhere() && !self.has_ended()
     }
 }
 
-/// Where a bucket comes from.
+/// The source of a bucket's migration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
-    /// How far it is.
-    pub stage: Stage,
-    /// Tells this move from earlier ones of the bucket.
+pub struct MigrationOrigin {
+    pub stage: MigrationStage,
+    /// Distinguishes this migration from earlier ones of the same bucket.
     pub id: u64,
-    /// Whether objects have versions there.
+    /// Whether the source bucket is versioned.
     pub versioned: bool,
-    /// The store, and the bucket there.
-    pub at: Elsewhere,
+    /// The remote and the source bucket.
+    pub at: RemoteBucket,
 }
 
-impl Origin {
-    /// Of a bucket; `None`: it never moved, or the move was aborted.
+impl MigrationOrigin {
+    /// Reads it from a bucket; `None` if the bucket was never migrated or the migration was aborted.
     pub fn of(bucket: &Bucket) -> Option<Self> {
         let mut words = bucket.document(Document::Origin)?.splitn(4, ' ').skip(1);
         let (id, versioned) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         let (remote, name) = words.next()?.split_once('/')?;
-        let at = Elsewhere { remote: remote.to_owned(), bucket: name.to_owned() };
-        Some(Self { stage: Stage::of(bucket)?, id, versioned, at })
+        let at = RemoteBucket { remote: remote.to_owned(), bucket: name.to_owned() };
+        Some(Self { stage: MigrationStage::of(bucket)?, id, versioned, at })
     }
 }
 
-/// As the document has it.
-impl fmt::Display for Origin {
+/// The format of the stored document.
+impl fmt::Display for MigrationOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} {} {}", self.stage.as_str(), self.id, self.versioned, self.at)
     }

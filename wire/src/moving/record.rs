@@ -1,79 +1,77 @@
-//! Root's record of a move: all that another gateway needs to go on with it, and the report.
+//! The root group's record of a migration: everything that another gateway needs to resume it, and the report.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Origin, Stage};
+use super::{MigrationOrigin, MigrationStage};
 use crate::bucket::Bucket;
 use crate::configuration::Versioning;
-use crate::elsewhere::Elsewhere;
+use crate::elsewhere::RemoteBucket;
 use crate::id::{BucketId, BucketName};
 use crate::lock::BucketLock;
 
-/// Findings that a report names; the others are counted.
+/// Maximum number of findings that a report lists. The rest are only counted.
 const NAMED_MAX: usize = 100;
 
-/// A bucket's last move.
+/// A bucket's most recent migration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Move {
-    /// The bucket.
+pub struct Migration {
     pub bucket: BucketId,
-    /// Its name.
     pub name: BucketName,
-    /// Counts how often the record was saved.
+    /// Incremented every time the record is saved.
     pub revision: u64,
-    /// Where from, and how far it is.
-    pub origin: Origin,
-    /// The gateway that works on it. Another takes over when the revision stands still.
+    /// The source and the stage.
+    pub origin: MigrationOrigin,
+    /// The gateway that runs the migration. Another takes over if the revision stops advancing.
     pub worker: Option<u64>,
-    /// Writes on their way to the other store. Saving leaves them as they are.
+    /// The writes in flight to the source. Saving the record does not change them.
     pub writes: BTreeSet<u64>,
-    /// What the bucket takes over in [`Stage::Opening`].
-    pub settings: Settings,
-    /// Up to where the other store has nothing that is still to come.
-    pub copied: Cursor,
-    /// The last key that the pass under way has dealt with.
+    /// The settings that the bucket adopts in [`MigrationStage::Opening`].
+    pub settings: SourceSettings,
+    /// Everything in the source up to this position has been copied.
+    pub copied: MigrationCursor,
+    /// The last key that the current pass has processed.
     pub after: String,
-    /// What that pass has seen.
-    pub seen: Counts,
-    /// What it has found missing or different.
-    pub differences: Findings,
-    /// Keys whose differences do not hold up the end; one that ends in `*` is a prefix.
+    /// The totals of the current pass.
+    pub seen: MigrationCounts,
+    /// The keys that the current pass found missing or different.
+    pub differences: MigrationFindings,
+    /// Keys whose differences do not block finishing. An entry that ends in `*` is a prefix.
     pub accepted: Vec<String>,
-    /// What clients had changed here when an abort looked last.
-    pub changes: Findings,
-    /// Whether an abort may give that up.
+    /// The local changes by clients that the last abort review found.
+    pub changes: MigrationFindings,
+    /// Whether an abort may discard those changes.
     pub discard: bool,
     /// The stage to return to if an abort is refused.
-    pub resume: Stage,
-    /// Why what was asked for last was not done.
+    pub resume: MigrationStage,
+    /// The reason why the last command was refused.
     pub refusal: Option<String>,
     /// What the worker waits for.
     pub waiting: Option<String>,
-    /// What the operator has to see to.
+    /// Notes that need the operator's attention.
     pub notes: Vec<String>,
 }
 
-impl Move {
-    /// One that has just been asked for.
-    pub fn new(bucket: &Bucket, at: Elsewhere, id: u64) -> Self {
+impl Migration {
+    /// Creates the record of a newly requested migration.
+    pub fn new(bucket: &Bucket, at: RemoteBucket, id: u64) -> Self {
         Self {
             bucket: bucket.id,
             name: bucket.name.clone(),
             revision: 0,
-            origin: Origin { stage: Stage::Announced, id, versioned: false, at },
+            origin: MigrationOrigin { stage: MigrationStage::Announced, id, versioned: false, at },
             worker: None,
             writes: BTreeSet::new(),
-            settings: Settings::default(),
-            copied: Cursor::Start,
+            settings: SourceSettings::default(),
+            copied: MigrationCursor::Start,
             after: String::new(),
-            seen: Counts::default(),
-            differences: Findings::default(),
+            seen: MigrationCounts::default(),
+            differences: MigrationFindings::default(),
             accepted: Vec::new(),
-            changes: Findings::default(),
+            changes: MigrationFindings::default(),
             discard: false,
-            resume: Stage::Copying,
+            resume: MigrationStage::Copying,
             refusal: None,
             waiting: None,
             notes: Vec::new(),
@@ -82,20 +80,21 @@ impl Move {
 
     /// Whether there is nothing for a gateway to do.
     pub fn rests(&self) -> bool {
-        self.worker.is_none() && (self.origin.stage.has_ended() || self.origin.stage == Stage::Compared)
+        self.worker.is_none() && (self.origin.stage.has_ended() || self.origin.stage == MigrationStage::Compared)
     }
 
-    /// Enters a stage that goes through all keys.
-    pub fn begin_pass(&mut self, stage: Stage) {
+    /// Enters a stage that iterates over all keys.
+    pub fn begin_pass(&mut self, stage: MigrationStage) {
         self.origin.stage = stage;
         (self.after, self.seen, self.differences) = Default::default();
     }
 
-    /// Forgets how far the copy was: after a restore or a salvage, root may count as copied what the shards lack.
+    /// Resets the copy progress. After a restore or a salvage, the root group may count objects as copied that the
+    /// shards lack.
     pub fn start_over(&mut self) {
         if self.origin.stage.is_moving() {
-            self.begin_pass(Stage::Copying);
-            (self.copied, self.worker) = (Cursor::Start, None);
+            self.begin_pass(MigrationStage::Copying);
+            (self.copied, self.worker) = (MigrationCursor::Start, None);
         }
     }
 
@@ -105,29 +104,28 @@ impl Move {
     }
 }
 
-/// How the bucket is set up in the other store.
+/// The configuration of the source bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Settings {
+pub struct SourceSettings {
     /// Whether objects have versions.
     pub versioning: Versioning,
-    /// Object Lock.
     pub lock: Option<BucketLock>,
-    /// Default encryption, as its document.
+    /// The default encryption document.
     pub encryption: Option<String>,
 }
 
-/// A place in the order of keys.
+/// A position in key order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Cursor {
-    /// Before all.
+pub enum MigrationCursor {
+    /// Before the first key.
     Start,
-    /// Behind this one.
+    /// After this key.
     After(String),
-    /// Behind all.
+    /// After the last key.
     End,
 }
 
-impl Cursor {
+impl MigrationCursor {
     /// Whether it has passed this key.
     pub fn passed(&self, key: &str) -> bool {
         match self {
@@ -143,30 +141,28 @@ impl Cursor {
     }
 }
 
-/// How much a pass has seen in the other store.
+/// The totals that a pass has seen in the source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
-    /// Keys.
+pub struct MigrationCounts {
     pub keys: u64,
     /// Their versions and delete markers.
     pub versions: u64,
-    /// Their bytes.
+    /// The total size of those versions, in bytes.
     pub bytes: u64,
     /// Differences that were accepted.
     pub accepted: u64,
 }
 
-/// Keys that a report is about.
+/// The keys that a report lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Findings {
-    /// How many.
+pub struct MigrationFindings {
+    /// The total, including keys that are not in `named`.
     pub count: u64,
-    /// The first ones, each with what was found.
+    /// The first keys, each with a description of the finding.
     pub named: Vec<(String, String)>,
 }
 
-impl Findings {
-    /// One more.
+impl MigrationFindings {
     pub fn add(&mut self, key: &str, what: &str) {
         self.count += 1;
         if self.named.len() < NAMED_MAX {
@@ -175,15 +171,15 @@ impl Findings {
     }
 }
 
-/// A change of a move. Each bears repetition.
+/// A change to a migration record. Every change is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MoveChange {
-    /// Replaces the record of the revision before, and sets the bucket's documents by it. Answered when every shard has them.
-    Save(Box<Move>),
-    /// The same within a stage: shards are not told.
-    Progress(Box<Move>),
-    /// Registers a write to the other store. Refused unless the stage is [`Stage::Announced`].
+pub enum MigrationChange {
+    /// Replaces the previous revision and updates the bucket's documents to match. Returns once every shard has them.
+    Save(Box<Migration>),
+    /// Like `Save`, but within a stage, so shards are not notified.
+    Progress(Box<Migration>),
+    /// Registers a write to the source. Rejected unless the stage is [`MigrationStage::Announced`].
     BeginWrite(BucketId, u64),
-    /// That write has ended.
+    /// Unregisters a write that has ended.
     EndWrite(BucketId, u64),
 }

@@ -1,4 +1,4 @@
-//! What a gateway asks of a replica, and the answers.
+//! The requests that a gateway sends to a replica, and their responses.
 
 mod read;
 mod root;
@@ -15,7 +15,7 @@ use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
-use crate::moving::{KeyStates, Move};
+use crate::moving::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::usage::BucketUsage;
 
@@ -23,49 +23,42 @@ pub use read::*;
 pub use root::*;
 pub use write::*;
 
-/// One request.
 #[expect(clippy::large_enum_variant, reason = "made once, moved once; most requests are of the large kinds")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// A write to a shard. Leader only.
     Write(WriteRequest),
-    /// Streams a large body to a voter of `group`; answered with
-    /// [`Response::Uploaded`] once a majority of voters, this one included, has it on disk. A follower that cannot take it
-    /// well names the leader.
+    /// Streams a large body to a voter of `group`. The response is [`Response::Uploaded`] once a majority of voters,
+    /// including this one, has it on disk. A follower that is not well placed to take it redirects to the leader.
     UploadBlob {
-        /// The shard whose object will name the blob.
+        /// The shard whose object will reference the blob.
         group: GroupId,
         /// A fresh id, chosen by the gateway.
         blob: BlobId,
     },
     /// A blob that was uploaded will not be committed: reclaim it at once.
-    DropBlob {
-        /// The shard.
-        group: GroupId,
-        /// The blob.
-        blob: BlobId,
-    },
+    DropBlob { group: GroupId, blob: BlobId },
     /// A read of a shard. Any replica.
     Read(ReadRequest),
-    /// Something of root. Writes: leader only; reads: any member of root.
+    /// A request to the root group. Writes go to the leader, and reads to any member.
     Root(RootRequest),
     /// The cluster as this node sees it.
     View,
-    /// Hands the leadership of a group to another voter; leader only, answered with `Done` when it was handed over.
+    /// Transfers the leadership of a group to another voter. Leader only; the response is `Done` once the transfer is
+    /// complete.
     TransferLeader {
-        /// The group.
         group: GroupId,
-        /// The voter that is to lead.
+        /// The new leader.
         to: NodeId,
     },
-    /// Something that a backup reads. Any member.
+    /// A read for a backup. Any member.
     Backup(BackupRequest),
     /// Whether a group can do without a node's copies. Leader only; releases before the custody rules refuse it.
     Handover(HandoverRequest),
 }
 
 impl Request {
-    /// What kind it is of, for logs and traces.
+    /// The request type, for logs and traces.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Write(_) => "write",
@@ -81,33 +74,30 @@ impl Request {
     }
 }
 
-/// An answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
     /// To [`Request::Write`].
     Written {
-        /// The outcome.
         outcome: WriteOutcome,
-        /// The mode that answered.
+        /// The acknowledgement mode that was used.
         ack: AckMode,
     },
     /// To [`Request::UploadBlob`].
     Uploaded {
-        /// Who has it on disk.
+        /// The nodes that have the blob on disk.
         holders: Vec<NodeId>,
     },
     /// To [`Read::Get`]; the body carries the bytes of `range`.
     Object {
-        /// The object.
         object: Box<Object>,
         /// First byte and count of the bytes that follow.
         range: (u64, u64),
         /// The log index up to which the replica had applied.
         applied: u64,
     },
-    /// To [`Read::Get`] of an object that is not there: the log index up to which the replica has looked.
+    /// To [`Read::Get`] of an object that does not exist, with the log index that the replica had applied.
     Absent(Seq),
-    /// To a read that ends otherwise.
+    /// To a read that fails for another reason.
     NotRead(NotRead),
     /// To [`Read::List`].
     Listed(ListPage),
@@ -119,40 +109,37 @@ pub enum Response {
         uploads: Vec<Upload>,
         /// Common prefixes in order.
         prefixes: Vec<String>,
-        /// Whether there is more.
+        /// Whether more entries follow this page.
         more: bool,
     },
     /// To [`Read::ListParts`].
     Parts {
-        /// The upload.
         upload: Box<Upload>,
-        /// Parts, ascending.
         parts: Vec<Part>,
-        /// Whether there is more.
+        /// Whether more entries follow this page.
         more: bool,
     },
     /// To requests about one bucket.
     Bucket(Box<Bucket>),
     /// To [`RootRequest::Buckets`].
     Buckets(Vec<Bucket>),
-    /// To [`RootRequest::Identities`]; `None`: there are no newer ones.
+    /// To [`RootRequest::Identities`]; `None` if the caller's version is current.
     Identities(Option<Box<Identities>>),
-    /// Refused by root.
+    /// The root group rejected the request.
     RootRefused(RootRefusal),
     /// To [`RootRequest::Join`].
     Joined {
-        /// The cluster.
         cluster: ClusterId,
         /// The new node's id.
         node: NodeId,
     },
     /// To [`Request::View`].
     View(Box<ClusterView>),
-    /// To requests with nothing to tell.
+    /// To requests that return no data.
     Done,
     /// To [`BackupRequest::Cut`]; the rows follow.
     Cut {
-        /// The log index of which they are.
+        /// The log index of the snapshot.
         index: u64,
     },
     /// To [`Read::Usage`].
@@ -161,10 +148,10 @@ pub enum Response {
     Due(Box<DuePage>),
     /// To [`Read::Deleted`].
     Deleted(Box<DeletedPage>),
-    /// To [`RootRequest::Remotes`]; `None`: there are no newer ones.
+    /// To [`RootRequest::Remotes`]; `None` if the caller's version is current.
     Remotes(Option<Box<Remotes>>),
     /// To [`RootRequest::Moves`].
-    Moves(Vec<Move>),
+    Moves(Vec<Migration>),
     /// To [`Read::KeyStates`].
     KeyStates(KeyStates),
     /// To [`Request::Handover`].

@@ -1,4 +1,4 @@
-//! Reads of a shard, and their answers.
+//! Read requests to a shard, and their responses.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -6,42 +6,39 @@ use crate::bucket::ReadMode;
 use crate::condition::{ReadCondition, ReadRefusal};
 use crate::deleted::ListDeleted;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
-use crate::moving::Keys;
+use crate::moving::KeySelection;
 use crate::object::{Object, Summary};
 use crate::placement::HashRange;
 
 /// A read of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadRequest {
-    /// The shard.
     pub group: GroupId,
-    /// How fresh.
     pub freshness: Freshness,
     /// Give up after this many milliseconds.
     pub deadline_ms: u32,
-    /// The read.
     pub read: Read,
-    /// Only a shard that holds exactly this is to answer: pages of several are joined.
-    pub range: AtEnd<HashRange>,
+    /// If set, only a shard with exactly this range may respond, because the caller merges pages from several shards.
+    pub range: TrailingField<HashRange>,
 }
 
-/// Something that was added to a message behind its end, where those who do not know it do not look. From them it is missing.
+/// An optional field that was appended to a message. Older releases ignore it, and it is `None` in their messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AtEnd<T>(pub Option<T>);
+pub struct TrailingField<T>(pub Option<T>);
 
-impl<T> Default for AtEnd<T> {
+impl<T> Default for TrailingField<T> {
     fn default() -> Self {
         Self(None)
     }
 }
 
-impl<T: Serialize> Serialize for AtEnd<T> {
+impl<T: Serialize> Serialize for TrailingField<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.0.serialize(serializer)
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for AtEnd<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for TrailingField<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self(Option::deserialize(deserializer).unwrap_or(None)))
     }
@@ -50,15 +47,14 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for AtEnd<T> {
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Freshness {
-    /// As this mode says; `AtLeast` bounds `Session`.
+    /// As the read mode requires. `AtLeast` supplies the bound for `Session`.
     Mode(ReadMode),
     /// The replica must have applied this log index.
     AtLeast(u64),
-    /// As the bucket's tags say; the number is the session's log index, if the client sent one for this shard.
+    /// As the bucket's tags specify. The number is the session's log index, if the client sent one for this shard.
     AsBucketSays(Option<u64>),
 }
 
-/// The reads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Read {
     /// An object's record and, unless `head`, its bytes.
@@ -71,89 +67,70 @@ pub enum Read {
     ListUploads(ListUploads),
     /// An upload and its parts.
     ListParts {
-        /// The bucket.
         bucket: BucketId,
-        /// The key.
         key: ObjectKey,
-        /// The upload.
         upload: UploadId,
         /// Only parts above this number.
         after: u16,
-        /// At most this many.
+        /// Maximum number of entries to return.
         limit: u32,
     },
-    /// What the shard holds of one bucket, or of every one.
+    /// The shard's usage for one bucket or for all.
     Usage {
         /// The bucket; `None`: all.
         bucket: Option<BucketId>,
     },
-    /// What lifecycle rules will make go, from the expiry index.
+    /// Upcoming lifecycle expirations, from the expiry index.
     Due {
-        /// The bucket.
         bucket: BucketId,
-        /// At most this many.
+        /// Maximum number of entries to return.
         limit: u32,
     },
-    /// Objects that are gone and kept.
+    /// Removed objects that are still retained.
     Deleted(ListDeleted),
-    /// How far keys of a moving bucket are.
-    KeyStates {
-        /// The bucket.
-        bucket: BucketId,
-        /// Which.
-        keys: Keys,
-    },
+    /// The migration state of keys.
+    KeyStates { bucket: BucketId, keys: KeySelection },
 }
 
 /// Reads an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetObject {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// Only the record.
+    /// Whether to return only the metadata.
     pub head: bool,
-    /// Which bytes.
     pub range: RangeSpec,
-    /// What must hold.
     pub condition: ReadCondition,
     /// This version; `None`: the current object.
     pub version: Option<VersionId>,
-    /// Only this very one, current or not (continuing an interrupted read); otherwise `NoSuchKey`.
+    /// Read only the version with this sequence number, current or not, and otherwise fail with `NoSuchKey`. Used to
+    /// resume an interrupted read.
     pub seq: Option<Seq>,
 }
 
-/// Which bytes of an object.
+/// The bytes of an object to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RangeSpec {
-    /// All.
     #[default]
     All,
-    /// `bytes=first-last`
+    /// The range `bytes=first-last`.
     FromTo {
-        /// First byte.
         first: u64,
-        /// Last byte, included.
+        /// The last byte, inclusive.
         last: u64,
     },
-    /// `bytes=first-`
+    /// The range `bytes=first-`.
     From(u64),
-    /// `bytes=-count`
+    /// The range `bytes=-count`.
     Suffix(u64),
     /// One part of a multipart object.
     Part(u16),
-    /// Bytes as they are stored, wherever they lie in what is encrypted: to go on with a read.
-    Stored {
-        /// First byte.
-        first: u64,
-        /// How many.
-        count: u64,
-    },
+    /// A range of the stored bytes, regardless of encryption chunk boundaries. Used to resume a read.
+    Stored { first: u64, count: u64 },
 }
 
 impl RangeSpec {
-    /// First byte and count of what it asks of an object.
+    /// Resolves the range to an offset and a length within `object`.
     pub fn of(self, object: &Object) -> Result<(u64, u64), NotRead> {
         let size = object.summary.size;
         let unsatisfiable = NotRead::RangeNotSatisfiable { size };
@@ -163,7 +140,7 @@ impl RangeSpec {
                 Ok((first, last.min(size - 1) - first + 1))
             }
             RangeSpec::From(first) if first < size => Ok((first, size - first)),
-            // Of an empty object the last bytes are none; RFC 9110 §14.1.2 calls that satisfiable.
+            // A suffix of an empty object is empty, which RFC 9110 §14.1.2 considers satisfiable.
             RangeSpec::Suffix(count) if count > 0 => Ok((size - count.min(size), count.min(size))),
             RangeSpec::FromTo { .. } | RangeSpec::From(_) | RangeSpec::Suffix(_) => Err(unsatisfiable),
             RangeSpec::Stored { first, count } => {
@@ -192,42 +169,40 @@ impl RangeSpec {
 /// A page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListObjects {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys with this prefix.
     pub prefix: String,
-    /// Keys that go on behind the prefix with text up to this delimiter count once, as a common prefix.
+    /// Keys that contain this delimiter after the prefix are grouped into common prefixes.
     pub delimiter: Option<String>,
-    /// Where to go on.
+    /// Where the listing continues.
     pub after: ListFrom,
     /// At most this many keys and common prefixes together.
     pub limit: u32,
 }
 
-/// Where a listing goes on.
+/// The position at which a listing continues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListFrom {
     /// At its beginning.
     #[default]
     Start,
-    /// Behind this text (which need not be a key that exists).
+    /// After this string, which need not be an existing key.
     After(String),
-    /// Behind every key that has this prefix.
+    /// After every key with this prefix.
     AfterPrefix(String),
 }
 
-/// Versions and delete markers of a bucket, ordered by key, of each key the newest first.
+/// Lists a bucket's versions and delete markers, ordered by key and then newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListVersions {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys with this prefix.
     pub prefix: String,
     /// As in [`ListObjects`].
     pub delimiter: Option<String>,
-    /// Where to go on.
+    /// Where the listing continues.
     pub after: ListFrom,
-    /// With [`ListFrom::After`]: only behind this version of that very key, not behind all of them.
+    /// With [`ListFrom::After`], continue after this version of that key instead of after all its versions.
     pub after_version: Option<VersionId>,
     /// At most this many versions and common prefixes together.
     pub limit: u32,
@@ -236,22 +211,21 @@ pub struct ListVersions {
 /// Open uploads of a bucket, ordered by key, then by time of initiation, then by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListUploads {
-    /// The bucket.
     pub bucket: BucketId,
     /// Only keys with this prefix.
     pub prefix: String,
     /// As in [`ListObjects`].
     pub delimiter: Option<String>,
-    /// Only behind this text, and behind this upload of that very key.
+    /// Start after this key, or after this upload of that key.
     pub after: Option<(String, Option<UploadId>)>,
     /// At most this many uploads and common prefixes together.
     pub limit: u32,
 }
 
-/// How a read ends without an object.
+/// The reason why a read returned no object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotRead {
-    /// The shard does not know the bucket (any more).
+    /// The bucket does not exist in this shard.
     NoSuchBucket,
     /// No such object.
     NoSuchKey,
@@ -259,31 +233,25 @@ pub enum NotRead {
     NoSuchVersion,
     /// A delete marker.
     DeleteMarker {
-        /// The marker.
         summary: Box<Summary>,
-        /// Whether the request named it by its version id, rather than found it in the object's place.
+        /// Whether the request specified the marker's version ID, as opposed to finding it as the current version.
         named: bool,
     },
     /// No such upload.
     NoSuchUpload,
     /// A condition does not hold.
-    Condition {
-        /// Which answer.
-        refusal: ReadRefusal,
-        /// The object.
-        summary: Box<Summary>,
-    },
-    /// The range lies behind the object's end.
+    Condition { refusal: ReadRefusal, summary: Box<Summary> },
+    /// The range starts beyond the end of the object.
     RangeNotSatisfiable {
-        /// The object's bytes.
+        /// The object's size in bytes.
         size: u64,
     },
     /// The object has no such part.
     NoSuchPart {
-        /// How many it has.
+        /// The number of parts that the object has.
         parts: u16,
     },
-    /// The bucket's objects are in another store: the gateway's record of it is old.
+    /// The bucket is remote, so the gateway's bucket record is stale.
     Elsewhere,
 }
 
@@ -294,14 +262,13 @@ pub struct ListPage {
     pub objects: Vec<(String, Summary)>,
     /// Common prefixes in byte order.
     pub prefixes: Vec<String>,
-    /// Whether there is more behind the last of either.
+    /// Whether more entries follow this page.
     pub more: bool,
 }
 
 /// One version in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedVersion {
-    /// The key.
     pub key: String,
     /// Whether it is the newest of its key.
     pub latest: bool,
@@ -312,10 +279,10 @@ pub struct ListedVersion {
 /// A page of a listing of versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionPage {
-    /// In byte order of their keys, of each key the newest first.
+    /// Ordered by key (bytewise) and then newest first.
     pub versions: Vec<ListedVersion>,
     /// Common prefixes in byte order.
     pub prefixes: Vec<String>,
-    /// Whether there is more behind the last of either.
+    /// Whether more entries follow this page.
     pub more: bool,
 }

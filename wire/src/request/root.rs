@@ -1,4 +1,4 @@
-//! What root is asked, and why it refuses.
+//! Requests to the root group, and the reasons why it rejects them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,199 +8,174 @@ use crate::elsewhere::{Remote, RemoteRefusal};
 use crate::heartbeat::NodeInfo;
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
-use crate::moving::MoveChange;
+use crate::moving::MigrationChange;
 use crate::placement::Placement;
 use crate::split::SplitRefusal;
-use crate::usage::Share;
+use crate::usage::QuotaShare;
 
-/// Something of root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RootRequest {
-    /// Creates a bucket, or answers that it exists. Answered when every shard knows it.
+    /// Creates a bucket, or reports that it exists. Returns once every shard knows the bucket.
     CreateBucket {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The name.
         name: BucketName,
-        /// Access-key id of the owner.
+        /// The access key ID of the owner.
         owner: String,
-        /// What of its keys is hashed.
+        /// Which part of a key is hashed for placement.
         placement: Placement,
-        /// First tags.
         tags: Vec<(String, String)>,
         /// Whether it has Object Lock, and with it versioning.
         lock: bool,
-        /// First documents.
+        /// The initial configuration documents.
         documents: Vec<(Document, String)>,
     },
     /// Deletes an empty bucket.
     DeleteBucket {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The name.
         name: BucketName,
     },
-    /// Changes a bucket. Answered when every shard knows of it.
+    /// Changes a bucket. Returns once every shard has the change.
     ChangeBucket {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The name.
         name: BucketName,
-        /// What changes.
         change: BucketChange,
     },
     /// One bucket (linearizable).
-    Bucket {
-        /// The name.
-        name: BucketName,
-    },
+    Bucket { name: BucketName },
     /// All buckets, by name (linearizable).
     Buckets,
-    /// Everybody whom the cluster knows, if there are newer ones than this version (linearizable).
+    /// Reads all identities if they are newer than the caller's version (linearizable).
     Identities {
         /// The version that the caller has; 0: none.
         known: u64,
     },
-    /// Changes whom the cluster knows: all at once or not at all.
+    /// Applies a batch of identity changes atomically.
     ChangeIdentities {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The version that the changes were made for.
+        /// The version that the changes are based on.
         expect: u64,
-        /// The changes.
         changes: Vec<IdentityChange>,
     },
-    /// A new node asks for an id. A name that is taken means: replace that node.
+    /// Requests an ID for a new node. If the name is already taken, the new node replaces the old one.
     Join {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// Who asks.
         node: NodeInfo,
     },
     /// Takes a node out of every group and out of the cluster.
     RemoveNode {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The node.
         node: NodeId,
     },
-    /// Lets a node give everything away that it holds, or lets it hold things again.
+    /// Starts or cancels draining a node.
     DrainNode {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The node.
         node: NodeId,
-        /// Whether it is to give everything away.
+        /// `true` starts the drain, and `false` cancels it.
         drain: bool,
     },
-    /// A shard has used up its share of a bucket's quota and needs so much more of it: `Done` when it has it,
-    /// [`RootRefusal::QuotaExceeded`] when the bucket is full.
+    /// Requests more quota for a shard that has used up its share. The response is `Done` once it is granted, or
+    /// [`RootRefusal::QuotaExceeded`] if the bucket is full.
     ShareQuota {
-        /// The bucket.
         bucket: BucketId,
-        /// The shard.
         group: GroupId,
-        /// What it needs beyond what it holds.
-        need: Share,
+        /// The amount needed beyond the shard's current usage.
+        need: QuotaShare,
     },
-    /// One bucket as the replica that is asked has it, however old that is.
-    KnownBucket {
-        /// The name.
-        name: BucketName,
-    },
-    /// Sets or removes a document of a bucket, if it still is as the caller has read it; otherwise [`RootRefusal::Changed`].
-    /// Answered when every shard knows of it.
+    /// Reads one bucket from the replica's local state, which may be stale.
+    KnownBucket { name: BucketName },
+    /// Sets or removes a bucket document by compare-and-swap, failing with [`RootRefusal::Changed`] on a mismatch.
+    /// Returns once every shard has the change.
     ReplaceDocument {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The name.
         name: BucketName,
-        /// Which document.
         kind: Document,
-        /// What the caller has read.
+        /// The expected current value.
         from: Option<String>,
-        /// What it is to be.
+        /// The new value; `None` removes the document.
         to: Option<String>,
     },
-    /// The other stores that the cluster knows, if there are newer ones than this version (linearizable).
+    /// Reads all remotes if they are newer than the caller's version (linearizable).
     Remotes {
         /// The version that the caller has; 0: none.
         known: u64,
     },
-    /// Sets or removes another store.
+    /// Sets or removes a remote.
     ChangeRemote {
-        /// The request's identity.
+        /// The idempotency key, which retries reuse.
         request: RequestId,
-        /// The version that the change was made for.
+        /// The version that the change is based on.
         expect: u64,
-        /// Its name.
         name: String,
-        /// What it is to be; `None` removes it.
+        /// The new value; `None` removes the remote.
         remote: Option<Remote>,
     },
-    /// The last move of a bucket, or all moves that are not over (linearizable).
+    /// Reads a bucket's most recent migration, or all unfinished migrations (linearizable).
     Moves(Option<BucketId>),
-    /// Changes a move; [`RootRefusal::Changed`] if it is not as the change expects.
-    ChangeMove(MoveChange),
+    /// Changes a migration record. Fails with [`RootRefusal::Changed`] if the record is not in the expected state.
+    ChangeMove(MigrationChange),
 }
 
-/// Why root refuses.
+/// The reason why the root group rejects a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RootRefusal {
-    /// No such bucket.
     #[error("no such bucket")]
     NoSuchBucket,
-    /// The bucket exists.
-    #[error("the bucket exists")]
+    #[error("the bucket already exists")]
     BucketExists(Box<Bucket>),
-    /// The bucket is being created or deleted by somebody else right now.
-    #[error("another operation on the bucket is under way")]
+    /// Another request is creating or deleting the bucket.
+    #[error("another operation on the bucket is in progress")]
     BucketBusy,
     /// The bucket holds objects or open uploads.
     #[error("the bucket is not empty")]
     BucketNotEmpty,
-    /// The bucket is in no state for that change of its configuration.
+    /// The bucket's state does not allow this configuration change.
     #[error("{0}")]
     BucketState(StateConflict),
-    /// The identities cannot be changed so.
+    /// The change to the identities is invalid.
     #[error(transparent)]
     Identity(IdentityRefusal),
-    /// No such node.
     #[error("no such node")]
     NoSuchNode,
-    /// Without that node a group could not keep its voters.
-    #[error("too few nodes would be left for the copies that every group should have")]
+    /// Without the node, a group could not keep its number of voters.
+    #[error("too few nodes would remain for the replication factor")]
     TooFewNodes,
-    /// All shards together have not so much of the bucket's quota left.
-    #[error("the bucket's quota is used up")]
+    /// The quota that is left across all shards is not enough.
+    #[error("the bucket's quota is exceeded")]
     QuotaExceeded,
-    /// It is not as the caller has read it.
-    #[error("somebody else has changed it meanwhile: try again")]
+    /// The record has changed since the caller read it.
+    #[error("the record was changed concurrently; try again")]
     Changed,
-    /// Other stores cannot be changed, or used, so.
+    /// A remote cannot be changed or used as requested.
     #[error(transparent)]
     Remote(RemoteRefusal),
-    /// A shard is not split.
     #[error(transparent)]
     Split(SplitRefusal),
 }
 
-/// Why a bucket's configuration cannot be changed so.
+/// The reason why a bucket's state does not allow a configuration change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum StateConflict {
-    /// Versioning that was enabled can be suspended, not taken back.
+    /// Once enabled, versioning can only be suspended.
     #[error("versioning cannot be turned off, only suspended")]
     VersioningOff,
-    /// Object Lock needs versions.
+    /// Object Lock requires versioning.
     #[error("versioning cannot be suspended on a bucket with Object Lock")]
     Locked,
-    /// Object Lock needs versions.
-    #[error("Object Lock needs a bucket with versioning enabled")]
+    /// Object Lock requires versioning.
+    #[error("Object Lock requires a bucket with versioning enabled")]
     NotVersioned,
-    /// Its objects are in another store.
-    #[error("the bucket's objects are in another store, which decides that")]
+    /// The bucket is remote.
+    #[error("this is a remote bucket, so the remote store controls this setting")]
     Elsewhere,
-    /// Its objects still arrive.
-    #[error("the bucket is moving here: finish the move first")]
+    /// The bucket is being migrated.
+    #[error("the bucket is being migrated; finish the migration first")]
     Moving,
 }

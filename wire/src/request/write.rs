@@ -1,80 +1,68 @@
-//! Writes to a shard, and what becomes of them.
+//! Write requests to a shard, and their outcomes.
 
 use serde::{Deserialize, Serialize};
 
 use crate::acl::Acl;
 use crate::bucket::AckMode;
-use crate::condition::{ReadCondition, Unmet, WriteCondition};
+use crate::condition::{ReadCondition, UnmetCondition, WriteCondition};
 use crate::deleted::Undelete;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
-use crate::moving::Bring;
+use crate::moving::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::sealed::Salt;
 use crate::split::Split;
-use crate::usage::Share;
+use crate::usage::QuotaShare;
 
 /// A write to a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteRequest {
-    /// The shard.
     pub group: GroupId,
-    /// The request's identity: a repetition carries the same and gets the first outcome.
+    /// The idempotency key: a retry carries the same ID and gets the original outcome.
     pub request: RequestId,
-    /// When to answer; `None`: as the bucket says.
+    /// When to acknowledge; `None` uses the bucket's setting.
     pub ack: Option<AckMode>,
     /// Give up after this many milliseconds (the result is then unknown).
     pub deadline_ms: u32,
-    /// The write.
     pub write: Write,
 }
 
-/// The writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Write {
     /// Creates or replaces an object.
     Put(PutObject),
-    /// Deletes objects or versions of one bucket. What is missing counts as deleted.
+    /// Deletes objects or versions in one bucket. Missing ones count as deleted.
     Delete {
-        /// The bucket.
         bucket: BucketId,
-        /// What, all of this shard; at most 1,000.
+        /// At most 1,000 keys, all in this shard.
         keys: Vec<DeleteKey>,
-        /// Delete even what is retained in governance mode. The gateway has made sure that the client may.
+        /// Whether to delete versions that are retained in governance mode. The gateway has already authorized this.
         bypass_governance: bool,
     },
     /// Copies an object within the shard without moving bytes.
     Copy(CopyObject),
-    /// Makes an object within the shard a part of an upload without moving bytes.
+    /// Copies an object in the shard to a part of an upload without moving data.
     CopyPart(CopyPart),
-    /// Gives an object of the shard another key of the shard, in one step and without moving bytes.
+    /// Atomically renames an object within the shard without moving data.
     Rename(RenameObject),
-    /// Changes what is kept beside a version's bytes.
+    /// Changes a version's metadata without touching its data.
     Amend(Amend),
     /// Starts a multipart upload.
     CreateUpload {
-        /// The bucket.
         bucket: BucketId,
         /// The upload; `initiated_ms` is set by the leader.
         upload: Upload,
     },
     /// Adds or replaces a part.
     PutPart(PutPart),
-    /// Makes an object of parts.
+    /// Assembles an object from uploaded parts.
     CompleteUpload(CompleteUpload),
     /// Drops an upload and its parts.
-    AbortUpload {
-        /// The bucket.
-        bucket: BucketId,
-        /// The key.
-        key: ObjectKey,
-        /// The upload.
-        upload: UploadId,
-    },
-    /// Brings an object back that is gone and kept.
+    AbortUpload { bucket: BucketId, key: ObjectKey, upload: UploadId },
+    /// Restores a removed object that is still retained.
     Undelete(Undelete),
-    /// Adds a version from the store that the bucket moves in from.
-    Bring(Box<Bring>),
+    /// Ingests a version from the source of a migration.
+    Bring(Box<IngestVersion>),
 }
 
 impl Write {
@@ -111,7 +99,7 @@ impl Write {
         }
     }
 
-    /// The new bytes that it brings, if any.
+    /// The new body that the write carries, if any.
     pub fn new_body(&self) -> Option<&NewBody> {
         match self {
             Self::Put(put) => Some(&put.body),
@@ -122,10 +110,10 @@ impl Write {
         }
     }
 
-    /// Whether its outcome depends on the state it meets (such a write is never answered before commit).
+    /// Whether the outcome depends on the current state. Such a write is never acknowledged before it is committed.
     pub fn is_conditional(&self) -> bool {
         match self {
-            // Whether a bucket protects objects is for the shard to say.
+            // Only the shard can decide whether the bucket has Object Lock.
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
@@ -138,13 +126,11 @@ impl Write {
 /// Creates or replaces an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutObject {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// Judged against the current object when the entry is applied.
+    /// Evaluated against the current object when the entry is applied.
     pub condition: WriteCondition,
-    /// Access-key id of the owner.
+    /// The access key ID of the owner.
     pub owner: String,
     /// Headers, metadata, tags.
     pub attributes: Attributes,
@@ -152,89 +138,79 @@ pub struct PutObject {
     pub etag: String,
     /// Checksum of the bytes.
     pub checksum: Option<Checksum>,
-    /// The bytes.
     pub body: NewBody,
 }
 
 /// One key to delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteKey {
-    /// The key.
     pub key: ObjectKey,
-    /// This version, for good; `None`: the object, which in a bucket with versions means that a delete marker covers it.
+    /// The version to delete permanently. `None` deletes the object, which adds a delete marker in a versioned bucket.
     pub version: Option<VersionId>,
-    /// Judged against the version named, or against the current object.
+    /// Evaluated against the specified version, or else the current object.
     pub condition: WriteCondition,
 }
 
 impl DeleteKey {
-    /// The object of this key.
+    /// Targets the current version of the key.
     pub fn current(key: ObjectKey, condition: WriteCondition) -> Self {
         Self { key, version: None, condition }
     }
 }
 
-/// Makes a whole object a part, within a shard.
+/// Copies a whole object to a part, within a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyPart {
     /// The target's bucket.
     pub bucket: BucketId,
-    /// The target.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: UploadId,
-    /// 1 to 10,000.
+    /// The part number, from 1 to 10,000.
     pub number: u16,
     /// The source's bucket.
     pub from_bucket: BucketId,
-    /// The source.
     pub from_key: ObjectKey,
-    /// The source as the gateway saw it: refused with [`Refusal::SourceChanged`] when it is gone. It must not be of parts:
-    /// its entity tag and checksum become the part's.
+    /// The source version that the gateway saw. The write fails with [`Refusal::SourceChanged`] if it no longer exists.
+    /// It must not be a multipart object, because its ETag and checksum become the part's.
     pub from_seq: Seq,
 }
 
 /// Renames an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenameObject {
-    /// The bucket.
     pub bucket: BucketId,
     /// The new key.
     pub key: ObjectKey,
     /// The old key.
     pub from_key: ObjectKey,
-    /// Judged against the object that now has the new key.
+    /// Evaluated against the object that currently has the new key.
     pub condition: ReadCondition,
-    /// Judged against the object that is renamed.
+    /// Evaluated against the object being renamed.
     pub from_condition: ReadCondition,
 }
 
-/// Changes what is kept beside a version's bytes.
+/// Changes a version's metadata without touching its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amend {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
     /// The version; `None`: the current object.
     pub version: Option<VersionId>,
-    /// What changes.
     pub change: Amendment,
 }
 
-/// What changes beside a version's bytes.
+/// A change to a version's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Amendment {
     /// Replaces the tags.
     Tags(Vec<(String, String)>),
-    /// Sets or takes back the retention.
+    /// Sets or removes the retention.
     Retention {
-        /// The new one.
         retention: Option<Retention>,
-        /// Even where governance mode forbids it. The gateway has made sure that the client may.
+        /// Whether to override governance mode. The gateway has already authorized this.
         bypass_governance: bool,
     },
-    /// Sets or takes back the legal hold.
+    /// Sets or removes the legal hold.
     LegalHold(bool),
     /// Replaces the access control list.
     Acl(Option<Acl>),
@@ -245,9 +221,8 @@ pub enum Amendment {
 pub struct CopyObject {
     /// The target's bucket.
     pub bucket: BucketId,
-    /// The target.
     pub key: ObjectKey,
-    /// Judged against the target's current object.
+    /// Evaluated against the target's current object.
     pub condition: WriteCondition,
     /// The source's bucket.
     pub from_bucket: BucketId,
@@ -255,78 +230,69 @@ pub struct CopyObject {
     pub from_key: ObjectKey,
     /// The version of the source; `None`: the current object.
     pub from_version: Option<VersionId>,
-    /// The source as the gateway saw it: refused with [`Refusal::SourceChanged`] when it is another one now.
+    /// The source version that the gateway saw. The write fails with [`Refusal::SourceChanged`] if it has changed.
     pub from_seq: Seq,
-    /// Access-key id of the owner.
+    /// The access key ID of the owner.
     pub owner: String,
-    /// What the target gets (the gateway resolves COPY and REPLACE directives).
+    /// The target's attributes. The gateway has already resolved the `COPY` and `REPLACE` directives.
     pub attributes: Attributes,
 }
 
 /// Adds or replaces a part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutPart {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: UploadId,
-    /// 1 to 10,000.
+    /// The part number, from 1 to 10,000.
     pub number: u16,
     /// MD5 of the bytes in hex.
     pub etag: String,
     /// Checksum of the bytes.
     pub checksum: Option<Checksum>,
-    /// The bytes.
     pub body: NewBody,
-    /// If they are encrypted, as the upload must say too.
+    /// Set if the part is encrypted, in which case the upload must be too.
     pub salt: Option<Salt>,
 }
 
-/// Makes an object of parts.
+/// Assembles an object from uploaded parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompleteUpload {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The key.
     pub key: ObjectKey,
-    /// The upload.
     pub upload: UploadId,
-    /// Judged against the current object.
+    /// Evaluated against the current object.
     pub condition: WriteCondition,
-    /// Parts in ascending order: number and the entity tag that the client named.
+    /// The part numbers in ascending order, each with the ETag that the client specified.
     pub parts: Vec<(u16, String)>,
-    /// `md5-of-md5s-N`.
     pub etag: String,
     /// Checksum of the whole, computed by the gateway from the parts' checksums.
     pub checksum: Option<Checksum>,
 }
 
-/// What became of a write.
+/// The outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriteOutcome {
     /// The object (or part, or upload) is stored.
     Stored {
         /// The write's version number.
         seq: Seq,
-        /// Its entity tag (empty for an upload).
+        /// The ETag; empty for a new upload.
         etag: String,
-        /// Unix milliseconds.
+        /// The modification time, in Unix milliseconds.
         modified_ms: u64,
         /// The checksum kept with it.
         checksum: Option<Checksum>,
         /// Its version id, where the bucket has versions.
         version: Option<VersionId>,
     },
-    /// Deleted, aborted: one answer per key in the order asked (one for an aborted upload).
+    /// The outcome of a delete, with one result per key in request order, or of an abort, with one result.
     Deleted {
         /// The write's version number.
         seq: Seq,
-        /// Per key.
         keys: Vec<Result<Deleted, Refusal>>,
     },
-    /// Not applied.
+    /// The write was not applied.
     Refused(Refusal),
 }
 
@@ -339,93 +305,82 @@ pub struct Deleted {
     pub marker: bool,
 }
 
-/// Why the state machine refuses.
+/// The reason why the state machine rejects a write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The shard does not know the bucket (any more).
     #[error("no such bucket")]
     NoSuchBucket,
     /// The bucket is being deleted: try again shortly.
     #[error("the bucket is being deleted")]
     BucketFrozen,
-    /// No such object.
     #[error("no such key")]
     NoSuchKey,
     /// The key has no such version.
     #[error("no such version")]
     NoSuchVersion,
-    /// The version is a delete marker, which has nothing that could be changed.
-    #[error("a delete marker")]
+    /// The version is a delete marker, which has no metadata to change.
+    #[error("the version is a delete marker")]
     IsMarker,
-    /// The version is retained or held.
-    #[error("protected by Object Lock")]
+    /// The version is under retention or a legal hold.
+    #[error("the version is protected by Object Lock")]
     Locked,
-    /// The write brings a retention or a hold, and the bucket has no Object Lock.
-    #[error("the bucket has no Object Lock")]
+    /// The write sets a retention or a legal hold, but the bucket does not have Object Lock enabled.
+    #[error("the bucket does not have Object Lock enabled")]
     NoLock,
     /// An object is renamed to its own name.
-    #[error("the old and the new key are the same")]
+    #[error("the source and destination keys are the same")]
     SameKey,
-    /// A retention that would be over already.
-    #[error("the retention's end is not in the future")]
+    /// The retention would already have expired.
+    #[error("the retain-until date must be in the future")]
     RetentionPast,
-    /// No such upload.
     #[error("no such upload")]
     NoSuchUpload,
     /// A precondition does not hold.
     #[error("precondition not met: {0:?}")]
-    Condition(Unmet),
+    Condition(UnmetCondition),
     /// The source of a copy is not the one that the gateway saw.
-    #[error("the copy's source has changed")]
+    #[error("the copy source has changed")]
     SourceChanged,
-    /// Complete names a part that is not there or has another entity tag.
-    #[error("part {number} is missing or has another entity tag")]
-    InvalidPart {
-        /// The part.
-        number: u16,
-    },
-    /// Complete names parts out of order.
+    /// CompleteMultipartUpload lists a part that does not exist or has a different ETag.
+    #[error("part {number} is missing or has a different ETag")]
+    InvalidPart { number: u16 },
+    /// CompleteMultipartUpload lists the parts out of order.
     #[error("parts are not in ascending order")]
     InvalidPartOrder,
     /// A part other than the last is smaller than 5 MiB.
-    #[error("part {number} has {size} bytes, fewer than the minimum")]
-    PartTooSmall {
-        /// The part.
-        number: u16,
-        /// Its bytes.
-        size: u64,
-    },
-    /// The key does not live in this shard: the map has changed.
-    #[error("the key lives in another shard")]
+    #[error("part {number} has {size} bytes, less than the minimum part size")]
+    PartTooSmall { number: u16, size: u64 },
+    /// The key does not belong to this shard, because the shard map has changed.
+    #[error("the key belongs to another shard")]
     WrongShard,
     /// The shard's share of the bucket's quota is used up; others may have some left.
     #[error("the shard's share of the bucket's quota is used up")]
     ShareUsedUp {
         /// What the write needs.
-        need: Share,
+        need: QuotaShare,
     },
     /// The bucket's quota is used up.
-    #[error("the bucket's quota is used up")]
+    #[error("the bucket's quota is exceeded")]
     QuotaExceeded,
-    /// Nothing that could be brought back is kept of the key.
-    #[error("nothing is kept of that object any more")]
+    /// No removed object is retained for the key.
+    #[error("the deleted object is no longer retained")]
     NotKept,
-    /// The key has an object, which bringing another back would replace.
-    #[error("the key has an object now")]
+    /// An object exists under the key, and the undelete would replace it.
+    #[error("an object already exists under this key")]
     InTheWay,
     /// [`WrongShard`](Self::WrongShard), from a leader that can name the shard's last split. Never stored.
     #[error("the key has moved to shard {}", .0.child)]
     Moved(Split),
-    /// The bucket's objects are in another store, or its move is being aborted.
-    #[error("the bucket takes no writes here now")]
+    /// The bucket is remote, or its migration is being aborted.
+    #[error("the bucket does not currently accept local writes")]
     Elsewhere,
-    /// What is brought has come already, is not the next of its key, or belongs to a move that is over.
-    #[error("that version is not awaited")]
+    /// The version was already ingested, is not the next one of its key, or belongs to a migration that has ended.
+    #[error("the migration does not expect this version")]
     NotAwaited,
 }
 
 impl WriteOutcome {
-    /// Why the write was refused, or single keys of it.
+    /// Iterates over the refusals of the whole write or of individual keys.
     pub fn refusals_mut(&mut self) -> impl Iterator<Item = &mut Refusal> {
         let (whole, keys) = match self {
             Self::Refused(refusal) => (Some(refusal), &mut [][..]),

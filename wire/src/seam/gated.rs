@@ -1,5 +1,5 @@
-//! A network of which single addresses can be cut off, as by a pulled cable: what is under way is held back, nothing is
-//! lost or reset. For testers.
+//! A network for fault injection in which individual addresses can be cut off, as if a cable were pulled. Data in
+//! flight is held back; nothing is lost or reset.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,15 +15,15 @@ use super::net::{Connection, Listener, Net};
 
 /// Which addresses are cut off. Cheap to clone; clones are the same gate.
 #[derive(Clone, Default)]
-pub struct Gate(Arc<Mutex<State>>);
+pub struct NetGate(Arc<Mutex<NetGateState>>);
 
 #[derive(Default)]
-struct State {
+struct NetGateState {
     cut: BTreeSet<String>,
     waiting: Vec<Waker>,
 }
 
-impl Gate {
+impl NetGate {
     /// Cuts off exactly these addresses.
     pub fn set(&self, addresses: impl IntoIterator<Item = String>) {
         let mut state = self.0.lock();
@@ -36,7 +36,7 @@ impl Gate {
         self.0.lock().cut.iter().cloned().collect()
     }
 
-    /// `inner` behind this gate: connections made through it stand still while their address is cut off.
+    /// Wraps `inner`, so that its outgoing connections stall while their address is cut off.
     pub fn net(&self, inner: Arc<dyn Net>) -> Arc<dyn Net> {
         Arc::new(GatedNet { inner, gate: self.clone() })
     }
@@ -55,7 +55,7 @@ impl Gate {
 
 struct GatedNet {
     inner: Arc<dyn Net>,
-    gate: Gate,
+    gate: NetGate,
 }
 
 impl Net for GatedNet {
@@ -63,7 +63,8 @@ impl Net for GatedNet {
         Box::pin(async move {
             std::future::poll_fn(|cx| self.gate.pass(address, cx)).await;
             let inner = self.inner.connect(address).await?;
-            Ok(Box::new(Gated { inner, gate: self.gate.clone(), address: address.to_owned() }) as Box<dyn Connection>)
+            Ok(Box::new(GatedConnection { inner, gate: self.gate.clone(), address: address.to_owned() })
+                as Box<dyn Connection>)
         })
     }
 
@@ -72,9 +73,9 @@ impl Net for GatedNet {
     }
 }
 
-struct Gated {
+struct GatedConnection {
     inner: Box<dyn Connection>,
-    gate: Gate,
+    gate: NetGate,
     address: String,
 }
 
@@ -87,13 +88,13 @@ macro_rules! when_open {
     };
 }
 
-impl AsyncRead for Gated {
+impl AsyncRead for GatedConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         when_open!(self, cx, |inner: Pin<&mut Box<dyn Connection>>| inner.poll_read(cx, buf))
     }
 }
 
-impl AsyncWrite for Gated {
+impl AsyncWrite for GatedConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         when_open!(self, cx, |inner: Pin<&mut Box<dyn Connection>>| inner.poll_write(cx, buf))
     }
@@ -119,7 +120,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_cut_off_stands_still_and_then_goes_on() {
-        let (net, gate) = (MemoryNet::default(), Gate::default());
+        let (net, gate) = (MemoryNet::default(), NetGate::default());
         let listener = net.host("b").listen("b:1").await.unwrap();
         let own = gate.net(net.host("a"));
         let mut near = own.connect("b:1").await.unwrap();

@@ -13,17 +13,17 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::net::{Connection, Listener, Net};
 
-/// Bytes under way in one direction of a connection.
+/// Buffer size for each direction of a connection, in bytes.
 const IN_FLIGHT: usize = 256 << 10;
 
 /// The network. Cheap to clone; all clones are one network.
 #[derive(Clone)]
 pub struct MemoryNet {
-    shared: Arc<Shared>,
+    shared: Arc<MemoryNetShared>,
 }
 
-struct Shared {
-    listeners: Mutex<HashMap<String, mpsc::UnboundedSender<Accepted>>>,
+struct MemoryNetShared {
+    listeners: Mutex<HashMap<String, mpsc::UnboundedSender<AcceptedStream>>>,
     /// Directed pairs of hosts whose bytes are held back.
     cut: watch::Sender<HashSet<(String, String)>>,
     pumps: Mutex<Vec<Pump>>,
@@ -34,12 +34,12 @@ struct Pump {
     _task: AbortOnDropHandle<()>,
 }
 
-type Accepted = (DuplexStream, SocketAddr);
+type AcceptedStream = (DuplexStream, SocketAddr);
 
 impl Default for MemoryNet {
     fn default() -> Self {
         let cut = watch::channel(HashSet::new()).0;
-        Self { shared: Arc::new(Shared { listeners: Mutex::default(), cut, pumps: Mutex::default() }) }
+        Self { shared: Arc::new(MemoryNetShared { listeners: Mutex::default(), cut, pumps: Mutex::default() }) }
     }
 }
 
@@ -65,7 +65,7 @@ impl MemoryNet {
         });
     }
 
-    /// Breaks every connection of `host` and forgets its listeners, as the death of its process does.
+    /// Breaks every connection of `host` and removes its listeners, as if its process had died.
     pub fn kill(&self, host: &str) {
         self.shared.listeners.lock().retain(|address, _| host_of(address) != host);
         self.shared.pumps.lock().retain(|pump| pump.hosts.0 != host && pump.hosts.1 != host);
@@ -139,14 +139,14 @@ async fn pump(
     let _ = write.shutdown().await;
 }
 
-struct MemoryListener(tokio::sync::Mutex<mpsc::UnboundedReceiver<Accepted>>);
+struct MemoryListener(tokio::sync::Mutex<mpsc::UnboundedReceiver<AcceptedStream>>);
 
 impl Listener for MemoryListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn Connection>, SocketAddr)>> {
         Box::pin(async move {
             match self.0.lock().await.recv().await {
                 Some((stream, from)) => Ok((Box::new(stream) as Box<dyn Connection>, from)),
-                // The host was killed: nothing comes any more.
+                // The host was killed, so no more connections arrive.
                 None => std::future::pending().await,
             }
         })

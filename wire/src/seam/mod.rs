@@ -9,39 +9,37 @@ mod memory;
 mod net;
 mod random;
 mod repoll;
-mod trickle;
-pub mod turns;
+pub mod scheduler;
+mod slow_reader;
 
 use std::sync::Arc;
 
 pub use clock::{Clock, SystemClock};
-pub use gated::Gate;
+pub use gated::NetGate;
 pub use memory::MemoryNet;
 pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet};
 pub use random::{OsRandom, Random};
-pub use turns::Turns;
+pub use scheduler::Scheduler;
 
 /// The outside world as one process sees it.
 #[derive(Clone)]
 pub struct Seams {
     /// Listening and connecting.
     pub net: Arc<dyn Net>,
-    /// Wall-clock time.
     pub clock: Arc<dyn Clock>,
-    /// Random bytes.
     pub random: Arc<dyn Random>,
-    /// Who moves large bodies takes turns.
-    pub turns: Turns,
+    /// Schedules the tasks that transfer large bodies.
+    pub turns: Scheduler,
 }
 
 impl Seams {
-    /// The real world: TCP, the system clock, the operating system's randomness. Nobody takes turns.
+    /// The production seams: TCP, the system clock and the operating system's randomness. Tasks are not throttled.
     pub fn real() -> Self {
         Self {
             net: Arc::new(TcpNet),
             clock: Arc::new(SystemClock),
             random: Arc::new(OsRandom),
-            turns: Turns::default(),
+            turns: Scheduler::default(),
         }
     }
 }

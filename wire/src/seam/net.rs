@@ -11,18 +11,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
-/// A connection that somebody else has made, and the address it came from.
+/// An accepted connection and its peer address.
 pub type Accepted = (Box<dyn Connection>, SocketAddr);
 
 /// A bound socket.
 pub trait Listener: Send + Sync {
     /// The next connection.
     fn accept(&self) -> BoxFuture<'_, io::Result<Accepted>>;
-    /// One that is made already, if there is one: whoever closes a listener owes these an answer.
+    /// Returns a connection that is already established, if any. These must be served before the listener is closed.
     fn accepted(&self) -> Option<io::Result<Accepted>> {
         self.accept().now_or_never()
     }
-    /// The address it is bound to (the port is known even when 0 was asked for).
+    /// The bound address, with the actual port even if port 0 was requested.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
@@ -30,21 +30,22 @@ pub trait Listener: Send + Sync {
 pub trait Net: Send + Sync + 'static {
     /// Connects to `address`. No deadline of its own: callers set one.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>>;
-    /// Binds `address`. `[::]` is every interface, for IPv4 as for IPv6, and for one where the machine lacks the other.
+    /// Binds `address`. `[::]` means all interfaces on both IPv4 and IPv6, or on whichever of them the machine
+    /// supports.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
 }
 
-/// TCP with `TCP_NODELAY`. A connection that was made here and is dropped takes with it what it has not sent yet: a
-/// write that was given up must not arrive when a broken network is whole again. So the other side may never hear of the
-/// end, and looks after a minute whether anybody is still there.
+/// TCP with `TCP_NODELAY`. Dropping an outgoing connection discards its unsent data, so that an abandoned write cannot
+/// arrive after a network partition heals. The peer may therefore never see the close, and starts keepalive probes
+/// after a minute.
 pub struct TcpNet;
 
-/// As [`TcpNet`], to systems that are not part of the cluster: operators name them, and names may lead anywhere. Never to where clouds tell a
-/// machine its own secrets.
+/// Like [`TcpNet`], for connections to external systems. Operators configure their host names, which can resolve to
+/// anything, so cloud metadata addresses are blocked.
 pub struct OutsideNet;
 
-/// Whether an address may be one of a service that others offer. Link-local ones are not, as such or within an IPv6 address, and two more at which
-/// clouds tell machines about themselves.
+/// Whether an address may belong to an external service. This excludes link-local addresses, also when embedded in an
+/// IPv6 address, and two other cloud metadata addresses.
 pub fn is_outside(address: IpAddr) -> bool {
     let v4 = |address: Ipv4Addr| !address.is_link_local() && address != Ipv4Addr::new(100, 100, 100, 200);
     let v6 = match address {
@@ -71,13 +72,13 @@ mod tcp {
     use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 
     use super::*;
-    use crate::seam::trickle::Trickle;
+    use crate::seam::slow_reader::SlowReaderSocket;
 
     fn alive() -> TcpKeepalive {
         TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6)
     }
 
-    /// How many connections may wait until they are accepted: as tokio has it.
+    /// The listen backlog, which is the same as tokio's default.
     const BACKLOG: u32 = 1024;
 
     fn everywhere(port: u16) -> io::Result<TcpListener> {
@@ -108,10 +109,13 @@ mod tcp {
     impl Net for OutsideNet {
         fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
             Box::pin(async move {
-                // Connected to as resolved: a second question could have another answer.
+                // Connect to the addresses that were checked, because a second DNS lookup could return others.
                 let found: Vec<_> = lookup_host(address).await?.filter(|found| is_outside(found.ip())).collect();
                 match found.is_empty() {
-                    true => Err(io::Error::new(io::ErrorKind::PermissionDenied, "a link-local or metadata address")),
+                    true => Err(io::Error::new(
+                        io::ErrorKind::PermissionDenied,
+                        "link-local and metadata addresses are not allowed",
+                    )),
                     false => connect(&found[..]).await,
                 }
             })
@@ -141,7 +145,7 @@ mod tcp {
     fn taken(stream: TcpStream, from: SocketAddr) -> io::Result<Accepted> {
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&alive())?;
-        Ok((Box::new(Trickle::new(stream)), (from.ip().to_canonical(), from.port()).into()))
+        Ok((Box::new(SlowReaderSocket::new(stream)), (from.ip().to_canonical(), from.port()).into()))
     }
 
     impl Listener for TcpListener {
@@ -152,7 +156,7 @@ mod tcp {
             })
         }
 
-        /// Asks the system: tokio learns of a connection a moment later.
+        /// Calls the operating system directly, because tokio notices a connection slightly later.
         fn accepted(&self) -> Option<io::Result<Accepted>> {
             let taken = || {
                 let (socket, from) = SockRef::from(self).accept()?;

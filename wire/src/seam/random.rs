@@ -2,7 +2,6 @@
 
 /// A source of random bytes; cryptographically strong in production, seeded in a simulation.
 pub trait Random: Send + Sync + 'static {
-    /// Fills `buffer`.
     fn fill(&self, buffer: &mut [u8]);
 
     /// A uniform 64-bit number.

@@ -1,6 +1,7 @@
-//! A task that wakes itself is polled again on the spot. hyper does so for each piece of a body, which passes through a channel
-//! within the connection's task. Left to tokio that counts as yielding: another thread is woken, to find nothing or to take the
-//! task away from the cache that holds its bytes. tokio's budget of operations counts for all those polls together.
+//! Polls a task again immediately if it wakes itself. hyper does that for each piece of a body, which passes through a
+//! channel within the connection's task. tokio would treat it as a yield and wake another thread, which either finds no
+//! work or moves the task away from the CPU cache that holds its data. All these polls share one tokio cooperative
+//! budget.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,15 +10,15 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures::task::AtomicWaker;
 
-/// Polls in a row before others have their turn.
-const IN_A_ROW: usize = 8;
+/// Maximum number of consecutive polls before yielding to other tasks.
+const POLLS_PER_YIELD: usize = 8;
 
 const WAITING: u8 = 0;
 const POLLED: u8 = 1;
-/// While it was polled.
+/// The task was woken while it was being polled.
 const WOKEN: u8 = 2;
 
-/// Stands between a task and its runtime.
+/// Intercepts wakeups between a task and its runtime.
 pub(super) struct Repoll {
     relay: Arc<Relay>,
     /// Wakes the relay.
@@ -48,7 +49,7 @@ impl Repoll {
         Self { waker: relay.clone().into(), relay }
     }
 
-    /// Polls `task`, and again while it wakes itself and `may` go on.
+    /// Polls `task`, and repeats while it wakes itself and `may` returns true.
     pub fn poll<F: Future>(
         &self,
         mut task: Pin<&mut F>,
@@ -57,7 +58,7 @@ impl Repoll {
     ) -> Poll<F::Output> {
         let Relay { state, runtime } = &*self.relay;
         runtime.register(cx.waker());
-        for _ in 0..IN_A_ROW {
+        for _ in 0..POLLS_PER_YIELD {
             state.swap(POLLED, Ordering::AcqRel);
             let polled = task.as_mut().poll(&mut Context::from_waker(&self.waker));
             if polled.is_ready() || state.compare_exchange(POLLED, WAITING, Ordering::AcqRel, Ordering::Acquire).is_ok()
@@ -108,9 +109,9 @@ mod tests {
 
     #[test]
     fn the_runtime_hears_of_a_task_that_wakes_itself_only_when_others_are_due() {
-        assert_eq!(trips(IN_A_ROW - 1), (1, 0));
-        assert_eq!(trips(IN_A_ROW), (2, 1));
-        assert_eq!(trips(10 * IN_A_ROW), (11, 10));
+        assert_eq!(trips(POLLS_PER_YIELD - 1), (1, 0));
+        assert_eq!(trips(POLLS_PER_YIELD), (2, 1));
+        assert_eq!(trips(10 * POLLS_PER_YIELD), (11, 10));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

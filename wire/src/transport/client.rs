@@ -1,5 +1,5 @@
-//! The connecting side: for each target one connection that small requests share, and a pool of kept-alive ones for
-//! everything else.
+//! The client side. Each target has one multiplexed connection for small requests and a pool of keep-alive connections
+//! for everything else.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -23,53 +23,53 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use super::shared::{Answered, SHARED_MAX, SharedConnection};
-use super::{ALONE, Complaints, SHARED, decode, encode, is_urgent, join, split};
+use super::shared::{SHARED_MAX, SharedConnection, SharedResponse};
+use super::{DEDICATED, LogThrottle, SHARED, decode, encode, is_urgent, join, split};
 use crate::error::CallError;
-use crate::handshake::{self, ClusterSecret, HandshakeError, Identity};
+use crate::handshake::{self, ClusterSecret, HandshakeError, PeerIdentity};
 use crate::id::{ClusterId, NodeId};
 use crate::seam::{Connection, Seams};
 use crate::service::Body;
 
-/// Connecting and shaking hands together take at most this long.
-const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+/// The timeout for connecting and completing the handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Idle connections kept per target.
 const IDLE_MAX: usize = 64;
 /// An idle connection older than this is not used again.
-const IDLE_FOR: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A kept-alive connection, and since when it is idle.
-type Idle = (SendRequest<OutBody>, Instant);
+/// A keep-alive connection and the time when it became idle.
+type IdleConnection = (SendRequest<OutBody>, Instant);
 /// The idle connections of each target.
-type Pool = Mutex<HashMap<Target, Vec<Idle>>>;
+type Pool = Mutex<HashMap<PeerTarget, Vec<IdleConnection>>>;
 type OutBody = UnsyncBoxBody<Bytes, CallError>;
-/// The connection that a target's small requests share; locked while one is made.
-type InCommon = Arc<tokio::sync::Mutex<Option<Arc<SharedConnection>>>>;
+/// The connection that a target's small requests share. It is locked while connecting.
+type SharedSlot = Arc<tokio::sync::Mutex<Option<Arc<SharedConnection>>>>;
 
-/// Whom a request is for.
+/// The destination of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Target {
-    /// `host:port`
+pub struct PeerTarget {
+    /// The peer address, as `host:port`.
     pub address: String,
-    /// The cluster and node that must answer there, where they are known.
+    /// The expected cluster, if known.
     pub cluster: Option<ClusterId>,
-    /// As `cluster`.
+    /// The expected node, if known.
     pub node: Option<NodeId>,
 }
 
 /// Makes requests to other nodes. Cheap to clone; connections are shared.
 #[derive(Clone)]
 pub struct Client {
-    shared: Arc<Shared>,
+    shared: Arc<ClientShared>,
 }
 
-struct Shared {
+struct ClientShared {
     seams: Seams,
     secret: ClusterSecret,
-    /// Of connections that take turns with large bodies, and of urgent ones.
+    /// Two pools: one for throttled connections that carry large bodies, and one for urgent requests.
     idle: [Pool; 2],
-    in_common: Mutex<HashMap<Target, InCommon>>,
-    complaints: Complaints,
+    in_common: Mutex<HashMap<PeerTarget, SharedSlot>>,
+    complaints: LogThrottle,
     /// Owns the tasks that drive connections; each ends with its connection.
     tasks: TaskTracker,
 }
@@ -78,31 +78,31 @@ impl Client {
     /// A client that proves its membership with `secret`.
     pub fn new(seams: Seams, secret: ClusterSecret) -> Self {
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(ClientShared {
                 seams,
                 secret,
                 idle: Default::default(),
                 in_common: Mutex::default(),
-                complaints: Complaints::default(),
+                complaints: LogThrottle::default(),
                 tasks: TaskTracker::new(),
             }),
         }
     }
 
-    /// Who answers at `address`, if it knows the secret.
-    pub async fn identify(&self, address: &str) -> Result<Identity, CallError> {
-        let target = Target { address: address.to_owned(), cluster: None, node: None };
-        self.open(&target, ALONE).await.map(|(_, identity)| identity)
+    /// Returns the identity of the process at `address`, if it knows the cluster secret.
+    pub async fn identify(&self, address: &str) -> Result<PeerIdentity, CallError> {
+        let target = PeerTarget { address: address.to_owned(), cluster: None, node: None };
+        self.open(&target, DEDICATED).await.map(|(_, identity)| identity)
     }
 
-    /// Makes one request whose payload is at hand, on the connection that all such requests to `target` share where it
-    /// is small; otherwise as [`exchange`](Self::exchange).
+    /// Sends a request with an in-memory payload. A small one uses the shared connection to `target`; any other goes
+    /// through [`exchange`](Self::exchange).
     ///
     /// # Errors
     /// As [`exchange`](Self::exchange).
     pub async fn ask(
         &self,
-        target: &Target,
+        target: &PeerTarget,
         path: &'static str,
         head: Bytes,
         payload: Bytes,
@@ -114,20 +114,20 @@ impl Client {
                 CallError::Unreachable { reason: format!("{}: no connection within {within:?}", target.address) }
             })??;
             match connection.ask(path, head.clone(), payload.clone(), deadline).await {
-                Some(Ok(Answered::Here(head, payload))) => return Ok((head, payload.into())),
-                Some(Ok(Answered::TooLong)) => break,
+                Some(Ok(SharedResponse::Here(head, payload))) => return Ok((head, payload.into())),
+                Some(Ok(SharedResponse::TooLong)) => break,
                 Some(Err(error)) => return Err(error),
-                // It went down in this moment: nothing was sent.
+                // The connection has just closed, and nothing was sent.
                 None => {}
             }
         }
         self.exchange(target, path, head, payload.into(), deadline.saturating_duration_since(Instant::now())).await
     }
 
-    /// [`ask`](Self::ask) for a question and an answer that are heads alone.
+    /// Like [`ask`](Self::ask), for a request and a response without payloads.
     pub async fn question<Q: Serialize, A: DeserializeOwned>(
         &self,
-        target: &Target,
+        target: &PeerTarget,
         path: &'static str,
         question: &Q,
         within: Duration,
@@ -136,14 +136,14 @@ impl Client {
         decode(&head)
     }
 
-    /// Sends one request. `within` bounds the time to the answer's head; the payload behind it has no deadline.
+    /// Sends one request. `within` is the timeout for the response head; the payload that follows has no deadline.
     ///
     /// # Errors
     /// [`CallError::Unreachable`]: nothing was sent. [`CallError::Unknown`]: no answer, or time ran out. Everything
-    /// else is the other side's own word.
+    /// else was returned by the peer.
     pub async fn exchange(
         &self,
-        target: &Target,
+        target: &PeerTarget,
         path: &'static str,
         head: Bytes,
         payload: Body,
@@ -169,7 +169,7 @@ impl Client {
                 };
                 match sender.try_send_request(request).await {
                     Ok(response) => return Ok((sender, response)),
-                    // A kept-alive connection that the other side had closed: nothing was sent.
+                    // The peer had closed this keep-alive connection, so nothing was sent.
                     Err(mut failed) => match failed.take_message() {
                         Some(unsent) => request = unsent,
                         None => return Err(unknown(failed.error())),
@@ -179,12 +179,12 @@ impl Client {
         };
         let (sender, response) = timeout_at(deadline, sent)
             .await
-            .map_err(|_| CallError::Unknown { reason: format!("no answer within {within:?}") })??;
+            .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
         let status = response.status();
         let incoming = response.into_body();
         let body = Body {
             len: incoming.size_hint().exact(),
-            stream: Returning {
+            stream: PooledBody {
                 incoming,
                 sender: Some(sender),
                 shared: self.shared.clone(),
@@ -195,18 +195,18 @@ impl Client {
         };
         let (head, payload) = timeout_at(deadline, split(body))
             .await
-            .map_err(|_| CallError::Unknown { reason: format!("no answer within {within:?}") })??;
+            .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
         match status {
             StatusCode::OK => Ok((head, payload)),
             _ => Err(decode::<CallError>(&head)?),
         }
     }
 
-    fn idle(&self, target: &Target, urgent: bool) -> Option<SendRequest<OutBody>> {
+    fn idle(&self, target: &PeerTarget, urgent: bool) -> Option<SendRequest<OutBody>> {
         let mut idle = self.shared.idle[usize::from(urgent)].lock();
         let connections = idle.get_mut(target)?;
         while let Some((sender, since)) = connections.pop() {
-            if since.elapsed() < IDLE_FOR && sender.is_ready() {
+            if since.elapsed() < IDLE_TIMEOUT && sender.is_ready() {
                 return Some(sender);
             }
         }
@@ -214,7 +214,7 @@ impl Client {
     }
 
     /// The connection that small requests to `target` share.
-    async fn in_common(&self, target: &Target) -> Result<Arc<SharedConnection>, CallError> {
+    async fn in_common(&self, target: &PeerTarget) -> Result<Arc<SharedConnection>, CallError> {
         let in_common = self.shared.in_common.lock().entry(target.clone()).or_default().clone();
         let mut connection = in_common.lock().await;
         if let Some(connection) = connection.as_ref().filter(|connection| connection.is_open()) {
@@ -228,9 +228,9 @@ impl Client {
         Ok(new)
     }
 
-    /// A connection for one request after the other.
-    async fn connect(&self, target: &Target, urgent: bool) -> Result<SendRequest<OutBody>, CallError> {
-        let (stream, _) = self.open(target, ALONE).await?;
+    /// Opens an HTTP/1.1 connection, which carries one request at a time.
+    async fn connect(&self, target: &PeerTarget, urgent: bool) -> Result<SendRequest<OutBody>, CallError> {
+        let (stream, _) = self.open(target, DEDICATED).await?;
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(256 << 10)
             .handshake(TokioIo::new(stream))
@@ -246,12 +246,12 @@ impl Client {
         Ok(sender)
     }
 
-    /// A connection that has shaken hands, for the use that `mode` says.
-    async fn open(&self, target: &Target, mode: u8) -> Result<(Box<dyn Connection>, Identity), CallError> {
+    /// Connects, performs the handshake and announces the connection's `mode`.
+    async fn open(&self, target: &PeerTarget, mode: u8) -> Result<(Box<dyn Connection>, PeerIdentity), CallError> {
         let shared = &self.shared;
         let connecting = async {
             let mut stream = shared.seams.net.connect(&target.address).await.map_err(|error| error.to_string())?;
-            let wanted = Identity { cluster: target.cluster, node: target.node };
+            let wanted = PeerIdentity { cluster: target.cluster, node: target.node };
             let identity = handshake::connect(&mut *stream, &shared.secret, &*shared.seams.random, wanted)
                 .await
                 .map_err(|error| self.refused(&target.address, &error))?;
@@ -259,16 +259,16 @@ impl Client {
             stream.write_u8(mode).await.map_err(|error| error.to_string())?;
             Ok::<_, String>((stream, identity))
         };
-        match timeout(CONNECT_WITHIN, connecting).await {
+        match timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(opened)) => Ok(opened),
             Ok(Err(reason)) => Err(CallError::Unreachable { reason: format!("{}: {reason}", target.address) }),
             Err(_) => Err(CallError::Unreachable {
-                reason: format!("{}: no connection within {CONNECT_WITHIN:?}", target.address),
+                reason: format!("{}: no connection within {CONNECT_TIMEOUT:?}", target.address),
             }),
         }
     }
 
-    /// What does not mend itself is told to whoever reads the log.
+    /// Logs handshake failures that need an operator's action, and returns the error text.
     fn refused(&self, address: &str, error: &HandshakeError) -> String {
         let said = error.to_string();
         let lasting = matches!(
@@ -276,14 +276,14 @@ impl Client {
             HandshakeError::OtherVersion { .. } | HandshakeError::OtherCluster | HandshakeError::WrongSecret
         );
         if lasting && self.shared.complaints.is_news(address, &said) {
-            tracing::warn!(peer = address, "no connection: {said}");
+            tracing::warn!(peer = address, "failed to connect to a peer: {said}");
         }
         said
     }
 }
 
 fn unknown(error: &(dyn std::error::Error + 'static)) -> CallError {
-    // An error of our own body stream (the uploading client left) tells more than the connection's.
+    // An error from our own body stream (the uploading client disconnected) is more informative than the connection's.
     let mut cause = Some(error);
     while let Some(error) = cause {
         if let Some(own) = error.downcast_ref::<CallError>() {
@@ -294,16 +294,16 @@ fn unknown(error: &(dyn std::error::Error + 'static)) -> CallError {
     CallError::Unknown { reason: error.to_string() }
 }
 
-/// An answer's body; gives its connection back when it has been read to the end.
-struct Returning {
+/// A response body that returns its connection to the pool once it has been read to the end.
+struct PooledBody {
     incoming: Incoming,
     sender: Option<SendRequest<OutBody>>,
-    shared: Arc<Shared>,
-    target: Target,
+    shared: Arc<ClientShared>,
+    target: PeerTarget,
     urgent: bool,
 }
 
-impl Returning {
+impl PooledBody {
     fn give_back(&mut self) {
         let Some(sender) = self.sender.take() else { return };
         let mut idle = self.shared.idle[usize::from(self.urgent)].lock();
@@ -314,7 +314,7 @@ impl Returning {
     }
 }
 
-impl Stream for Returning {
+impl Stream for PooledBody {
     type Item = Result<Bytes, CallError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -6,8 +6,8 @@
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
 //!
-//! A layout grows with the cluster and rarely changes. A listener that asks for it gets each one once, and an empty one in
-//! the heartbeats between.
+//! A layout grows with the cluster and rarely changes. A listener can request to receive each layout only once; the
+//! heartbeats in between then carry an empty one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,21 +23,21 @@ use crate::service::Body;
 
 /// The path of heartbeats.
 pub const HEARTBEATS: &str = "/heartbeats";
-/// The head with which a listener says that it remembers the layout.
+/// The request head with which a listener asks to receive each layout only once.
 pub(super) const LAYOUT_ONCE: &[u8] = &[1];
-/// A stream of heartbeats that is silent for so long has ended.
+/// A heartbeat stream is considered dead after this much silence.
 const SILENCE: Duration = Duration::from_millis(1500);
-/// The longest heartbeat.
+/// Maximum size of a heartbeat, in bytes.
 const HEARTBEAT_MAX: usize = 16 << 20;
 
-/// Stands behind a heartbeat, where those who do not know it do not look.
+/// Follows a heartbeat. Older releases ignore it.
 #[derive(Default, Serialize, Deserialize)]
-struct Trailer {
+struct HeartbeatTrailer {
     full: bool,
     layout_unchanged: bool,
 }
 
-/// Follows [`Trailer`]. It is decoded separately, because a record of an older release ends before it.
+/// Follows [`HeartbeatTrailer`]. It is decoded separately, because a record of an older release ends before it.
 #[derive(Default, Serialize, Deserialize)]
 struct CustodyTrailer {
     custody: bool,
@@ -46,7 +46,7 @@ struct CustodyTrailer {
     may_bootstrap: bool,
 }
 
-/// Answers a request to [`HEARTBEATS`] with this head.
+/// Serves a request to [`HEARTBEATS`] that has this head.
 pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
     let remembers = head == LAYOUT_ONCE;
     let mut sent = None;
@@ -62,13 +62,13 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             durable: std::mem::take(&mut heartbeat.durable),
             may_bootstrap: heartbeat.may_bootstrap,
         };
-        let record = encode(&(&heartbeat, Trailer { full: heartbeat.full, layout_unchanged }, custody));
+        let record = encode(&(&heartbeat, HeartbeatTrailer { full: heartbeat.full, layout_unchanged }, custody));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
     (Bytes::new(), Body::streamed(records))
 }
 
-/// Heartbeats, each with its layout, until silence, a broken record or the end.
+/// Decodes heartbeats, each with its layout, until a timeout, a malformed record or the end of the stream.
 pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + Send {
     futures::stream::unfold((payload.stream, BytesMut::new(), None), |(mut stream, mut buffer, layout)| async move {
         loop {
@@ -93,7 +93,7 @@ pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + 
 
 fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbeat> {
     let (heartbeat, rest) = postcard::take_from_bytes::<Heartbeat>(record).ok()?;
-    let (Trailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let (HeartbeatTrailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let CustodyTrailer { custody, hashes, durable, may_bootstrap } = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, layout, ..heartbeat })
@@ -104,10 +104,10 @@ mod tests {
     use super::*;
     use crate::heartbeat::{Load, NodeInfo};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
-    use crate::placement::{GroupPlace, HashRange, ShardMap};
+    use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
     fn heartbeat(version: u64, shards: u32) -> Heartbeat {
-        let place = |(id, range)| GroupPlace {
+        let place = |(id, range)| GroupPlacement {
             group: GroupId(id),
             range: Some(range),
             epoch: Epoch(1),
@@ -155,7 +155,7 @@ mod tests {
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 
-        let (_, trailer): (Heartbeat, Trailer) = postcard::from_bytes(&record[4..]).unwrap();
+        let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();
         assert!(trailer.full && !trailer.layout_unchanged);
         assert_eq!(read_heartbeat(&encode(&(&old, trailer)), None), Some(old));
     }

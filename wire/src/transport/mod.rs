@@ -1,12 +1,12 @@
-//! Requests between nodes on authenticated connections: small ones share a connection ([`shared`]), the others have
-//! HTTP/1.1 on kept-alive ones. Behind the handshake the connecting side says with one byte which it is.
+//! Requests between nodes over authenticated connections. Small ones are multiplexed on one connection ([`shared`]);
+//! the others use HTTP/1.1 with keep-alive. After the handshake, the client sends one byte to select the mode.
 //!
-//! Every request is `POST PATH` with the body `head length u32 LE | head | payload`; answers have the same shape, with
-//! status 200, or status 503 and a [`CallError`] as head. Heads are postcard; payloads are raw bytes.
+//! Every request is `POST PATH` with the body `head length u32 LE | head | payload`. Responses have the same format,
+//! with status 200, or with status 503 and a [`CallError`] as the head. Heads are postcard; payloads are raw bytes.
 
 mod client;
-mod complaints;
 mod heartbeats;
+mod log_throttle;
 mod remote;
 mod server;
 mod shared;
@@ -19,41 +19,41 @@ use serde::de::DeserializeOwned;
 use crate::error::CallError;
 use crate::service::Body;
 
-pub use client::{Client, Target};
-pub use complaints::Complaints;
+pub use client::{Client, PeerTarget};
 pub use heartbeats::{HEARTBEATS, serve_heartbeats};
-pub use remote::{CALL, Remote, read_call, serve_call};
-pub use server::{Handler, Identities, serve};
+pub use log_throttle::LogThrottle;
+pub use remote::{CALL, RemoteReplica, read_call, serve_call};
+pub use server::{IdentityProvider, PeerHandler, serve};
 
-/// What fuzz targets see of the bytes on connections.
+/// Exposes the wire format to fuzz targets.
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing {
-    pub use super::shared::{Frame, Kind};
+    pub use super::shared::{Frame, FrameKind};
     pub use super::{join, split};
 }
 
-/// The byte behind the handshake: HTTP/1.1 follows.
-const ALONE: u8 = b'H';
-/// The byte behind the handshake: [`shared`] frames follow.
+/// The mode byte for HTTP/1.1.
+const DEDICATED: u8 = b'H';
+/// The mode byte for [`shared`] frames.
 const SHARED: u8 = b'S';
-/// The longest head.
+/// Maximum size of a head, in bytes.
 const HEAD_MAX: usize = 64 << 20;
 /// Payload chunks up to this size are joined with the head into one write.
 const JOIN_MAX: usize = 16 << 10;
 
-/// Whether a request to `path` must not queue with large bodies: leaders are kept, and known, by it.
+/// Whether a request to `path` must not queue behind large bodies, because keeping and discovering leaders depends on
+/// it.
 fn is_urgent(path: &str) -> bool {
     path == HEARTBEATS || path.starts_with("/raft/")
 }
 
-/// A head's bytes.
 pub fn encode<T: Serialize>(head: &T) -> Bytes {
     postcard::to_allocvec(head).expect("heads are always encodable").into()
 }
 
-/// A head from its bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    postcard::from_bytes(bytes).map_err(|error| CallError::Malformed { reason: format!("undecodable head: {error}") })
+    postcard::from_bytes(bytes)
+        .map_err(|error| CallError::Malformed { reason: format!("cannot decode the message head: {error}") })
 }
 
 /// Head and payload as one body.
@@ -80,7 +80,7 @@ pub fn join(head: &Bytes, payload: Body) -> Body {
     Body { len, stream: stream.boxed() }
 }
 
-/// The head of a body, and the payload behind it.
+/// Splits a body into its head and its payload.
 pub async fn split(mut body: Body) -> Result<(Bytes, Body), CallError> {
     let mut buffer = BytesMut::new();
     let mut wanted = 4;
@@ -88,7 +88,7 @@ pub async fn split(mut body: Body) -> Result<(Bytes, Body), CallError> {
         if buffer.len() >= 4 {
             let head = u32::from_le_bytes(buffer[..4].try_into().expect("4 bytes")) as usize;
             if head > HEAD_MAX {
-                return Err(CallError::Malformed { reason: "a head of impossible length".to_owned() });
+                return Err(CallError::Malformed { reason: "the message head is too long".to_owned() });
             }
             wanted = 4 + head;
         }
@@ -107,7 +107,7 @@ pub async fn split(mut body: Body) -> Result<(Bytes, Body), CallError> {
                 buffer.extend_from_slice(&chunk);
             }
             Some(chunk) => buffer.extend_from_slice(&chunk),
-            None => return Err(CallError::Unknown { reason: "the body ended within its head".to_owned() }),
+            None => return Err(CallError::Unknown { reason: "the message head is truncated".to_owned() }),
         }
     }
     buffer.advance(4);

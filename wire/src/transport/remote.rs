@@ -1,4 +1,4 @@
-//! A replica on another node as a [`Service`], and the accepting side of its requests.
+//! A replica on another node as a [`Service`], and the server side of its requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,37 +10,37 @@ use futures::{FutureExt, StreamExt};
 
 use super::heartbeats::{HEARTBEATS, LAYOUT_ONCE, read_heartbeats};
 use super::shared::SHARED_MAX;
-use super::{Client, Target, decode, encode};
-use crate::context::{self, Context};
+use super::{Client, PeerTarget, decode, encode};
+use crate::context::{self, RequestContext};
 use crate::error::CallError;
 use crate::frame::{Framer, Unframer};
 use crate::heartbeat::Heartbeat;
 use crate::request::{Request, RootRequest};
-use crate::service::{Answer, Body, Service};
+use crate::service::{Body, Service, ServiceResponse};
 
 /// The path of requests.
 pub const CALL: &str = "/call";
-/// Time on the way and in queues on top of a request's own deadline.
+/// Extra time for network and queueing delays, added to a request's own deadline.
 const SLACK: Duration = Duration::from_millis(500);
-/// For requests without a deadline of their own.
-const CALL_WITHIN: Duration = Duration::from_secs(10);
+/// The timeout for requests without their own deadline.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A replica on another node.
 #[derive(Clone)]
-pub struct Remote {
+pub struct RemoteReplica {
     client: Client,
-    target: Target,
+    target: PeerTarget,
 }
 
-impl Remote {
+impl RemoteReplica {
     /// The replica at `target`.
-    pub fn new(client: Client, target: Target) -> Self {
+    pub fn new(client: Client, target: PeerTarget) -> Self {
         Self { client, target }
     }
 }
 
-impl Service for Remote {
-    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, Answer> {
+impl Service for RemoteReplica {
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         let (client, target) = (self.client.clone(), self.target.clone());
         async move {
             let context = context::current();
@@ -50,14 +50,14 @@ impl Service for Remote {
                 // Bounded by the progress of the body, which both sides watch.
                 Request::UploadBlob { .. } => Duration::from_secs(24 * 3600),
                 Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. }) => {
-                    CALL_WITHIN + SLACK
+                    CALL_TIMEOUT + SLACK
                 }
                 Request::DropBlob { .. }
                 | Request::Root(_)
                 | Request::View
                 | Request::TransferLeader { .. }
                 | Request::Backup(_)
-                | Request::Handover(_) => CALL_WITHIN,
+                | Request::Handover(_) => CALL_TIMEOUT,
             };
             let body = if is_framed(&request) { Body::streamed(Framer::new(body.stream)) } else { body };
             let head = encode(&(context, request));
@@ -77,12 +77,12 @@ impl Service for Remote {
         let (client, target) = (self.client.clone(), self.target.clone());
         async move {
             match client
-                .exchange(&target, HEARTBEATS, Bytes::from_static(LAYOUT_ONCE), Body::empty(), CALL_WITHIN)
+                .exchange(&target, HEARTBEATS, Bytes::from_static(LAYOUT_ONCE), Body::empty(), CALL_TIMEOUT)
                 .await
             {
                 Ok((_, payload)) => read_heartbeats(payload).boxed(),
                 Err(error) => {
-                    tracing::trace!(%error, address = target.address, "no heartbeats");
+                    tracing::trace!(%error, address = target.address, "failed to open the heartbeat stream");
                     futures::stream::empty().boxed()
                 }
             }
@@ -97,14 +97,14 @@ fn is_framed(request: &Request) -> bool {
     matches!(request, Request::UploadBlob { .. })
 }
 
-/// What came to [`CALL`]: whose request it is, the request, and its body.
-pub fn read_call(head: &[u8], payload: Body) -> Result<(Context, Request, Body), CallError> {
+/// Decodes a request to [`CALL`] into its context, the request and its body.
+pub fn read_call(head: &[u8], payload: Body) -> Result<(RequestContext, Request, Body), CallError> {
     let (context, request) = decode(head)?;
     let body = if is_framed(&request) { Body::streamed(Unframer::new(payload.stream)) } else { payload };
     Ok((context, request, body))
 }
 
-/// Answers a request to [`CALL`].
+/// Serves a request to [`CALL`].
 pub async fn serve_call(service: Arc<dyn Service>, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let (context, request, payload) = read_call(&head, payload)?;
     let (response, body) = context::within(context, service.call(request, payload)).await?;

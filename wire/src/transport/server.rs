@@ -1,4 +1,4 @@
-//! The accepting side.
+//! The server side of connections between nodes.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -22,43 +22,44 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::shared::serve_shared;
-use super::{ALONE, SHARED, encode, is_urgent, join, split};
+use super::{DEDICATED, SHARED, encode, is_urgent, join, split};
 use crate::error::CallError;
-use crate::handshake::{self, ClusterSecret, Identity};
+use crate::handshake::{self, ClusterSecret, PeerIdentity};
 use crate::id::ClusterId;
-use crate::seam::{Connection, Listener, Seams, turns};
+use crate::seam::{Connection, Listener, Seams, scheduler};
 use crate::service::Body;
 
-/// A connection must have shaken hands after this long.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(2);
-/// How long requests under way may take to end after the order to stop.
-const DRAIN_WITHIN: Duration = Duration::from_secs(10);
+/// The timeout for a client to complete the handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long requests in flight may take to finish at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a closed connection is read on. A sender whose body was refused must find the refusal, not a reset.
+/// How long to keep reading from a closed connection, so that a sender whose body was rejected gets the error instead
+/// of a reset.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Answers requests of other nodes.
-pub trait Handler: Send + Sync + 'static {
-    /// Answers one request. Dropped when the other side hangs up.
+/// Serves requests from other nodes.
+pub trait PeerHandler: Send + Sync + 'static {
+    /// Serves one request. The future is dropped if the peer disconnects.
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>>;
 }
 
-/// Who this process is at the moment; a fresh node learns it only after its first conversations.
-pub trait Identities: Send + Sync + 'static {
+/// Provides the current identity of this process. A new node learns it only after its first requests.
+pub trait IdentityProvider: Send + Sync + 'static {
     /// This process's identity.
-    fn identity(&self) -> Identity;
+    fn identity(&self) -> PeerIdentity;
 
     /// Called when a process of `cluster` has connected and proved that it knows the cluster secret.
     fn called_by(&self, _cluster: ClusterId) {}
 }
 
-/// Serves connections until `stop`, then waits for requests under way, up to ten seconds.
+/// Serves connections until `stop` is cancelled, then waits up to ten seconds for requests in flight.
 pub async fn serve(
     listener: Box<dyn Listener>,
     seams: Seams,
     secret: ClusterSecret,
-    own: Arc<dyn Identities>,
-    handler: Arc<dyn Handler>,
+    own: Arc<dyn IdentityProvider>,
+    handler: Arc<dyn PeerHandler>,
     stop: CancellationToken,
 ) {
     let tasks = TaskTracker::new();
@@ -73,21 +74,21 @@ pub async fn serve(
                 let (handler, stop) = (handler.clone(), stop.clone());
                 tasks.spawn(async move {
                     if let Err(error) = connection(stream, seams, secret, own, handler, stop).await {
-                        tracing::debug!(%from, error, "a peer connection was refused or broke");
+                        tracing::debug!(%from, error, "a peer connection was rejected or failed");
                     }
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "accepting a peer connection failed");
+                tracing::warn!(%error, "failed to accept a peer connection; will retry");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
     }
-    // Whoever dials from now on is to be refused at once, not to wait for a handshake.
+    // Refuse new connections immediately instead of leaving them waiting for a handshake.
     drop(listener);
     tasks.close();
-    if timeout(DRAIN_WITHIN, tasks.wait()).await.is_err() {
-        tracing::warn!("peer requests were still under way when the time to stop had passed");
+    if timeout(DRAIN_TIMEOUT, tasks.wait()).await.is_err() {
+        tracing::warn!("timed out waiting for peer requests to finish; shutting down anyway");
     }
 }
 
@@ -95,8 +96,8 @@ async fn connection(
     mut stream: Box<dyn Connection>,
     seams: Seams,
     secret: ClusterSecret,
-    own: Arc<dyn Identities>,
-    handler: Arc<dyn Handler>,
+    own: Arc<dyn IdentityProvider>,
+    handler: Arc<dyn PeerHandler>,
     stop: CancellationToken,
 ) -> Result<(), String> {
     let shaking = async {
@@ -108,11 +109,11 @@ async fn connection(
         Ok::<_, String>((accepted, stream.read_u8().await.map_err(|error| error.to_string())?))
     };
     let (_accepted, purpose) =
-        timeout(HANDSHAKE_WITHIN, shaking).await.map_err(|_| "no handshake in time".to_owned())??;
+        timeout(HANDSHAKE_TIMEOUT, shaking).await.map_err(|_| "the handshake timed out".to_owned())??;
     match purpose {
         SHARED => return serve_shared(stream, handler, stop).await.map_err(|error| error.to_string()),
-        ALONE => {}
-        other => return Err(format!("a connection of unknown use {other:#x}")),
+        DEDICATED => {}
+        other => return Err(format!("unknown connection mode {other:#x}")),
     }
     let service = service_fn(move |request| answer(handler.clone(), request));
     let serving = async move {
@@ -134,12 +135,12 @@ async fn connection(
 }
 
 async fn answer(
-    handler: Arc<dyn Handler>,
+    handler: Arc<dyn PeerHandler>,
     request: Request<Incoming>,
 ) -> Result<Response<UnsyncBoxBody<Bytes, CallError>>, Infallible> {
     let (parts, incoming) = request.into_parts();
     if !is_urgent(parts.uri.path()) {
-        turns::heavy();
+        scheduler::heavy();
     }
     let body = Body {
         len: incoming.size_hint().exact(),

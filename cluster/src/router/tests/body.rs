@@ -30,7 +30,7 @@ enum Ends {
 }
 
 /// Serves the range that is asked for, of version 1, up to `bytes` of it in chunks of 100.
-fn serve(request: &Request, bytes: u64, ends: Ends) -> Reply {
+fn serve(request: &Request, bytes: u64, ends: Ends) -> ScriptedReply {
     let Read::Get(get) = &read_of(request).read else { panic!("no get") };
     let (first, count) = match get.range {
         RangeSpec::All => (0, SIZE),
@@ -50,10 +50,10 @@ fn serve(request: &Request, bytes: u64, ends: Ends) -> Reply {
     let object = object(Seq { group: GroupId(1), index: 4 }, SIZE);
     let response = Response::Object { object: Box::new(object), range: (first, count), applied: 4 };
     let body = Body { len: Some(count), stream: sent.chain(tail).boxed() };
-    Reply::Body(Box::new(move |_| async move { Ok((response, body)) }.boxed()))
+    ScriptedReply::Body(Box::new(move |_| async move { Ok((response, body)) }.boxed()))
 }
 
-async fn bytes(got: Result<Got, RouteError>) -> (Vec<u8>, Option<CallError>) {
+async fn bytes(got: Result<FetchedObject, RouteError>) -> (Vec<u8>, Option<CallError>) {
     let mut body = got.unwrap().body;
     let mut all = Vec::new();
     while let Some(chunk) = body.next().await {
@@ -72,7 +72,7 @@ async fn bytes(got: Result<Got, RouteError>) -> (Vec<u8>, Option<CallError>) {
 async fn bytes_that_break_off_go_on_from_another_replica() {
     for ends in [Ends::Broken, Ends::Short, Ends::Stalled, Ends::Long] {
         // The replica of this process is the first choice, even now; the one that failed is none.
-        let bench = bench_of(Fleet::new(3, 1), Some(1)).await;
+        let bench = bench_of(FakeCluster::new(3, 1), Some(1)).await;
         let mut first = None;
         bench.fleet.script(move |node, request| {
             if *first.get_or_insert(node) == node {
@@ -111,7 +111,8 @@ async fn what_goes_on_is_not_judged_again() {
         }
     });
     let condition = ReadCondition { if_unmodified_since_s: Some(1), ..ReadCondition::default() };
-    let got = bench.router.get(&bench.bucket, Modes::default(), GetObject { condition, ..get(&bench.bucket) }).await;
+    let got =
+        bench.router.get(&bench.bucket, RequestModes::default(), GetObject { condition, ..get(&bench.bucket) }).await;
     let (got, error) = bytes(got).await;
     assert!(error.is_none() && got == content(0, SIZE), "{error:?}");
 }
@@ -120,7 +121,7 @@ async fn what_goes_on_is_not_judged_again() {
 async fn no_empty_piece_is_passed_on() {
     let bench = bench(1).await;
     bench.fleet.script(|_, request| match serve(request, 0, Ends::Well) {
-        Reply::Body(serve) => Reply::Body(Box::new(move |body| {
+        ScriptedReply::Body(serve) => ScriptedReply::Body(Box::new(move |body| {
             async move {
                 let (response, body) = serve(body).await?;
                 let pieces = [Bytes::new(), Bytes::from(content(0, 400)), Bytes::new(), Bytes::from(content(400, 600))];
@@ -169,7 +170,7 @@ async fn a_version_that_was_overwritten_is_not_continued_with_another() {
             let newer = Box::new(object(Seq { group: GroupId(1), index: 9 }, SIZE));
             let bytes = Bytes::from(vec![9; 700]);
             let response = Response::Object { object: newer, range: (300, 700), applied: 9 };
-            Reply::Now(Ok((response, bytes.into())))
+            ScriptedReply::Now(Ok((response, bytes.into())))
         });
         let (got, error) = bytes(bench.get().await).await;
         assert!(error.is_some() && got == content(0, 300));

@@ -41,7 +41,7 @@ async fn root_is_asked_once_in_five_seconds() {
 async fn a_known_bucket_is_used_while_root_does_not_answer() {
     let bench = bench(1).await;
     bench.router.bucket(&name("bucket")).await.unwrap();
-    for reply in [unavailable, || Reply::Never] {
+    for reply in [unavailable, || ScriptedReply::Never] {
         bench.fleet.script(move |_, _| reply());
         sleep(Duration::from_secs(60)).await;
         let (known, took) = timed(bench.router.bucket(&name("bucket"))).await;
@@ -61,10 +61,10 @@ async fn a_question_without_an_answer_does_not_make_a_record_fresh() {
     let bench = bench(1).await;
     bench.router.bucket(&name("bucket")).await.unwrap();
     bench.fleet.put_bucket(Bucket { revision: 2, tags: tagged("new"), ..bench.bucket.clone() });
-    bench.fleet.script(|_, _| Reply::Never);
+    bench.fleet.script(|_, _| ScriptedReply::Never);
     sleep(Duration::from_secs(6)).await;
     assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().revision, bench.bucket.revision);
-    bench.fleet.script(|_, _| Reply::Soundly);
+    bench.fleet.script(|_, _| ScriptedReply::Soundly);
     sleep(Duration::from_secs(1)).await;
     assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().tags, tagged("new"));
 }
@@ -75,7 +75,7 @@ async fn a_bucket_that_was_never_asked_for_is_what_a_replica_knows_while_root_do
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => unavailable(),
-        _ => Reply::Now(fleet.node(node.0).soundly(request)),
+        _ => ScriptedReply::Now(fleet.node(node.0).soundly(request)),
     });
     let (known, took) = timed(bench.router.bucket(&name("bucket"))).await;
     assert_eq!(known.unwrap().id, bench.bucket.id);
@@ -108,9 +108,9 @@ async fn a_deleted_bucket_is_forgotten_even_by_an_answer_under_way() {
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => {
-            Reply::After(Duration::from_millis(15), fleet.node(node.0).soundly(request))
+            ScriptedReply::After(Duration::from_millis(15), fleet.node(node.0).soundly(request))
         }
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     });
     let bucket = name("bucket");
     let (before, deleted) = tokio::join!(bench.router.bucket(&bucket), bench.router.delete_bucket(bucket.clone()));
@@ -124,7 +124,7 @@ async fn a_deleted_bucket_is_forgotten_even_by_an_answer_under_way() {
 async fn changes_go_to_roots_leader_under_one_id_and_are_known_at_once() {
     let bench = bench(1).await;
     let mut first = true;
-    bench.fleet.node(1).script(move |_| if std::mem::take(&mut first) { unknown() } else { Reply::Soundly });
+    bench.fleet.node(1).script(move |_| if std::mem::take(&mut first) { unknown() } else { ScriptedReply::Soundly });
     let make =
         |text| bench.router.create_bucket(name(text), "me".to_owned(), Placement::WholeKey, vec![], (false, vec![]));
     let made = make("fresh").await.unwrap();
@@ -157,9 +157,9 @@ async fn an_old_record_is_looked_up_anew_as_long_as_root_answers_soon() {
     bench.fleet.put_bucket(Bucket { revision: 2, tags: tagged("new"), ..bench.bucket.clone() });
     sleep(Duration::from_secs(6)).await;
     let fleet = bench.fleet.clone();
-    bench
-        .fleet
-        .script(move |node, request| Reply::After(Duration::from_millis(100), fleet.node(node.0).soundly(request)));
+    bench.fleet.script(move |node, request| {
+        ScriptedReply::After(Duration::from_millis(100), fleet.node(node.0).soundly(request))
+    });
     assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().tags, tagged("new"));
 }
 
@@ -182,7 +182,7 @@ async fn a_bucket_that_is_only_being_created_is_none_that_a_replica_knows() {
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => unavailable(),
-        _ => Reply::Now(fleet.node(node.0).soundly(request)),
+        _ => ScriptedReply::Now(fleet.node(node.0).soundly(request)),
     });
     let unborn = bench.router.bucket(&name("unborn")).await;
     assert!(matches!(unborn, Err(RouteError::SlowDown(_))), "{unborn:?}");

@@ -22,8 +22,10 @@ fn page(keys: &[String], more: bool) -> ListPage {
 }
 
 /// Every shard holds three keys that carry its number.
-fn shard_page(request: &Request) -> Reply {
-    let Request::Read(ReadRequest { group, read: Read::List(list), .. }) = request else { return Reply::Soundly };
+fn shard_page(request: &Request) -> ScriptedReply {
+    let Request::Read(ReadRequest { group, read: Read::List(list), .. }) = request else {
+        return ScriptedReply::Soundly;
+    };
     let keys: Vec<_> = (0..3).map(|at| format!("{at}-{group}")).collect();
     let shown = keys.len().min(list.limit as usize);
     ok(Response::Listed(page(&keys[..shown], shown < keys.len())))
@@ -37,11 +39,11 @@ fn shown(page: &ListPage) -> Vec<&str> {
 async fn pages_of_all_shards_become_one() {
     let bench = bench(3).await;
     bench.fleet.script(|_, request| shard_page(request));
-    let page = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 4)).await.unwrap();
+    let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 4)).await.unwrap();
     assert_eq!((shown(&page), page.more), (vec!["0-1", "0-2", "0-3", "1-1"], true));
-    let page = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9)).await.unwrap();
+    let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await.unwrap();
     assert_eq!((page.objects.len(), page.more), (9, false));
-    let none = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 0)).await.unwrap();
+    let none = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 0)).await.unwrap();
     assert_eq!(none, ListPage::default());
 }
 
@@ -49,11 +51,11 @@ async fn pages_of_all_shards_become_one() {
 async fn a_prefix_with_a_root_directory_asks_one_shard() {
     let bench = bench(8).await;
     bench.fleet.script(|_, request| shard_page(request));
-    bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "logs/20", 10)).await.unwrap();
+    bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "logs/20", 10)).await.unwrap();
     let calls: Vec<_> = bench.fleet.nodes.iter().flat_map(|node| node.calls()).collect();
     let [Request::Read(read)] = &calls[..] else { panic!("{calls:?}") };
     assert_eq!(read.group, bench.shard("logs/2026"));
-    bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "logs", 10)).await.unwrap();
+    bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "logs", 10)).await.unwrap();
     assert_eq!(bench.fleet.calls(), 9);
 }
 
@@ -64,7 +66,8 @@ async fn one_shard_that_fails_fails_the_listing() {
         Request::Read(read) if read.group == GroupId(2) => err(CallError::NotFresh),
         _ => shard_page(request),
     });
-    let (page, took) = timed(bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9))).await;
+    let (page, took) =
+        timed(bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9))).await;
     assert!(matches!(page, Err(RouteError::SlowDown(_))), "{page:?}");
     assert!(took < NEVER_LONGER, "{took:?}");
 }
@@ -79,12 +82,12 @@ async fn a_listing_over_two_maps_is_made_anew() {
             fleet.remap(HashRange::tile(2));
             let answer = Ok((Response::Listed(page(&[], false)), holdfast_wire::service::Body::empty()));
             // Slow enough for the news of the map to arrive first.
-            return Reply::After(Duration::from_millis(15), answer);
+            return ScriptedReply::After(Duration::from_millis(15), answer);
         }
         let _ = node;
         shard_page(request)
     });
-    let page = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9)).await.unwrap();
+    let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await.unwrap();
     assert_eq!(shown(&page), ["0-1", "0-2", "1-1", "1-2", "2-1", "2-2"]);
 }
 
@@ -92,7 +95,7 @@ async fn a_listing_over_two_maps_is_made_anew() {
 async fn a_page_without_an_end_is_refused() {
     let bench = bench(2).await;
     bench.fleet.script(|_, _| ok(Response::Listed(page(&[], true))));
-    let page = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9)).await;
+    let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await;
     assert!(matches!(page, Err(RouteError::SlowDown(_))));
 }
 
@@ -106,10 +109,10 @@ async fn a_bucket_made_anew_is_listed_under_its_new_id() {
         }
         _ => shard_page(request),
     });
-    let page = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9)).await.unwrap();
+    let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await.unwrap();
     assert_eq!(page.objects.len(), 6);
     bench.fleet.remove_bucket("bucket");
-    let gone = bench.router.list(&bench.bucket, Modes::default(), list(&bench.bucket, "", 9)).await;
+    let gone = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await;
     assert_eq!(gone.unwrap_err(), RouteError::NoSuchBucket);
 }
 
@@ -122,7 +125,7 @@ async fn uploads_are_listed_over_all_shards() {
             prefixes: vec!["a/".to_owned(), format!("b{group}/")],
             more: false,
         }),
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     });
     let (prefix, delimiter, after) = (String::new(), Some("/".to_owned()), None);
     let list = ListUploads { bucket: bench.bucket.id, prefix, delimiter, after, limit: 3 };
@@ -136,7 +139,7 @@ async fn versions_and_uploads_of_a_bucket_made_anew_are_listed_under_its_new_id(
     let bench = bench(2).await;
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(|_, request| {
-        let Request::Read(ReadRequest { read, .. }) = request else { return Reply::Soundly };
+        let Request::Read(ReadRequest { read, .. }) = request else { return ScriptedReply::Soundly };
         match read {
             Read::ListVersions(list) if list.bucket.0 == 8 => ok(Response::ListedVersions(VersionPage::default())),
             Read::ListUploads(list) if list.bucket.0 == 8 => {
@@ -154,7 +157,7 @@ async fn versions_and_uploads_of_a_bucket_made_anew_are_listed_under_its_new_id(
         after_version: None,
         limit: 9,
     };
-    let page = bench.router.list_versions(&bench.bucket, Modes::default(), versions).await;
+    let page = bench.router.list_versions(&bench.bucket, RequestModes::default(), versions).await;
     assert_eq!(page.unwrap(), VersionPage::default());
     let uploads = ListUploads { bucket, prefix, delimiter: None, after: None, limit: 9 };
     let page = bench.router.list_uploads(&bench.bucket, uploads).await;
@@ -163,19 +166,19 @@ async fn versions_and_uploads_of_a_bucket_made_anew_are_listed_under_its_new_id(
 
 #[tokio::test(start_paused = true)]
 async fn a_listing_waits_for_a_map_and_not_for_ever() {
-    let fleet = Fleet::new(1, 2);
+    let fleet = FakeCluster::new(1, 2);
     fleet.script(|_, request| shard_page(request));
     let membership = Membership::start_with(fleet.clone(), None, vec!["n1".to_owned()], Seams::real());
     let router = Router::new(membership, Seams::real(), RouterOptions::default());
     let bucket = bucket(7, "bucket");
-    let page = router.list(&bucket, Modes::default(), list(&bucket, "", 9)).await;
+    let page = router.list(&bucket, RequestModes::default(), list(&bucket, "", 9)).await;
     assert_eq!(page.unwrap().objects.len(), 6, "before the first heartbeat");
 
-    let fleet = Fleet::new(1, 2);
+    let fleet = FakeCluster::new(1, 2);
     fleet.node(1).die();
     let membership = Membership::start_with(fleet, None, vec!["n1".to_owned()], Seams::real());
     let router = Router::new(membership, Seams::real(), RouterOptions::default());
-    let (page, took) = timed(router.list(&bucket, Modes::default(), list(&bucket, "", 9))).await;
+    let (page, took) = timed(router.list(&bucket, RequestModes::default(), list(&bucket, "", 9))).await;
     assert!(matches!(page, Err(RouteError::SlowDown(_))), "{page:?}");
     assert!(took < NEVER_LONGER && took > Duration::from_secs(7), "{took:?}");
 }

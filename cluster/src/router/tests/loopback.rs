@@ -7,11 +7,11 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::handshake::{ClusterSecret, Identity};
+use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::{GetObject, RangeSpec};
 use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{CALL, Client, Handler, Identities, serve, serve_call, serve_heartbeats};
+use holdfast_wire::transport::{CALL, Client, IdentityProvider, PeerHandler, serve, serve_call, serve_heartbeats};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +21,7 @@ use crate::fake::{CLUSTER, FakeNode};
 
 struct Peer(Arc<FakeNode>);
 
-impl Handler for Peer {
+impl PeerHandler for Peer {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let node = self.0.clone();
         let call = path == CALL;
@@ -32,15 +32,15 @@ impl Handler for Peer {
     }
 }
 
-impl Identities for Peer {
-    fn identity(&self) -> Identity {
-        Identity { cluster: Some(CLUSTER), node: Some(self.0.id) }
+impl IdentityProvider for Peer {
+    fn identity(&self) -> PeerIdentity {
+        PeerIdentity { cluster: Some(CLUSTER), node: Some(self.0.id) }
     }
 }
 
 #[tokio::test]
 async fn writes_reads_and_uploads_survive_the_leaders_end() {
-    let fleet = Fleet::new(3, 1);
+    let fleet = FakeCluster::new(3, 1);
     let secret = ClusterSecret::new("secret");
     let mut servers = JoinSet::new();
     let (mut addresses, mut stops) = (Vec::new(), Vec::new());
@@ -65,15 +65,15 @@ async fn writes_reads_and_uploads_survive_the_leaders_end() {
     let bucket = bucket(7, "bucket");
     fleet.put_bucket(bucket.clone());
     assert_eq!(router.bucket(&bucket.name).await.unwrap().id, bucket.id);
-    router.write(&bucket, &key("k"), Modes::default(), put(&bucket, "k")).await.unwrap();
+    router.write(&bucket, &key("k"), RequestModes::default(), put(&bucket, "k")).await.unwrap();
 
     fleet.node(1).die();
     fleet.lead(GroupId(1), 2, 2);
-    router.write(&bucket, &key("k"), Modes::default(), put(&bucket, "k")).await.unwrap();
+    router.write(&bucket, &key("k"), RequestModes::default(), put(&bucket, "k")).await.unwrap();
     assert_eq!(fleet.node(2).calls().iter().filter(|call| matches!(call, Request::Write(_))).count(), 1);
 
     fleet.node(2).script(|_| {
-        Reply::Body(Box::new(|body| {
+        ScriptedReply::Body(Box::new(|body| {
             async move {
                 let chunks = body.stream;
                 let len = chunks.map(|chunk| chunk.unwrap().len()).fold(0, |a, b| async move { a + b }).await;
@@ -86,7 +86,7 @@ async fn writes_reads_and_uploads_survive_the_leaders_end() {
     let body = futures::stream::iter((0..128).map(|_| Ok(Bytes::from(vec![1; 64 << 10])))).boxed();
     router.upload(&bucket, &key("k"), body).await.unwrap();
 
-    fleet.node(2).script(|_| Reply::Soundly);
+    fleet.node(2).script(|_| ScriptedReply::Soundly);
     for _ in 0..20 {
         let get = GetObject {
             bucket: bucket.id,
@@ -97,7 +97,7 @@ async fn writes_reads_and_uploads_survive_the_leaders_end() {
             version: None,
             seq: None,
         };
-        let got = router.get(&bucket, Modes::default(), get).await.unwrap();
+        let got = router.get(&bucket, RequestModes::default(), get).await.unwrap();
         let bytes: Vec<Bytes> = got.body.map(Result::unwrap).collect().await;
         assert!(matches!(&bytes.concat()[..], b"from 2" | b"from 3"));
     }

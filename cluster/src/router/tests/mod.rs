@@ -20,13 +20,13 @@ use tokio::time::Instant;
 
 use super::write::point_of;
 use super::*;
-use crate::fake::{Fleet, Reply, bucket, ok};
+use crate::fake::{FakeCluster, ScriptedReply, bucket, ok};
 
 /// No request takes longer than this.
 const NEVER_LONGER: Duration = Duration::from_secs(10);
 
 struct Bench {
-    fleet: Arc<Fleet>,
+    fleet: Arc<FakeCluster>,
     membership: Arc<Membership>,
     router: Router,
     bucket: Bucket,
@@ -34,10 +34,10 @@ struct Bench {
 
 /// Three nodes, all heard, and a bucket.
 async fn bench(shards: u32) -> Bench {
-    bench_of(Fleet::new(3, shards), None).await
+    bench_of(FakeCluster::new(3, shards), None).await
 }
 
-async fn bench_of(fleet: Arc<Fleet>, local: Option<u64>) -> Bench {
+async fn bench_of(fleet: Arc<FakeCluster>, local: Option<u64>) -> Bench {
     let bucket = bucket(7, "bucket");
     fleet.put_bucket(bucket.clone());
     let local = local.map(|id| fleet.node(id).clone() as Arc<dyn holdfast_wire::service::Service>);
@@ -65,7 +65,7 @@ fn put(bucket: &Bucket, text: &str) -> Write {
     })
 }
 
-fn refused(refusal: Refusal) -> Reply {
+fn refused(refusal: Refusal) -> ScriptedReply {
     ok(Response::Written { outcome: WriteOutcome::Refused(refusal), ack: AckMode::Majority })
 }
 
@@ -81,8 +81,8 @@ fn ids(requests: &[Request]) -> Vec<RequestId> {
 }
 
 impl Bench {
-    async fn write(&self) -> Result<Written, RouteError> {
-        self.router.write(&self.bucket, &key("k"), Modes::default(), put(&self.bucket, "k")).await
+    async fn write(&self) -> Result<WriteResult, RouteError> {
+        self.router.write(&self.bucket, &key("k"), RequestModes::default(), put(&self.bucket, "k")).await
     }
 
     /// The shard of a key.

@@ -29,12 +29,12 @@ pub(super) fn get(bucket: &Bucket) -> GetObject {
 }
 
 impl Bench {
-    pub(super) async fn get(&self) -> Result<Got, RouteError> {
-        self.router.get(&self.bucket, Modes::default(), get(&self.bucket)).await
+    pub(super) async fn get(&self) -> Result<FetchedObject, RouteError> {
+        self.router.get(&self.bucket, RequestModes::default(), get(&self.bucket)).await
     }
 
-    async fn eventually(&self) -> Result<Got, RouteError> {
-        let modes = Modes { read: Some(ReadMode::Eventual), ..Modes::default() };
+    async fn eventually(&self) -> Result<FetchedObject, RouteError> {
+        let modes = RequestModes { read: Some(ReadMode::Eventual), ..RequestModes::default() };
         self.router.get(&self.bucket, modes, get(&self.bucket)).await
     }
 
@@ -43,7 +43,7 @@ impl Bench {
     }
 }
 
-async fn text(got: Result<Got, RouteError>) -> String {
+async fn text(got: Result<FetchedObject, RouteError>) -> String {
     let chunks: Vec<Bytes> = got.unwrap().body.map(Result::unwrap).collect().await;
     String::from_utf8(chunks.concat()).unwrap()
 }
@@ -83,7 +83,7 @@ async fn a_busy_replica_and_one_with_open_reads_are_spared() {
 
 #[tokio::test(start_paused = true)]
 async fn the_replica_of_this_process_is_preferred() {
-    let bench = bench_of(Fleet::new(3, 1), Some(3)).await;
+    let bench = bench_of(FakeCluster::new(3, 1), Some(3)).await;
     for _ in 0..20 {
         text(bench.get().await).await;
     }
@@ -104,7 +104,7 @@ async fn whatever_one_replica_cannot_serve_another_does() {
     ];
     for error in errors {
         let bench = bench(1).await;
-        bench.fleet.script(move |node, _| if node == NodeId(3) { Reply::Soundly } else { err(error.clone()) });
+        bench.fleet.script(move |node, _| if node == NodeId(3) { ScriptedReply::Soundly } else { err(error.clone()) });
         for _ in 0..10 {
             let (got, took) = timed(bench.get()).await;
             assert_eq!(text(got).await, "from 3");
@@ -121,10 +121,10 @@ async fn replicas_that_all_fail_are_asked_again_until_time_is_up() {
     let mut left = 7;
     bench.fleet.script(move |_, _| {
         left -= 1;
-        if left > 0 { err(CallError::NotHeld) } else { Reply::Soundly }
+        if left > 0 { err(CallError::NotHeld) } else { ScriptedReply::Soundly }
     });
     text(bench.get().await).await;
-    for reply in [unreachable, unavailable, unknown, || Reply::Never] {
+    for reply in [unreachable, unavailable, unknown, || ScriptedReply::Never] {
         bench.fleet.script(move |_, _| reply());
         let (got, took) = timed(bench.get()).await;
         assert!(matches!(got, Err(RouteError::SlowDown(_))));
@@ -135,16 +135,14 @@ async fn replicas_that_all_fail_are_asked_again_until_time_is_up() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_first_byte_is_hedged_once_and_the_first_answer_wins() {
     let bench = bench(1).await;
-    let slow = |node: NodeId, request: &Request, fleet: &Fleet| {
-        Reply::After(Duration::from_millis(600), fleet.node(node.0).soundly(request))
+    let slow = |node: NodeId, request: &Request, fleet: &FakeCluster| {
+        ScriptedReply::After(Duration::from_millis(600), fleet.node(node.0).soundly(request))
     };
     let fleet = bench.fleet.clone();
     let mut first = None;
-    bench.fleet.script(
-        move |node, request| {
-            if *first.get_or_insert(node) == node { slow(node, request, &fleet) } else { Reply::Soundly }
-        },
-    );
+    bench.fleet.script(move |node, request| {
+        if *first.get_or_insert(node) == node { slow(node, request, &fleet) } else { ScriptedReply::Soundly }
+    });
     let (got, took) = timed(bench.get()).await;
     text(got).await;
     assert_eq!(took, DELAY_MIN);
@@ -170,7 +168,7 @@ async fn a_hedge_that_fails_does_not_spoil_the_read() {
     bench.fleet.script(move |node, request| {
         let sound = fleet.node(node.0).soundly(request);
         if std::mem::take(&mut first) {
-            Reply::After(Duration::from_millis(300), sound)
+            ScriptedReply::After(Duration::from_millis(300), sound)
         } else {
             err(CallError::NotHeld)
         }
@@ -184,7 +182,7 @@ async fn a_hedge_that_fails_does_not_spoil_the_read() {
 async fn what_is_slow_for_everybody_is_not_hedged_for_long() {
     let bench = bench(1).await;
     let fleet = bench.fleet.clone();
-    bench.fleet.script(move |node, request| Reply::After(DELAY_MIN * 2, fleet.node(node.0).soundly(request)));
+    bench.fleet.script(move |node, request| ScriptedReply::After(DELAY_MIN * 2, fleet.node(node.0).soundly(request)));
     let hedges = async |reads: u64| {
         let before = bench.router.metrics().hedges.load(Ordering::Relaxed);
         for _ in 0..reads {
@@ -216,7 +214,11 @@ async fn hedges_stay_within_their_budget() {
     bench.fleet.script(move |node, request| {
         count += 1;
         let sound = fleet.node(node.0).soundly(request);
-        if count % 3 == 0 { Reply::After(Duration::from_millis(1500), sound) } else { Reply::Now(sound) }
+        if count % 3 == 0 {
+            ScriptedReply::After(Duration::from_millis(1500), sound)
+        } else {
+            ScriptedReply::Now(sound)
+        }
     });
     for _ in 0..400 {
         text(bench.get().await).await;
@@ -229,7 +231,7 @@ async fn hedges_stay_within_their_budget() {
 async fn a_replica_that_falls_silent_is_replaced_whatever_the_budget() {
     let bench = bench(1).await;
     while bench.router.core.budget.lock().spend() {}
-    bench.fleet.node(1).script(|_| Reply::Never);
+    bench.fleet.node(1).script(|_| ScriptedReply::Never);
     bench.fleet.node(1).fall_silent();
     // Not yet suspected: some reads go there.
     for _ in 0..60 {
@@ -254,7 +256,7 @@ async fn eventual_reads_need_no_leader_and_no_majority() {
     bench.fleet.node(1).die();
     bench.fleet.node(2).die();
     bench.fleet.node(3).script(move |request| match read_of(request).freshness {
-        Freshness::Mode(ReadMode::Eventual) => Reply::Now(sound.soundly(request)),
+        Freshness::Mode(ReadMode::Eventual) => ScriptedReply::Now(sound.soundly(request)),
         _ => err(CallError::NotFresh),
     });
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -283,15 +285,15 @@ async fn a_bucket_made_anew_is_read_under_its_new_id_and_strongly() {
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(|_, request| match request {
         Request::Read(ReadRequest { freshness, read: Read::Get(get), .. }) => match (get.bucket, freshness) {
-            (BucketId(8), Freshness::Mode(ReadMode::Strong)) => Reply::Soundly,
+            (BucketId(8), Freshness::Mode(ReadMode::Strong)) => ScriptedReply::Soundly,
             _ => ok(Response::NotRead(NotRead::NoSuchBucket)),
         },
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     });
     text(bench.eventually().await).await;
     bench.fleet.script(|_, request| match request {
         Request::Read(_) => ok(Response::NotRead(NotRead::NoSuchBucket)),
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     });
     assert_eq!(bench.get().await.err(), Some(RouteError::NoSuchBucket), "a shard that never learns of it");
     bench.fleet.remove_bucket("bucket");
@@ -318,7 +320,7 @@ async fn an_open_body_counts_as_load_until_it_is_dropped() {
     drop(got);
     assert_eq!(open(), 0);
     let head = GetObject { head: true, ..get(&bench.bucket) };
-    let head = bench.router.get(&bench.bucket, Modes::default(), head).await.unwrap();
+    let head = bench.router.get(&bench.bucket, RequestModes::default(), head).await.unwrap();
     assert_eq!(open(), 0, "a record is no open body");
     assert!(head.body.collect::<Vec<_>>().await.is_empty());
 }

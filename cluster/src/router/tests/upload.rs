@@ -9,7 +9,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
-use holdfast_wire::service::{Answer, Body};
+use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
 
 use super::write::SHARD;
@@ -31,13 +31,13 @@ fn chunks(count: u64) -> (Chunks, Arc<AtomicU64>) {
     (stream.boxed(), taken)
 }
 
-fn uploaded() -> Answer {
+fn uploaded() -> ServiceResponse {
     Ok((Response::Uploaded { holders: vec![NodeId(1)] }, Body::empty()))
 }
 
 /// Takes so many bytes of the body (all, if it has fewer), then answers.
-fn take(bytes: usize, into: Arc<Mutex<Vec<BytesMut>>>, answer: Answer) -> Reply {
-    Reply::Body(Box::new(move |body| {
+fn take(bytes: usize, into: Arc<Mutex<Vec<BytesMut>>>, answer: ServiceResponse) -> ScriptedReply {
+    ScriptedReply::Body(Box::new(move |body| {
         async move {
             let mut chunks = body.stream;
             let mut got = BytesMut::new();
@@ -106,7 +106,7 @@ async fn a_body_of_a_mebibyte_is_sent_again_in_full() {
 async fn pieces_of_any_size_are_kept_up_to_a_mebibyte() {
     for (piece, count) in [(65_521, 100), (1 << 20, 2), (3 << 20, 1), ((1 << 20) + 1, 2)] {
         let bench = bench(1).await;
-        bench.fleet.script(|_, _| Reply::Never);
+        bench.fleet.script(|_, _| ScriptedReply::Never);
         let taken = Arc::new(AtomicU64::new(0));
         let counter = taken.clone();
         let body = futures::stream::iter(0..count).map(move |_| {
@@ -138,7 +138,7 @@ async fn the_replica_of_this_process_takes_uploads_and_the_leader_what_that_cann
         (Some(CallError::NotLeader { leader: Some(NodeId(1)) }), [1, 1, 0]),
         (Some(CallError::Unavailable { reason: String::new() }), [1, 1, 0]),
     ] {
-        let bench = bench_of(Fleet::new(3, 1), Some(2)).await;
+        let bench = bench_of(FakeCluster::new(3, 1), Some(2)).await;
         bench.fleet.node(2).script(move |_| take(usize::MAX, Arc::default(), refusal.clone().map_or(uploaded(), Err)));
         let (uploaded, took) = timed(bench.upload(chunks(3).0)).await;
         uploaded.unwrap();
@@ -152,7 +152,7 @@ async fn the_replica_of_this_process_takes_uploads_and_the_leader_what_that_cann
 async fn a_replica_that_takes_its_time_with_the_start_is_not_stalled() {
     let bench = bench(1).await;
     bench.fleet.script(|_, _| {
-        Reply::Body(Box::new(|body| {
+        ScriptedReply::Body(Box::new(|body| {
             async move {
                 let mut stream = body.stream;
                 while stream.next().await.is_some() {
@@ -194,7 +194,7 @@ async fn a_longer_body_is_sent_again_only_while_nothing_behind_its_start_was_tak
 async fn no_more_than_a_mebibyte_is_taken_before_the_leader_takes_any() {
     let bench = bench(1).await;
     let (body, taken) = chunks(1000);
-    bench.fleet.node(1).script(|_| Reply::Never);
+    bench.fleet.node(1).script(|_| ScriptedReply::Never);
     let (result, took) = timed(bench.upload(body)).await;
     assert!(matches!(result, Err(RouteError::SlowDown(_))), "{result:?}");
     assert!(took < NEVER_LONGER, "{took:?}");
@@ -221,7 +221,7 @@ impl Drop for Counted {
 async fn what_cannot_be_sent_again_is_kept_by_nobody() {
     let bench = bench(1).await;
     bench.fleet.node(1).script(|_| {
-        Reply::Body(Box::new(|body| {
+        ScriptedReply::Body(Box::new(|body| {
             async move {
                 let mut chunks = body.stream;
                 for _ in 0..30 {
@@ -251,7 +251,7 @@ async fn a_leader_that_stops_taking_bytes_ends_the_upload() {
     for (silent, seconds) in [(&[1][..], 5..6), (&[2, 3], 5..6), (&[2], 20..21), (&[], 20..21)] {
         let bench = bench(1).await;
         bench.fleet.node(1).script(|_| {
-            Reply::Body(Box::new(|body| {
+            ScriptedReply::Body(Box::new(|body| {
                 async move {
                     let taken: Vec<_> = body.stream.take(80).collect().await;
                     drop(taken);
@@ -272,7 +272,7 @@ async fn a_leader_that_takes_all_and_never_answers_does_not_hang_the_client() {
     for (count, seconds) in [(3, 8..10), (40, 20..21)] {
         let bench = bench(1).await;
         bench.fleet.node(1).script(|_| {
-            Reply::Body(Box::new(|body| {
+            ScriptedReply::Body(Box::new(|body| {
                 async move {
                     let _all: Vec<_> = body.stream.collect().await;
                     futures::future::pending().await
@@ -356,7 +356,7 @@ async fn an_upload_and_the_write_that_names_it_share_their_time() {
     for (count, upload) in [(3, 0), (3, 4500), (40, 4500), (40, 0)] {
         let bench = bench(1).await;
         bench.fleet.script(move |_, request| match request {
-            Request::UploadBlob { .. } => Reply::Body(Box::new(move |body| {
+            Request::UploadBlob { .. } => ScriptedReply::Body(Box::new(move |body| {
                 async move {
                     let _all: Vec<_> = body.stream.collect().await;
                     tokio::time::sleep(Duration::from_millis(upload)).await;
@@ -369,7 +369,7 @@ async fn an_upload_and_the_write_that_names_it_share_their_time() {
         let both = async {
             let uploaded = bench.router.upload(&bench.bucket, &key("k"), chunks(count).0).await.unwrap();
             let write = Write::Delete { bucket: bench.bucket.id, keys: vec![], bypass_governance: false };
-            bench.router.write_by(uploaded.name_by, &bench.bucket, &key("k"), Modes::default(), write).await
+            bench.router.write_by(uploaded.name_by, &bench.bucket, &key("k"), RequestModes::default(), write).await
         };
         let (written, took) = timed(both).await;
         assert!(matches!(written, Err(RouteError::Unknown(_))), "{written:?}");

@@ -45,7 +45,10 @@ async fn whom_a_hint_names_has_time_to_answer() {
     let bench = bench(1).await;
     let sound = bench.fleet.clone();
     bench.fleet.node(1).script(|_| err(CallError::NotLeader { leader: Some(NodeId(2)) }));
-    bench.fleet.node(2).script(move |request| Reply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
+    bench
+        .fleet
+        .node(2)
+        .script(move |request| ScriptedReply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
     let (written, took) = timed(bench.write()).await;
     written.unwrap();
     assert_eq!((took, bench.fleet.calls()), (Duration::from_millis(900), 2));
@@ -55,7 +58,10 @@ async fn whom_a_hint_names_has_time_to_answer() {
 async fn a_leader_that_was_elected_anew_is_not_left() {
     let bench = bench(1).await;
     let sound = bench.fleet.clone();
-    bench.fleet.node(1).script(move |request| Reply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
+    bench
+        .fleet
+        .node(1)
+        .script(move |request| ScriptedReply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
     let again = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         bench.fleet.lead(SHARD, 1, 2);
@@ -71,7 +77,7 @@ async fn a_node_that_points_at_itself_is_asked_again_with_a_pause() {
     let mut first = true;
     bench.fleet.node(1).script(move |_| match std::mem::take(&mut first) {
         true => err(CallError::NotLeader { leader: Some(NodeId(1)) }),
-        false => Reply::Soundly,
+        false => ScriptedReply::Soundly,
     });
     let (written, took) = timed(bench.write()).await;
     written.unwrap();
@@ -99,7 +105,7 @@ async fn nodes_that_point_at_each_other_are_asked_with_pauses() {
     assert!(matches!(written, Err(RouteError::SlowDown(_))));
     assert!(took < NEVER_LONGER && took > Duration::from_secs(7));
     assert!(bench.fleet.calls() < 100, "{}", bench.fleet.calls());
-    assert_eq!(bench.router.metrics().slow_downs(Cause::NoLeader), 1);
+    assert_eq!(bench.router.metrics().slow_downs(RetryCause::NoLeader), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,7 +139,7 @@ async fn a_write_whose_leader_died_goes_on_as_soon_as_the_next_one_appears() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_hangs_is_left_for_its_successor() {
     let bench = bench(1).await;
-    bench.fleet.node(1).script(|_| Reply::Never);
+    bench.fleet.node(1).script(|_| ScriptedReply::Never);
     bench.fleet.node(1).fall_silent();
     let lead = async {
         tokio::time::sleep(Duration::from_millis(900)).await;
@@ -156,7 +162,7 @@ async fn an_answer_that_is_under_way_beats_the_news_of_a_successor() {
         write: put(&bench.bucket, "k"),
     }));
     let mut answer = Some(answer);
-    bench.fleet.node(1).script(move |_| Reply::After(Duration::from_millis(150), answer.take().unwrap()));
+    bench.fleet.node(1).script(move |_| ScriptedReply::After(Duration::from_millis(150), answer.take().unwrap()));
     let lead = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         bench.fleet.lead(SHARD, 2, 2);
@@ -170,7 +176,7 @@ async fn an_answer_that_is_under_way_beats_the_news_of_a_successor() {
 async fn what_may_have_been_applied_is_repeated_under_the_same_id() {
     let bench = bench(1).await;
     let mut first = true;
-    bench.fleet.node(1).script(move |_| if std::mem::take(&mut first) { unknown() } else { Reply::Soundly });
+    bench.fleet.node(1).script(move |_| if std::mem::take(&mut first) { unknown() } else { ScriptedReply::Soundly });
     bench.write().await.unwrap();
     let ids = ids(&bench.fleet.node(1).calls());
     assert_eq!(ids.len(), 2);
@@ -180,7 +186,7 @@ async fn what_may_have_been_applied_is_repeated_under_the_same_id() {
 #[tokio::test(start_paused = true)]
 async fn an_attempt_without_an_answer_is_never_forgotten() {
     // However the later attempts end, each certain in itself.
-    type Later = fn() -> Reply;
+    type Later = fn() -> ScriptedReply;
     let later: [Later; 5] = [
         unknown,
         unreachable,
@@ -213,7 +219,7 @@ async fn what_was_certainly_not_applied_ends_as_slow_down_in_time() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_hangs_does_not_hang_the_client() {
     let bench = bench(1).await;
-    bench.fleet.script(|_, _| Reply::Never);
+    bench.fleet.script(|_, _| ScriptedReply::Never);
     let (written, took) = timed(bench.write()).await;
     assert!(matches!(written, Err(RouteError::Unknown(_))), "{written:?}");
     assert!(took < NEVER_LONGER, "{took:?}");
@@ -222,12 +228,12 @@ async fn a_cluster_that_hangs_does_not_hang_the_client() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_map_a_write_is_told_to_come_back() {
-    let fleet = Fleet::new(1, 1);
+    let fleet = FakeCluster::new(1, 1);
     fleet.node(1).die();
     let membership = Membership::start_with(fleet, None, vec!["n1".to_owned()], Seams::real());
     let router = Router::new(membership, Seams::real(), RouterOptions::default());
     let bucket = bucket(1, "bucket");
-    let (written, took) = timed(router.write(&bucket, &key("k"), Modes::default(), put(&bucket, "k"))).await;
+    let (written, took) = timed(router.write(&bucket, &key("k"), RequestModes::default(), put(&bucket, "k"))).await;
     assert!(matches!(written, Err(RouteError::SlowDown(_))));
     assert!(took < NEVER_LONGER, "{took:?}");
     assert!(router.view().is_none());
@@ -235,7 +241,7 @@ async fn without_a_map_a_write_is_told_to_come_back() {
 
 #[tokio::test(start_paused = true)]
 async fn full_disks_and_overload_are_told_at_once() {
-    for (error, cause) in [(CallError::NoSpace, Cause::NoSpace), (CallError::Overloaded, Cause::Overloaded)] {
+    for (error, cause) in [(CallError::NoSpace, RetryCause::NoSpace), (CallError::Overloaded, RetryCause::Overloaded)] {
         let bench = bench(1).await;
         bench.fleet.script(move |_, _| err(error.clone()));
         let (written, took) = timed(bench.write()).await;
@@ -251,7 +257,7 @@ async fn a_key_of_another_shard_is_written_there_once_the_map_says_so() {
     let point = point_of(&bench.bucket, &key("k"));
     bench.fleet.script(|_, request| match request {
         Request::Write(write) if write.group == GroupId(1) => refused(Refusal::WrongShard),
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     });
     let split = async {
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -273,7 +279,7 @@ async fn what_may_have_been_applied_is_not_repeated_in_another_shard() {
     bench.fleet.script(|_, _| unknown());
     let split = async {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        bench.fleet.script(|_, _| Reply::Soundly);
+        bench.fleet.script(|_, _| ScriptedReply::Soundly);
         let below = HashRange { first: 0, last: point - 1 };
         bench.fleet.remap(vec![below, HashRange { first: point, last: u64::MAX }]);
         bench.membership.until(|view| view.layout().version == 2).await;
@@ -301,10 +307,10 @@ async fn refusals_are_passed_on() {
     }
 }
 
-pub(super) fn knows(id: u64) -> impl FnMut(NodeId, &Request) -> Reply + Send + 'static {
+pub(super) fn knows(id: u64) -> impl FnMut(NodeId, &Request) -> ScriptedReply + Send + 'static {
     move |_, request| match request {
         Request::Write(write) if write.write.bucket() != BucketId(id) => refused(Refusal::NoSuchBucket),
-        _ => Reply::Soundly,
+        _ => ScriptedReply::Soundly,
     }
 }
 
@@ -335,7 +341,7 @@ async fn bytes_that_lie_with_the_old_bucket_are_not_named_by_the_new_one() {
     let Write::Put(put) = &mut write else { unreachable!() };
     put.body = NewBody::Blob { id: BlobId(5), len: 9 };
     made_anew_elsewhere(&bench);
-    let written = bench.router.write(&bench.bucket, &key("k"), Modes::default(), write).await;
+    let written = bench.router.write(&bench.bucket, &key("k"), RequestModes::default(), write).await;
     assert!(matches!(written, Err(RouteError::SlowDown(_))), "{written:?}");
 }
 
@@ -357,7 +363,7 @@ async fn inline_bytes_follow_their_bucket_to_another_shard() {
             salt: None,
         })
     };
-    let put = async |body| bench.router.write(&bench.bucket, &key("k"), Modes::default(), part(body)).await;
+    let put = async |body| bench.router.write(&bench.bucket, &key("k"), RequestModes::default(), part(body)).await;
     let inline = put(NewBody::Inline("x".into())).await;
     assert!(!matches!(inline, Err(RouteError::SlowDown(_))), "{inline:?}");
     let blob = put(NewBody::Blob { id: BlobId(5), len: 9 }).await;
@@ -371,7 +377,7 @@ async fn a_refused_write_goes_on_under_another_id_that_follows_from_the_clients(
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(knows(8));
     let write = put(&bench.bucket, "k");
-    bench.router.write_as(Some(RequestId(77)), &bench.bucket, &key("k"), Modes::default(), write).await.unwrap();
+    bench.router.write_as(Some(RequestId(77)), &bench.bucket, &key("k"), RequestModes::default(), write).await.unwrap();
     let calls: Vec<_> =
         bench.fleet.node(1).calls().into_iter().filter(|call| matches!(call, Request::Write(_))).collect();
     assert_eq!(ids(&calls), [RequestId(77), RequestId(78)]);

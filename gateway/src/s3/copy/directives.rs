@@ -1,6 +1,6 @@
 //! What a copy takes over from its source. Pure.
 
-use holdfast_wire::object::{Attributes, Headers, Object};
+use holdfast_wire::object::{Attributes, Object, SystemHeaders};
 use s3s::dto::{MetadataDirective, TaggingDirective};
 use s3s::{S3Result, s3_error};
 
@@ -46,7 +46,7 @@ impl Directives {
             false => (source.detail.headers.clone(), source.detail.metadata.clone()),
         };
         Attributes {
-            headers: Headers { website_redirect_location: redirect, ..headers },
+            headers: SystemHeaders { website_redirect_location: redirect, ..headers },
             metadata,
             tags: if self.replace_tags { self.raw.tags.clone() } else { source.detail.tags.clone() },
             storage_class: self.raw.storage_class.clone(),

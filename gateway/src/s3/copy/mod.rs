@@ -3,12 +3,12 @@
 //! Within a shard a copy is a change of metadata; otherwise bytes flow from a replica of the source to the leader of
 //! the target, with memory for a few chunks.
 
-pub(super) mod across;
+pub(super) mod cross_store;
 mod directives;
 pub mod part;
 mod source;
 
-use holdfast_cluster::router::{RouteError, Written};
+use holdfast_cluster::router::{RouteError, WriteResult};
 use holdfast_wire::object::{Checksum, ChecksumKind, Object};
 use holdfast_wire::request::{CopyObject, PutObject, RangeSpec, Refusal, Write, WriteOutcome};
 use holdfast_wire::sealed::Encryption;
@@ -19,14 +19,14 @@ use self::directives::Directives;
 use super::S3Service;
 use super::answer::{etag, set_checksum_and_kind, timestamp, version_id, written};
 use super::condition;
-use super::encryption::{NewKey, Wrapping, encryption_headers, new_object, source_customer};
+use super::encryption::{NewObjectKey, Wrapping, encryption_headers, new_object, source_customer};
 use super::grants::acl_request;
-use super::lifecycle::Expires;
-use super::put::{BYTES_MAX, Taken, unexpected};
+use super::lifecycle::ExpiryInputs;
+use super::put::{BYTES_MAX, IngestedBody, unexpected};
 use super::read::as_authorized;
 use super::request::{key, modes, raw_attributes, requester};
-use crate::body::BodyError;
-use crate::checksum::claim::Mismatch;
+use crate::body::IntakeError;
+use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, DEFAULT};
 use crate::error::of_route;
 use crate::s3s::intent::source_name;
@@ -44,7 +44,7 @@ fn same_bytes(source: &Object, computed: &Checksum) -> S3Result<()> {
                 && kept.value != computed.value =>
         {
             tracing::error!(algorithm = checksum::name(kept.algorithm), "a copy's bytes are not those of its source");
-            Err(BodyError::Mismatch(Mismatch::Checksum(kept.algorithm)).into())
+            Err(IntakeError::Mismatch(ChecksumMismatch::Checksum(kept.algorithm)).into())
         }
         _ => Ok(()),
     }
@@ -104,7 +104,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         let again = rewrapped(s3, &source, source_key.as_ref(), wrapping.as_ref())?;
         let kept = source.summary.checksum.map(|(algorithm, _)| algorithm);
         let stays = algorithm.is_none_or(|algorithm| kept == Some(algorithm));
-        let expires = Expires::of(&bucket, source.summary.size, &attributes.tags);
+        let expires = ExpiryInputs::of(&bucket, source.summary.size, &attributes.tags);
         let same_shard = from.remote.is_none() && s3.router.same_shard((&from.bucket, &from.key), (&bucket, &key));
         let answer = if let (true, true, Ok(seal)) = (stays, same_shard, again) {
             attributes.seal.clone_from(&seal);
@@ -131,8 +131,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
                 continue;
             };
             let new = s3.new_key(&bucket, &wanted)?;
-            let segment = new.as_ref().map(NewKey::segment);
-            let Taken { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
+            let segment = new.as_ref().map(NewObjectKey::segment);
+            let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
             if let Err(error) = same_bytes(&source, &received.checksum) {
                 if let holdfast_wire::object::NewBody::Blob { id, .. } = body {
                     s3.reclaim(&bucket, &key, id);
@@ -173,20 +173,20 @@ fn rewrapped(
     source: &Object,
     key: Option<&seal::DataKey>,
     wrapping: Option<&Wrapping<'_>>,
-) -> S3Result<Result<Option<Encryption>, MovesBytes>> {
+) -> S3Result<Result<Option<Encryption>, NeedsByteCopy>> {
     match (source.detail.seal.as_ref().zip(key), wrapping) {
         (None, None) => Ok(Ok(None)),
         (Some((seal, key)), Some(wrapping)) if wrapping.is_like(&seal.by) => {
             s3.wrap(wrapping, key, seal.salt).map(|seal| Ok(Some(seal)))
         }
-        _ => Ok(Err(MovesBytes)),
+        _ => Ok(Err(NeedsByteCopy)),
     }
 }
 
 /// The bytes themselves change.
-struct MovesBytes;
+struct NeedsByteCopy;
 
-fn copied(answer: &Written, copy_source_version_id: Option<String>) -> S3Result<S3Response<CopyObjectOutput>> {
+fn copied(answer: &WriteResult, copy_source_version_id: Option<String>) -> S3Result<S3Response<CopyObjectOutput>> {
     let WriteOutcome::Stored { seq, etag: tag, modified_ms, checksum, version } = &answer.outcome else {
         return Err(unexpected(answer));
     };

@@ -1,6 +1,6 @@
 //! UploadPartCopy.
 
-use holdfast_cluster::router::{RouteError, Written};
+use holdfast_cluster::router::{RouteError, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
@@ -9,14 +9,14 @@ use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::ATTEMPTS;
-use super::source::Origin;
+use super::source::CopyOrigin;
 use crate::checksum::DEFAULT;
 use crate::error::of_route;
 use crate::s3::S3Service;
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::condition;
 use crate::s3::encryption::{PartKey, customer, encryption_headers, source_customer};
-use crate::s3::put::{BYTES_MAX, Taken, unexpected};
+use crate::s3::put::{BYTES_MAX, IngestedBody, unexpected};
 use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
 use crate::s3s::intent::source_name;
@@ -98,7 +98,7 @@ pub async fn object(
         let Some(intake) = s3.source_body(&from, modes, &source, read, algorithm).await? else { continue };
         let part_key = s3.part_key(upload.attributes.seal.as_ref(), customer.as_ref())?;
         let segment = part_key.as_ref().map(PartKey::segment);
-        let Taken { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
+        let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
         let part = PutPart {
             bucket: bucket.id,
             key: key.clone(),
@@ -121,7 +121,7 @@ pub async fn object(
 /// need to move.
 fn whole_and_near(
     s3: &S3Service,
-    (from, source): (&Origin, &Object),
+    (from, source): (&CopyOrigin, &Object),
     target: (&Bucket, &ObjectKey),
     bytes: u64,
     algorithm: Option<ChecksumAlgorithm>,
@@ -134,7 +134,10 @@ fn whole_and_near(
         && s3.router.same_shard((&from.bucket, &from.key), target)
 }
 
-fn part_copied(answer: &Written, copy_source_version_id: Option<String>) -> S3Result<S3Response<UploadPartCopyOutput>> {
+fn part_copied(
+    answer: &WriteResult,
+    copy_source_version_id: Option<String>,
+) -> S3Result<S3Response<UploadPartCopyOutput>> {
     let WriteOutcome::Stored { seq, etag: tag, modified_ms, checksum, .. } = &answer.outcome else {
         return Err(unexpected(answer));
     };

@@ -3,28 +3,28 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use holdfast_cluster::router::{Modes, RouteError};
+use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::id::{ObjectKey, VersionId};
-use holdfast_wire::moving::Stage;
+use holdfast_wire::moving::MigrationStage;
 use holdfast_wire::object::{ChecksumAlgorithm, Object};
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use holdfast_wire::sealed::spans;
 use s3s::{S3Result, s3_error};
 
-use super::across::RemoteSource;
+use super::cross_store::RemoteSource;
 use crate::body::Intake;
 use crate::call::ObjectName;
-use crate::checksum::claim::Claim;
+use crate::checksum::claim::ChecksumClaim;
 use crate::error::of_route;
 use crate::s3::S3Service;
-use crate::s3::moving::{Moving, STRONG};
+use crate::s3::moving::{MigratingBucket, STRONG};
 use crate::s3::request::{key, version};
 use crate::seal;
 
 /// The source of a copy.
-pub struct Origin {
+pub struct CopyOrigin {
     /// Its bucket.
     pub bucket: Arc<Bucket>,
     /// Its key.
@@ -35,34 +35,34 @@ pub struct Origin {
     pub remote: Option<Box<RemoteSource>>,
 }
 
-impl Origin {
+impl CopyOrigin {
     /// What has just been brought may not have reached every replica.
-    fn modes(&self, asked: Modes) -> Modes {
-        if Stage::of(&self.bucket).is_some_and(Stage::is_moving) { STRONG } else { asked }
+    fn modes(&self, asked: RequestModes) -> RequestModes {
+        if MigrationStage::of(&self.bucket).is_some_and(MigrationStage::is_moving) { STRONG } else { asked }
     }
 }
 
 impl S3Service {
-    pub(super) async fn source(&self, from: &ObjectName, expected_owner: Option<&str>) -> S3Result<Origin> {
+    pub(super) async fn source(&self, from: &ObjectName, expected_owner: Option<&str>) -> S3Result<CopyOrigin> {
         let (key, id) = (key(from.key.clone())?, from.version.as_deref());
         if let Some((bucket, at)) = self.away(&from.bucket).await? {
             let bucket = self.known(Ok(bucket), expected_owner)?;
             let remote = Some(RemoteSource::new(self, &at, key.as_str(), id).await?);
-            return Ok(Origin { bucket, key, version: None, remote });
+            return Ok(CopyOrigin { bucket, key, version: None, remote });
         }
         let bucket = self.bucket(&from.bucket, expected_owner).await;
-        let version = match bucket.as_ref().ok().and_then(|bucket| Moving::of(self, bucket)) {
+        let version = match bucket.as_ref().ok().and_then(|bucket| MigratingBucket::of(self, bucket)) {
             Some(moving) => Box::pin(moving.need(&key, id)).await?,
             None => version(id)?,
         };
-        Ok(Origin { bucket: bucket?, key, version, remote: None })
+        Ok(CopyOrigin { bucket: bucket?, key, version, remote: None })
     }
 
     /// The source's record, if the conditions on it hold.
     pub(super) async fn source_record(
         &self,
-        from: &Origin,
-        modes: Modes,
+        from: &CopyOrigin,
+        modes: RequestModes,
         condition: &ReadCondition,
     ) -> S3Result<Object> {
         if let Some(remote) = &from.remote {
@@ -94,8 +94,8 @@ impl S3Service {
     /// The bytes of `object`, and of no later one, as a body to take in. `None` when it was replaced meanwhile.
     pub(super) async fn source_body(
         &self,
-        from: &Origin,
-        modes: Modes,
+        from: &CopyOrigin,
+        modes: RequestModes,
         object: &Object,
         (range, key): (RangeSpec, Option<&seal::DataKey>),
         algorithm: ChecksumAlgorithm,
@@ -118,7 +118,7 @@ impl S3Service {
                     Some(key) => seal::open(key, spans(&got.object, got.range), got.body),
                     None => got.body,
                 };
-                Ok(Some(Intake::of_source(body, got.range.1, Claim::NONE.or(algorithm))))
+                Ok(Some(Intake::of_source(body, got.range.1, ChecksumClaim::NONE.or(algorithm))))
             }
             Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => Ok(None),
             Err(error) => Err(of_route(error)),

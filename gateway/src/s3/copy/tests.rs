@@ -1,4 +1,4 @@
-use holdfast_wire::object::{ChecksumAlgorithm, Detail, Headers, Summary};
+use holdfast_wire::object::{ChecksumAlgorithm, Detail, Summary, SystemHeaders};
 use s3s::dto::{MetadataDirective, TaggingDirective};
 
 use super::*;
@@ -12,7 +12,7 @@ fn source() -> Object {
             ..Summary::default()
         },
         detail: Detail {
-            headers: Headers {
+            headers: SystemHeaders {
                 content_type: Some("text/plain".to_owned()),
                 website_redirect_location: Some("/old".to_owned()),
                 ..Default::default()
@@ -27,7 +27,7 @@ fn source() -> Object {
 
 fn directives(metadata: Option<&'static str>, tagging: Option<&'static str>) -> S3Result<Directives> {
     let raw = RawAttributes {
-        headers: Headers { content_type: Some("image/png".to_owned()), ..Default::default() },
+        headers: SystemHeaders { content_type: Some("image/png".to_owned()), ..Default::default() },
         metadata: Some([("b".to_owned(), "2".to_owned())].into()),
         tagging: Some("u=2".to_owned()),
         storage_class: None,

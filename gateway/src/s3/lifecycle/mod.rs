@@ -14,7 +14,7 @@ use s3s::{S3Request, S3Response, S3Result};
 
 use self::rules::{of_rules, shown, size_varies, smallest};
 use super::S3Service;
-use super::unconfigured::Absent;
+use super::unconfigured::MissingConfiguration;
 use crate::error::of_route;
 use crate::header::http_date;
 
@@ -26,12 +26,12 @@ pub fn expiration(bucket: &Bucket, key: &str, summary: &Summary, tags: &[(String
 }
 
 /// The properties of a new object that lifecycle rules can filter on. They are kept only if the bucket has rules.
-pub struct Expires {
+pub struct ExpiryInputs {
     size: u64,
     tags: Vec<(String, String)>,
 }
 
-impl Expires {
+impl ExpiryInputs {
     /// Returns `None` if the bucket has no lifecycle configuration.
     pub fn of(bucket: &Bucket, size: u64, tags: &[(String, String)]) -> Option<Self> {
         bucket.configuration.lifecycle.as_ref().map(|_| Self { size, tags: tags.to_vec() })
@@ -68,7 +68,7 @@ pub async fn get(
     req: S3Request<GetBucketLifecycleConfigurationInput>,
 ) -> S3Result<S3Response<GetBucketLifecycleConfigurationOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let lifecycle = bucket.configuration.lifecycle.as_ref().ok_or_else(|| Absent::Lifecycle.error())?;
+    let lifecycle = bucket.configuration.lifecycle.as_ref().ok_or_else(|| MissingConfiguration::Lifecycle.error())?;
     Ok(S3Response::new(GetBucketLifecycleConfigurationOutput {
         rules: Some(lifecycle.rules.iter().map(shown).collect()),
         transition_default_minimum_object_size: Some(smallest(lifecycle.size_varies)),

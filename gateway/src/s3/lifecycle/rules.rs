@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::lifecycle::{Expiration, Filter, Form, Lifecycle, Noncurrent, Rule};
+use holdfast_wire::lifecycle::{Expiration, FilterForm, Lifecycle, Noncurrent, Rule, RuleFilter};
 use holdfast_wire::lock::DAY_MS;
 use s3s::dto::{
     AbortIncompleteMultipartUpload, ExpirationStatus, LifecycleExpiration, LifecycleRule, LifecycleRuleAndOperator,
@@ -39,11 +39,11 @@ fn size(bytes: Option<i64>) -> S3Result<Option<u64>> {
     bytes.map_err(|_| s3_error!(InvalidArgument, "The object size must not be negative"))
 }
 
-fn filter(rule: &mut LifecycleRule) -> S3Result<(Filter, Form)> {
+fn filter(rule: &mut LifecycleRule) -> S3Result<(RuleFilter, FilterForm)> {
     match (rule.prefix.take(), rule.filter.take()) {
-        (prefix @ Some(_), None) => Ok((Filter { prefix, ..Filter::default() }, Form::Prefix)),
+        (prefix @ Some(_), None) => Ok((RuleFilter { prefix, ..RuleFilter::default() }, FilterForm::Prefix)),
         (None, Some(filter)) => {
-            let form = if filter.and.is_some() { Form::And } else { Form::Filter };
+            let form = if filter.and.is_some() { FilterForm::And } else { FilterForm::Filter };
             Ok((of_filter(filter)?, form))
         }
         (None, None) => Err(malformed()),
@@ -51,7 +51,7 @@ fn filter(rule: &mut LifecycleRule) -> S3Result<(Filter, Form)> {
     }
 }
 
-fn of_filter(filter: LifecycleRuleFilter) -> S3Result<Filter> {
+fn of_filter(filter: LifecycleRuleFilter) -> S3Result<RuleFilter> {
     let count = [
         filter.prefix.is_some(),
         filter.tag.is_some(),
@@ -71,7 +71,7 @@ fn of_filter(filter: LifecycleRuleFilter) -> S3Result<Filter> {
     {
         return Err(s3_error!(InvalidRequest, "'ObjectSizeGreaterThan' must be less than 'ObjectSizeLessThan'"));
     }
-    Ok(Filter { prefix: filter.prefix.or(and.prefix), tags, greater_than, less_than })
+    Ok(RuleFilter { prefix: filter.prefix.or(and.prefix), tags, greater_than, less_than })
 }
 
 /// Converts a rule's date, which must be midnight UTC, to Unix milliseconds.
@@ -171,10 +171,10 @@ fn tag((key, value): &(String, String)) -> Tag {
     Tag { key: Some(key.clone()), value: Some(value.clone()) }
 }
 
-fn shown_filter(filter: &Filter, form: Form) -> LifecycleRuleFilter {
+fn shown_filter(filter: &RuleFilter, form: FilterForm) -> LifecycleRuleFilter {
     let (greater, less) = (filter.greater_than.and_then(int), filter.less_than.and_then(int));
     let prefix = filter.prefix.clone();
-    if form == Form::And {
+    if form == FilterForm::And {
         let tags = (!filter.tags.is_empty()).then(|| filter.tags.iter().map(tag).collect());
         let and =
             LifecycleRuleAndOperator { prefix, tags, object_size_greater_than: greater, object_size_less_than: less };
@@ -209,14 +209,14 @@ pub fn shown(rule: &Rule) -> LifecycleRule {
             .abort_uploads
             .map(|days| AbortIncompleteMultipartUpload { days_after_initiation: count(days) }),
         expiration,
-        filter: (rule.form != Form::Prefix).then(|| shown_filter(&rule.filter, rule.form)),
+        filter: (rule.form != FilterForm::Prefix).then(|| shown_filter(&rule.filter, rule.form)),
         id: Some(rule.id.clone()),
         noncurrent_version_expiration: rule.noncurrent.map(|noncurrent| NoncurrentVersionExpiration {
             newer_noncurrent_versions: Some(noncurrent.newer).filter(|newer| *newer > 0).and_then(count),
             noncurrent_days: count(noncurrent.days),
         }),
         noncurrent_version_transitions: None,
-        prefix: rule.filter.prefix.clone().filter(|_| rule.form == Form::Prefix),
+        prefix: rule.filter.prefix.clone().filter(|_| rule.form == FilterForm::Prefix),
         status: ExpirationStatus::from_static(status),
         transitions: None,
     }

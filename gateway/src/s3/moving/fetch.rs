@@ -1,29 +1,29 @@
 //! Fetching one version: its record, and its bytes, verified and on disk. Large ones come part by part into a hidden upload, so that after a stop
 //! only missing parts are fetched.
 
-use holdfast_cluster::router::Modes;
+use holdfast_cluster::router::RequestModes;
 use holdfast_wire::id::{ObjectKey, UploadId};
-use holdfast_wire::moving::{Content, STAGING};
+use holdfast_wire::moving::{IngestContent, STAGING};
 use holdfast_wire::object::{Attributes, Checksum, ChecksumKind, NewBody, Object, ObjectPart, Part, Summary, Upload};
 use holdfast_wire::request::{PutPart, Write};
 use http::{HeaderMap, HeaderValue, Method, header};
 use s3s::{S3Error, S3ErrorCode};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{Moving, Setback};
+use super::{MigratingBucket, MigrationError};
 use crate::body::Intake;
-use crate::checksum::claim::Claim;
+use crate::checksum::claim::ChecksumClaim;
 use crate::checksum::{DEFAULT, combine};
 use crate::error::slow_down;
-use crate::remote::Trouble;
-use crate::remote::download::{self, Span};
-use crate::remote::history::History;
-use crate::remote::object::Described;
-use crate::remote::request::{Outgoing, leads_out};
-use crate::remote::store::Refused;
+use crate::remote::RemoteError;
+use crate::remote::download::{self, ResponseRange};
+use crate::remote::history::KeyHistory;
+use crate::remote::object::ObjectDescription;
+use crate::remote::request::{OutgoingRequest, leads_out};
+use crate::remote::store::RemoteRequestError;
 use crate::s3::complete::all_parts;
-use crate::s3::encryption::{NewKey, PartKey, Wanted};
-use crate::s3::put::{BYTES_MAX, Taken};
+use crate::s3::encryption::{NewObjectKey, PartKey, RequestedEncryption};
+use crate::s3::put::{BYTES_MAX, IngestedBody};
 use crate::seal::{CustomerKey, SegmentKey};
 
 /// The headers that carry a customer's key.
@@ -36,36 +36,36 @@ pub const CUSTOMER: [&str; 3] = [
 const PART: u64 = 64 << 20;
 
 /// A version whose head has been read.
-struct Fetching<'a> {
+struct VersionFetch<'a> {
     key: &'a ObjectKey,
-    get: &'a Outgoing,
-    described: Described<'a>,
+    get: &'a OutgoingRequest,
+    described: ObjectDescription<'a>,
     summary: &'a Summary,
-    wanted: &'a Wanted,
+    wanted: &'a RequestedEncryption,
 }
 
-impl Moving {
+impl MigratingBucket {
     /// The request for a version in the other store.
-    pub(super) fn get_there(&self, history: &History, place: usize) -> Result<Outgoing, Setback> {
+    pub(super) fn get_there(&self, history: &KeyHistory, place: usize) -> Result<OutgoingRequest, MigrationError> {
         if leads_out(history.key.as_str()) {
-            return Err(Setback::LeadsOut);
+            return Err(MigrationError::LeadsOut);
         }
-        let get = Outgoing::new(Method::GET, &self.origin.at.bucket, history.key.as_str());
+        let get = OutgoingRequest::new(Method::GET, &self.origin.at.bucket, history.key.as_str());
         Ok(if self.origin.versioned { get.with("versionId", &history.versions[place].id) } else { get })
     }
 
     /// The version at `place`; `customer`: the headers with a client's key for it.
     pub(super) async fn fetch(
         &self,
-        history: &History,
+        history: &KeyHistory,
         place: usize,
         customer: &HeaderMap,
-    ) -> Result<(Object, Content), Setback> {
+    ) -> Result<(Object, IngestContent), MigrationError> {
         let summary = Summary { owner: self.bucket.owner.clone(), ..history.versions[place].summary.clone() };
         let (mut object, content) = match summary.marker {
-            true => (Object { summary, ..Object::default() }, Content::Body(NewBody::Inline(Default::default()))),
+            true => (Object { summary, ..Object::default() }, IngestContent::Body(NewBody::Inline(Default::default()))),
             false => {
-                let get = Outgoing { headers: customer.clone(), ..self.get_there(history, place)? };
+                let get = OutgoingRequest { headers: customer.clone(), ..self.get_there(history, place)? };
                 self.fetch_object(&history.key, get, summary).await?
             }
         };
@@ -76,26 +76,26 @@ impl Moving {
     async fn fetch_object(
         &self,
         key: &ObjectKey,
-        get: Outgoing,
+        get: OutgoingRequest,
         mut summary: Summary,
-    ) -> Result<(Object, Content), Setback> {
+    ) -> Result<(Object, IngestContent), MigrationError> {
         let store = self.store().await?;
         let in_parts = summary.size > BYTES_MAX || summary.size > 0 && summary.etag.contains('-');
-        let mut first = Outgoing { method: if in_parts { Method::HEAD } else { Method::GET }, ..get.clone() };
+        let mut first = OutgoingRequest { method: if in_parts { Method::HEAD } else { Method::GET }, ..get.clone() };
         first.headers.insert("x-amz-checksum-mode", HeaderValue::from_static("ENABLED"));
         let tags = store.tags(&get).await?;
         let answer = store.read(&first).await?;
-        let (span, headers) = (Span::of(&answer.head, false)?, answer.head.headers.clone());
-        let described = Described(&headers);
+        let (span, headers) = (ResponseRange::of(&answer.head, false)?, answer.head.headers.clone());
+        let described = ObjectDescription(&headers);
         let [algorithm, secret, md5] = CUSTOMER.map(|name| get.headers.get(name).and_then(|value| value.to_str().ok()));
         let wanted = match CustomerKey::of_headers(algorithm, secret, md5).map_err(S3Error::from)? {
             // Only if the store has used it: a reader must not be able to lock others out.
-            Some(customer) if headers.contains_key(CUSTOMER[0]) => Wanted::Customer(Box::new(customer)),
-            _ if described.is_encrypted() => Wanted::Cluster,
-            _ => Wanted::AsBucketSays,
+            Some(customer) if headers.contains_key(CUSTOMER[0]) => RequestedEncryption::Customer(Box::new(customer)),
+            _ if described.is_encrypted() => RequestedEncryption::Cluster,
+            _ => RequestedEncryption::AsBucketSays,
         };
         if span.len != summary.size || described.etag() != summary.etag {
-            return Err(Setback::Changed);
+            return Err(MigrationError::Changed);
         }
         let mut detail = described.detail()?;
         if self.bucket.configuration.lock.is_some() {
@@ -103,24 +103,24 @@ impl Moving {
         }
         let (content, checksum) = if in_parts {
             drop(answer);
-            match self.stage(&Fetching { key, get: &get, described, summary: &summary, wanted: &wanted }).await {
+            match self.stage(&VersionFetch { key, get: &get, described, summary: &summary, wanted: &wanted }).await {
                 // Whoever fetches the same has ended it.
-                Err(Setback::Here(error)) if *error.code() == S3ErrorCode::NoSuchUpload => {
+                Err(MigrationError::Here(error)) if *error.code() == S3ErrorCode::NoSuchUpload => {
                     return Err(slow_down().into());
                 }
                 staged => {
                     let (id, parts, checksum) = staged?;
                     detail.parts = parts;
-                    (Content::Parts(id), checksum)
+                    (IngestContent::Parts(id), checksum)
                 }
             }
         } else {
             let new = self.s3.new_key(&self.bucket, &wanted)?;
             let intake =
                 Intake::of_client(download::stream(store, get, answer, span), span.len, described.claim()?, None);
-            let taken = self.take_in(key, intake, new.as_ref().map(NewKey::segment)).await?;
+            let taken = self.take_in(key, intake, new.as_ref().map(NewObjectKey::segment)).await?;
             detail.seal = new.map(|new| new.seal);
-            (Content::Body(taken.body), Some(taken.received.checksum))
+            (IngestContent::Body(taken.body), Some(taken.received.checksum))
         };
         summary.checksum = checksum.as_ref().map(|checksum| (checksum.algorithm, checksum.kind));
         (detail.tags, detail.checksum) = (tags, checksum.map(|checksum| checksum.value));
@@ -128,7 +128,12 @@ impl Moving {
     }
 
     /// What is wrong with the bytes is the other store's doing, not a client's.
-    async fn take_in(&self, key: &ObjectKey, intake: Intake, seal: Option<SegmentKey>) -> Result<Taken, Setback> {
+    async fn take_in(
+        &self,
+        key: &ObjectKey,
+        intake: Intake,
+        seal: Option<SegmentKey>,
+    ) -> Result<IngestedBody, MigrationError> {
         self.s3.take_in(&self.bucket, key, intake, seal).await.map_err(|error| match error.code() {
             S3ErrorCode::BadDigest => damaged(),
             S3ErrorCode::IncompleteBody => broken(),
@@ -137,9 +142,12 @@ impl Moving {
     }
 
     /// The upload, its parts as they were verified, and the checksum of the whole.
-    async fn stage(&self, fetching: &Fetching<'_>) -> Result<(UploadId, Vec<ObjectPart>, Option<Checksum>), Setback> {
-        let Fetching { key, get, described, summary, wanted } = *fetching;
-        let (s3, bucket, modes) = (&self.s3, &*self.bucket, Modes::default());
+    async fn stage(
+        &self,
+        fetching: &VersionFetch<'_>,
+    ) -> Result<(UploadId, Vec<ObjectPart>, Option<Checksum>), MigrationError> {
+        let VersionFetch { key, get, described, summary, wanted } = *fetching;
+        let (s3, bucket, modes) = (&self.s3, &*self.bucket, RequestModes::default());
         let theirs = self.part_sizes(fetching).await?;
         let each = PART.max(summary.size.div_ceil(10_000));
         let sizes = theirs
@@ -158,16 +166,16 @@ impl Moving {
         s3.router.write(bucket, key, modes, Write::CreateUpload { bucket: bucket.id, upload }).await?;
         let (upload, staged) = all_parts(&s3.router, bucket, key, id).await?;
 
-        let mut span = Span { first: 0, len: 0 };
+        let mut span = ResponseRange { first: 0, len: 0 };
         for (number, len) in (1..).zip(sizes) {
-            span = Span { first: span.first + span.len, len };
+            span = ResponseRange { first: span.first + span.len, len };
             if staged.binary_search_by_key(&number, |part| part.number).is_ok() {
                 continue;
             }
             let bytes = download::part(self.store().await?, get.clone(), described.0[header::ETAG].clone(), span).await;
-            let intake = Intake::of_client(bytes.map_err(|_| broken())?, len, Claim::NONE.or(algorithm), None);
+            let intake = Intake::of_client(bytes.map_err(|_| broken())?, len, ChecksumClaim::NONE.or(algorithm), None);
             let seal = s3.part_key(upload.attributes.seal.as_ref(), wanted.customer())?;
-            let Taken { body, received, name_by } =
+            let IngestedBody { body, received, name_by } =
                 self.take_in(key, intake, seal.as_ref().map(PartKey::segment)).await?;
             let (etag, checksum, salt) =
                 (PartKey::etag(seal.as_ref(), received.etag), Some(received.checksum), seal.map(|seal| seal.salt));
@@ -191,20 +199,20 @@ impl Moving {
     }
 
     /// Bytes of each part, if the other store tells them.
-    async fn part_sizes(&self, fetching: &Fetching<'_>) -> Result<Option<Vec<u64>>, Setback> {
+    async fn part_sizes(&self, fetching: &VersionFetch<'_>) -> Result<Option<Vec<u64>>, MigrationError> {
         let (store, mut sizes) = (self.store().await?, Vec::new());
         for number in 1..=fetching.described.parts().unwrap_or(0) {
-            let head =
-                Outgoing { method: Method::HEAD, ..fetching.get.clone() }.with("partNumber", &number.to_string());
+            let head = OutgoingRequest { method: Method::HEAD, ..fetching.get.clone() }
+                .with("partNumber", &number.to_string());
             match store.read(&head).await {
                 Ok(answer) => sizes.push(
-                    Described(&answer.head.headers)
+                    ObjectDescription(&answer.head.headers)
                         .text("content-length")
                         .and_then(|len| len.parse().ok())
                         .unwrap_or(0),
                 ),
-                Err(Refused::Said(_)) => return Ok(None),
-                Err(Refused::Trouble(trouble)) => return Err(trouble.into()),
+                Err(RemoteRequestError::Said(_)) => return Ok(None),
+                Err(RemoteRequestError::Trouble(trouble)) => return Err(trouble.into()),
             }
         }
         let fit = sizes.iter().all(|size| (1..=BYTES_MAX).contains(size))
@@ -213,10 +221,10 @@ impl Moving {
     }
 }
 
-fn damaged() -> Setback {
-    Trouble::nonsense("bytes that do not match their ETag or checksum").into()
+fn damaged() -> MigrationError {
+    RemoteError::nonsense("bytes that do not match their ETag or checksum").into()
 }
 
-fn broken() -> Setback {
-    Trouble::Broken("an object ended early".to_owned()).into()
+fn broken() -> MigrationError {
+    RemoteError::Broken("an object ended early".to_owned()).into()
 }

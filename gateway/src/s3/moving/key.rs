@@ -1,36 +1,36 @@
 //! One key: where a version of it is, and bringing its versions in their order.
 
-use holdfast_cluster::router::{Modes, RouteError};
+use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
-use holdfast_wire::moving::{Bring, Content, KeyState, Keys, Rank, had_id};
+use holdfast_wire::moving::{IngestContent, IngestVersion, KeySelection, KeyState, VersionRank, had_id};
 use holdfast_wire::object::{Object, Summary};
 use holdfast_wire::request::{GetObject, ListFrom, ListVersions, NotRead, RangeSpec, Refusal, Write, WriteOutcome};
 use http::HeaderMap;
 
-use super::{Moving, STRONG, Setback};
-use crate::remote::history::History;
+use super::{MigratingBucket, MigrationError, STRONG};
+use crate::remote::history::KeyHistory;
 use crate::s3::versions::OLDEST;
 
 /// Where a version is.
-pub enum Found {
+pub enum VersionLocation {
     /// Here or nowhere, under this id; `None`: the current object.
     Here(Option<VersionId>),
     /// In the other store alone.
-    There(Awaited),
+    There(PendingVersion),
 }
 
 /// A version that is still to come.
 #[derive(Clone)]
-pub struct Awaited {
+pub struct PendingVersion {
     /// All of its key.
-    pub history: History,
+    pub history: KeyHistory,
     /// Which of them.
     pub place: u32,
     /// How far they have come.
     pub state: KeyState,
 }
 
-impl Awaited {
+impl PendingVersion {
     /// What the other store lists of it.
     pub fn summary(&self) -> &Summary {
         &self.history.versions[self.place as usize].summary
@@ -45,50 +45,50 @@ impl Awaited {
     }
 }
 
-impl Moving {
+impl MigratingBucket {
     /// What the shard knows of a key.
-    pub(super) async fn state(&self, key: &ObjectKey) -> Result<KeyState, Setback> {
-        Ok(match self.states(Keys::These(vec![key.clone()])).await? {
+    pub(super) async fn state(&self, key: &ObjectKey) -> Result<KeyState, MigrationError> {
+        Ok(match self.states(KeySelection::These(vec![key.clone()])).await? {
             Some(mut states) => states.remove(key).unwrap_or_default(),
             None => KeyState { complete: true, ..KeyState::default() },
         })
     }
 
     /// What the other store has of it.
-    pub(super) async fn history(&self, key: &ObjectKey) -> Result<History, Setback> {
+    pub(super) async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, MigrationError> {
         Ok(self.lister(true).await?.history(key).await?)
     }
 
     /// The version with this id, be it ours or the other store's; without one the current object.
-    pub(super) async fn find(&self, key: &ObjectKey, id: Option<&str>) -> Result<Found, Setback> {
+    pub(super) async fn find(&self, key: &ObjectKey, id: Option<&str>) -> Result<VersionLocation, MigrationError> {
         // Before the look at what is here: whatever arrives in between is then found there.
         let state = self.state(key).await?;
         let complete = state.complete || self.copied().passed(key.as_str());
-        let nowhere = Found::Here(id.map(|id| id.parse().unwrap_or(OLDEST)));
+        let nowhere = VersionLocation::Here(id.map(|id| id.parse().unwrap_or(OLDEST)));
         if let Some(id) = id
             && let Some(version) = self.find_here(key, id).await?
         {
-            return Ok(Found::Here(Some(version)));
+            return Ok(VersionLocation::Here(Some(version)));
         }
         if complete || id.is_none() && state.knows_current() {
             return Ok(nowhere);
         }
         let history = self.history(key).await?;
         if state.history.is_some_and(|known| known != history.fingerprint()) {
-            return Err(Setback::Changed);
+            return Err(MigrationError::Changed);
         }
         let found = (0..)
             .zip(&history.versions)
             .find(|(_, entry)| id.is_none_or(|id| id == entry.id || id.parse() == Ok(entry.summary.version())));
         Ok(match found {
             Some((place, entry)) if state.awaits(place, entry.summary.versioned) => {
-                Found::There(Awaited { history, place, state })
+                VersionLocation::There(PendingVersion { history, place, state })
             }
             Some(_) | None => nowhere,
         })
     }
 
-    async fn find_here(&self, key: &ObjectKey, id: &str) -> Result<Option<VersionId>, Setback> {
+    async fn find_here(&self, key: &ObjectKey, id: &str) -> Result<Option<VersionId>, MigrationError> {
         if let Ok(version) = id.parse() {
             match self.record_here(key, Some(version)).await {
                 Ok(_) | Err(RouteError::NotRead(NotRead::DeleteMarker { .. })) => return Ok(Some(version)),
@@ -117,7 +117,11 @@ impl Moving {
     }
 
     /// The versions of a key that are here and older than `after`.
-    pub(super) async fn versions_here(&self, key: &ObjectKey, after: VersionId) -> Result<Vec<Summary>, Setback> {
+    pub(super) async fn versions_here(
+        &self,
+        key: &ObjectKey,
+        after: VersionId,
+    ) -> Result<Vec<Summary>, MigrationError> {
         let mut all: Vec<Summary> = Vec::new();
         loop {
             let list = ListVersions {
@@ -140,10 +144,10 @@ impl Moving {
     }
 
     /// Brings a version unless it is here, and gives its id here.
-    pub async fn need(&self, key: &ObjectKey, id: Option<&str>) -> Result<Option<VersionId>, Setback> {
+    pub async fn need(&self, key: &ObjectKey, id: Option<&str>) -> Result<Option<VersionId>, MigrationError> {
         match self.find(key, id).await? {
-            Found::Here(version) => Ok(version),
-            Found::There(awaited) => {
+            VersionLocation::Here(version) => Ok(version),
+            VersionLocation::There(awaited) => {
                 self.bring(&awaited.history, awaited.state, awaited.place, &HeaderMap::new()).await?;
                 Ok(id.map(|_| awaited.summary().version()))
             }
@@ -151,7 +155,7 @@ impl Moving {
     }
 
     /// The same before a version is deleted: all of its key come, for the next one may become current.
-    pub async fn need_all(&self, key: &ObjectKey, id: &str) -> Result<Option<VersionId>, Setback> {
+    pub async fn need_all(&self, key: &ObjectKey, id: &str) -> Result<Option<VersionId>, MigrationError> {
         let state = self.state(key).await?;
         if !state.complete && !self.copied().passed(key.as_str()) {
             self.bring_all(&self.history(key).await?, state).await?;
@@ -160,22 +164,22 @@ impl Moving {
     }
 
     /// Brings what is still to come of a key.
-    pub(super) async fn bring_all(&self, history: &History, state: KeyState) -> Result<(), Setback> {
+    pub(super) async fn bring_all(&self, history: &KeyHistory, state: KeyState) -> Result<(), MigrationError> {
         self.bring(history, state, u32::MAX, &HeaderMap::new()).await
     }
 
     /// Brings versions up to the one at `place`; `customer`: the headers with a client's key for that one.
     pub(super) async fn bring(
         &self,
-        history: &History,
+        history: &KeyHistory,
         mut state: KeyState,
         place: u32,
         customer: &HeaderMap,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), MigrationError> {
         let (none, fingerprint) = (HeaderMap::new(), history.fingerprint());
         while !state.complete && state.brought <= place {
             if state.history.is_some_and(|known| known != fingerprint) {
-                return Err(Setback::Changed);
+                return Err(MigrationError::Changed);
             }
             let (next, of) = (state.brought, history.versions.len() as u32);
             let awaited =
@@ -188,7 +192,7 @@ impl Moving {
                     ),
                     false => None,
                 };
-                self.commit(&history.key, fingerprint, Rank::Behind { place: next, of }, version).await
+                self.commit(&history.key, fingerprint, VersionRank::Behind { place: next, of }, version).await
             };
             match brought.await {
                 Ok(_) => (state.brought, state.complete) = (next + 1, next + 1 >= of),
@@ -209,12 +213,13 @@ impl Moving {
         &self,
         key: &ObjectKey,
         history: u64,
-        rank: Rank,
-        version: Option<(Object, Content)>,
-    ) -> Result<WriteOutcome, Setback> {
-        let bring = Bring { bucket: self.bucket.id, key: key.clone(), id: self.origin.id, history, rank, version };
+        rank: VersionRank,
+        version: Option<(Object, IngestContent)>,
+    ) -> Result<WriteOutcome, MigrationError> {
+        let bring =
+            IngestVersion { bucket: self.bucket.id, key: key.clone(), id: self.origin.id, history, rank, version };
         // The shard puts the blob of a write that it refuses into its trash.
-        match self.s3.router.write(&self.bucket, key, Modes::default(), Write::Bring(Box::new(bring))).await {
+        match self.s3.router.write(&self.bucket, key, RequestModes::default(), Write::Bring(Box::new(bring))).await {
             // Of staged parts, which no client knows of.
             Err(RouteError::Refused(Refusal::NoSuchUpload)) => Err(RouteError::Refused(Refusal::NotAwaited).into()),
             written => Ok(written?.outcome),

@@ -8,57 +8,61 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_wire::id::{GroupId, Seq, VersionId};
-use holdfast_wire::moving::{Keys, Stage};
+use holdfast_wire::moving::{KeySelection, MigrationStage};
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListVersions, ListedVersion, VersionPage};
 
-use super::key::Found;
-use super::{Moving, Setback};
-use crate::remote::history::History;
-use crate::remote::store::Refused;
+use super::key::VersionLocation;
+use super::{MigratingBucket, MigrationError};
+use crate::remote::history::KeyHistory;
+use crate::remote::store::RemoteRequestError;
 use crate::s3::list::{from_marker, text};
-use holdfast_cluster::router::Modes;
+use holdfast_cluster::router::RequestModes;
 
 /// Pages of deleted keys after which their common prefix is shown all the same: an empty folder does less harm than a listing that does not end.
 const HIDDEN_PAGES: usize = 10;
 /// Common prefixes that are looked into at a time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// What a listing shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ListingKind {
     Objects,
     Versions,
 }
 
 /// A place in a listing's order.
-type Place = (String, Reverse<Seq>);
+type ListingPosition = (String, Reverse<Seq>);
 
 /// Behind all versions of a key.
 const LAST: Reverse<Seq> = Reverse(Seq { group: GroupId::ROOT, index: 0 });
 
-impl Moving {
+impl MigratingBucket {
     /// A page of objects.
-    pub async fn list(&self, modes: Modes, list: ListObjects) -> Result<ListPage, Setback> {
+    pub async fn list(&self, modes: RequestModes, list: ListObjects) -> Result<ListPage, MigrationError> {
         let ListObjects { bucket, prefix, delimiter, after, limit } = list;
         let page = self
-            .both(Kind::Objects, modes, ListVersions { bucket, prefix, delimiter, after, after_version: None, limit })
+            .both(
+                ListingKind::Objects,
+                modes,
+                ListVersions { bucket, prefix, delimiter, after, after_version: None, limit },
+            )
             .await?;
         let objects = page.versions.into_iter().map(|listed| (listed.key, listed.summary)).collect();
         Ok(ListPage { objects, prefixes: page.prefixes, more: page.more })
     }
 
     /// A page of versions.
-    pub async fn list_versions(&self, modes: Modes, list: ListVersions) -> Result<VersionPage, Setback> {
-        self.both(Kind::Versions, modes, list).await
+    pub async fn list_versions(&self, modes: RequestModes, list: ListVersions) -> Result<VersionPage, MigrationError> {
+        self.both(ListingKind::Versions, modes, list).await
     }
 
     /// The version behind which a listing goes on; its id may be the other store's.
-    pub async fn version_marker(&self, key: &str, id: &str) -> Result<Option<VersionId>, Setback> {
+    pub async fn version_marker(&self, key: &str, id: &str) -> Result<Option<VersionId>, MigrationError> {
         let Ok(key) = key.parse() else { return Ok(None) };
         Ok(match self.find(&key, Some(id)).await? {
-            Found::Here(version) => version,
-            Found::There(awaited) => Some(VersionId::Of(awaited.summary().seq)),
+            VersionLocation::Here(version) => version,
+            VersionLocation::There(awaited) => Some(VersionId::Of(awaited.summary().seq)),
         })
     }
 
@@ -68,17 +72,22 @@ impl Moving {
         prefix: &str,
         delimiter: Option<&str>,
         token: &str,
-    ) -> Result<Option<ListFrom>, Setback> {
-        if self.origin.stage == Stage::Finished {
+    ) -> Result<Option<ListFrom>, MigrationError> {
+        if self.origin.stage == MigrationStage::Finished {
             return Ok(None);
         }
         match self.lister(false).await?.continued(prefix, delimiter, token).await {
-            Err(Refused::Said(_)) => Ok(None),
+            Err(RemoteRequestError::Said(_)) => Ok(None),
             next => Ok(Some(ListFrom::After(next?.map_or(format!("{prefix}{}", char::MAX), just_before)))),
         }
     }
 
-    async fn both(&self, kind: Kind, modes: Modes, mut list: ListVersions) -> Result<VersionPage, Setback> {
+    async fn both(
+        &self,
+        kind: ListingKind,
+        modes: RequestModes,
+        mut list: ListVersions,
+    ) -> Result<VersionPage, MigrationError> {
         let copied = self.copied();
         if copied.passed(text(&list.after).max(&list.prefix)) {
             let page = self.here(kind, modes, &list).await?;
@@ -86,7 +95,7 @@ impl Moving {
                 return Ok(page);
             }
         }
-        let lister = self.lister(kind == Kind::Versions).await?;
+        let lister = self.lister(kind == ListingKind::Versions).await?;
         loop {
             let after = text(&list.after);
             let mut theirs = lister.page(&list.prefix, list.delimiter.as_deref(), after, list.limit).await?;
@@ -98,7 +107,7 @@ impl Moving {
                 awaited.retain(|listed| listed.key != after || listed.summary.seq < seq);
             }
             let prefixes = stream::iter(theirs.prefixes).map(|common| self.if_awaited_below(kind, common));
-            let prefixes: Vec<_> = prefixes.buffered(AT_ONCE).try_collect().await?;
+            let prefixes: Vec<_> = prefixes.buffered(CONCURRENCY).try_collect().await?;
             let there =
                 VersionPage { versions: awaited, prefixes: prefixes.into_iter().flatten().collect(), more: false };
             let here = self.here(kind, modes, &list).await?;
@@ -113,8 +122,13 @@ impl Moving {
         }
     }
 
-    async fn here(&self, kind: Kind, modes: Modes, list: &ListVersions) -> Result<VersionPage, Setback> {
-        if kind == Kind::Versions {
+    async fn here(
+        &self,
+        kind: ListingKind,
+        modes: RequestModes,
+        list: &ListVersions,
+    ) -> Result<VersionPage, MigrationError> {
+        if kind == ListingKind::Versions {
             return Ok(self.s3.router.list_versions(&self.bucket, modes, list.clone()).await?);
         }
         let ListVersions { bucket, prefix, delimiter, after, limit, .. } = list.clone();
@@ -125,17 +139,18 @@ impl Moving {
     }
 
     /// What the shards cannot tell yet of these keys.
-    async fn awaited(&self, kind: Kind, keys: Vec<History>) -> Result<Vec<ListedVersion>, Setback> {
+    async fn awaited(&self, kind: ListingKind, keys: Vec<KeyHistory>) -> Result<Vec<ListedVersion>, MigrationError> {
         let mut awaited = Vec::new();
-        let Some(states) = self.states(Keys::These(keys.iter().map(|history| history.key.clone()).collect())).await?
+        let Some(states) =
+            self.states(KeySelection::These(keys.iter().map(|history| history.key.clone()).collect())).await?
         else {
             return Ok(awaited);
         };
-        for History { key, versions } in keys {
+        for KeyHistory { key, versions } in keys {
             let state = states.get(&key).copied().unwrap_or_default();
             for (place, entry) in (0..).zip(versions) {
                 let latest = place == 0 && !state.knows_current();
-                if latest || kind == Kind::Versions && state.awaits(place, entry.summary.versioned) {
+                if latest || kind == ListingKind::Versions && state.awaits(place, entry.summary.versioned) {
                     let summary = Summary { owner: self.bucket.owner.clone(), ..entry.summary };
                     awaited.push(ListedVersion { key: entry.key, latest, summary });
                 }
@@ -145,15 +160,16 @@ impl Moving {
     }
 
     /// A common prefix of the other store, unless all below it is here or deleted.
-    async fn if_awaited_below(&self, kind: Kind, common: String) -> Result<Option<String>, Setback> {
+    async fn if_awaited_below(&self, kind: ListingKind, common: String) -> Result<Option<String>, MigrationError> {
         if self.copied().passed_all(&common) {
             return Ok(None);
         }
-        let touched = self.states(Keys::Page { prefix: common.clone(), after: String::new(), limit: 1 }).await?;
+        let touched =
+            self.states(KeySelection::Page { prefix: common.clone(), after: String::new(), limit: 1 }).await?;
         if touched.is_some_and(|states| states.is_empty()) {
             return Ok(Some(common));
         }
-        let (lister, mut after) = (self.lister(kind == Kind::Versions).await?, String::new());
+        let (lister, mut after) = (self.lister(kind == ListingKind::Versions).await?, String::new());
         for limit in [1].into_iter().chain([1000; HIDDEN_PAGES]) {
             let page = lister.page(&common, None, &after, limit).await?;
             if !self.awaited(kind, page.keys).await?.is_empty() {
@@ -166,19 +182,19 @@ impl Moving {
     }
 }
 
-fn place(kind: Kind, listed: &ListedVersion) -> Place {
-    (listed.key.clone(), if kind == Kind::Versions { Reverse(listed.summary.seq) } else { LAST })
+fn place(kind: ListingKind, listed: &ListedVersion) -> ListingPosition {
+    (listed.key.clone(), if kind == ListingKind::Versions { Reverse(listed.summary.seq) } else { LAST })
 }
 
 /// Where a page ends that has more.
-fn end(kind: Kind, page: &VersionPage) -> Option<Place> {
+fn end(kind: ListingKind, page: &VersionPage) -> Option<ListingPosition> {
     let prefix = page.prefixes.last().map(|common| (common.clone(), LAST));
     page.versions.last().map(|listed| place(kind, listed)).max(prefix).filter(|_| page.more)
 }
 
 /// Both pages up to where the shorter one ends. In the same place, and as `null`, ours wins.
 fn merge(
-    kind: Kind,
+    kind: ListingKind,
     here: VersionPage,
     mut there: VersionPage,
     there_until: Option<String>,

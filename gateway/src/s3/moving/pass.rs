@@ -5,32 +5,32 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_wire::id::{ObjectKey, VersionId};
-use holdfast_wire::moving::{Cursor, KeyState, Keys, Move, Stage};
+use holdfast_wire::moving::{KeySelection, KeyState, Migration, MigrationCursor, MigrationStage};
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{ListFrom, ListVersions};
 use s3s::S3ErrorCode;
 use tokio::time::sleep;
 
-use super::{Moving, STRONG, Setback};
-use crate::remote::Trouble;
-use crate::remote::history::{History, Page};
+use super::{MigratingBucket, MigrationError, STRONG};
+use crate::remote::RemoteError;
+use crate::remote::history::{HistoryPage, KeyHistory};
 
 /// Versions of a page.
 const PAGE: u32 = 250;
 /// Rows that shards are asked for at once.
 pub const ROWS: u32 = 1000;
 /// Keys that are brought at a time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 /// Between looks whether the other store is asked again.
-const REST: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What is wrong, by key.
 type Differences = BTreeMap<String, String>;
 
-impl Moving {
+impl MigratingBucket {
     /// Deals with the next page; says whether it was the last. An error concerns no key: the page is to be repeated.
-    pub(super) async fn pass(&self, record: &mut Move) -> Result<bool, Setback> {
-        let (lister, compares) = (self.lister(true).await?, self.origin.stage != Stage::Copying);
+    pub(super) async fn pass(&self, record: &mut Migration) -> Result<bool, MigrationError> {
+        let (lister, compares) = (self.lister(true).await?, self.origin.stage != MigrationStage::Copying);
         let mut found = Differences::new();
         if compares && record.after.is_empty() {
             // First: one that is completed from now on shows in its key's versions.
@@ -46,8 +46,8 @@ impl Moving {
                 .iter()
                 .map(|history| history.key.to_string())
                 .rfind(|key| key < first)
-                .map_or(Cursor::Start, Cursor::After),
-            None => page.more_after.clone().map_or(Cursor::End, Cursor::After),
+                .map_or(MigrationCursor::Start, MigrationCursor::After),
+            None => page.more_after.clone().map_or(MigrationCursor::End, MigrationCursor::After),
         };
         if record.after.is_empty() || record.copied.passed(&record.after) {
             record.copied = reached.max(record.copied.clone());
@@ -63,7 +63,7 @@ impl Moving {
                 false => record.differences.add(&key, &what),
             }
         }
-        for History { versions, .. } in &page.keys {
+        for KeyHistory { versions, .. } in &page.keys {
             record.seen.keys += 1;
             record.seen.versions += versions.len() as u64;
             record.seen.bytes =
@@ -73,9 +73,9 @@ impl Moving {
         Ok(record.after.is_empty())
     }
 
-    async fn bring_page(&self, page: &Page) -> Result<Differences, Setback> {
-        let keys = Keys::These(page.keys.iter().map(|history| history.key.clone()).collect());
-        let states = self.states(keys).await?.ok_or(Setback::Stale)?;
+    async fn bring_page(&self, page: &HistoryPage) -> Result<Differences, MigrationError> {
+        let keys = KeySelection::These(page.keys.iter().map(|history| history.key.clone()).collect());
+        let states = self.states(keys).await?.ok_or(MigrationError::Stale)?;
         let tries = stream::iter(0..page.keys.len()).map(|at| {
             let history = &page.keys[at];
             let state = states.get(&history.key).copied().unwrap_or_default();
@@ -86,14 +86,14 @@ impl Moving {
                 }
             }
         });
-        let tried: Vec<_> = tries.buffer_unordered(AT_ONCE).try_collect().await?;
+        let tried: Vec<_> = tries.buffer_unordered(CONCURRENCY).try_collect().await?;
         // One by one, each after a listing that has worked: while the store is gone, no key has failed.
         let mut failed = Differences::new();
         for at in tried.into_iter().flatten().collect::<Vec<_>>() {
             let key = &page.keys[at].key;
             let history = loop {
                 match self.history(key).await {
-                    Err(Setback::Remote(Trouble::Resting | Trouble::Busy)) => sleep(REST).await,
+                    Err(MigrationError::Remote(RemoteError::Resting | RemoteError::Busy)) => sleep(POLL_INTERVAL).await,
                     history => break history?,
                 }
             };
@@ -107,8 +107,8 @@ impl Moving {
     }
 
     /// Holds the page's stretch of keys against what is here. What clients have changed here is no difference.
-    async fn compare(&self, after: &str, page: &Page) -> Result<Differences, Setback> {
-        let mut theirs: BTreeMap<&str, &History> =
+    async fn compare(&self, after: &str, page: &HistoryPage) -> Result<Differences, MigrationError> {
+        let mut theirs: BTreeMap<&str, &KeyHistory> =
             page.keys.iter().map(|history| (history.key.as_str(), history)).collect();
         // Before the states, which then know of every change that shows here.
         let mut ours = self.listed_here(after, &theirs).await?;
@@ -116,9 +116,9 @@ impl Moving {
         let (mut found, mut after) = (Differences::new(), Some(after.to_owned()));
         while let Some(from) = after {
             let states = self
-                .states(Keys::Page { prefix: String::new(), after: from, limit: ROWS })
+                .states(KeySelection::Page { prefix: String::new(), after: from, limit: ROWS })
                 .await?
-                .ok_or(Setback::Stale)?;
+                .ok_or(MigrationError::Stale)?;
             after = states.keys().next_back().filter(|last| within(last)).map(ObjectKey::to_string);
             for (key, state) in states.into_iter().take_while(|(key, _)| within(key)) {
                 let here = ours.remove(key.as_str()).unwrap_or_default();
@@ -135,8 +135,8 @@ impl Moving {
     async fn listed_here(
         &self,
         after: &str,
-        keys: &BTreeMap<&str, &History>,
-    ) -> Result<BTreeMap<String, Vec<Summary>>, Setback> {
+        keys: &BTreeMap<&str, &KeyHistory>,
+    ) -> Result<BTreeMap<String, Vec<Summary>>, MigrationError> {
         let mut ours: BTreeMap<String, Vec<Summary>> = BTreeMap::new();
         let (mut next, end) = (Some((after.to_owned(), None)), keys.keys().next_back().copied().unwrap_or_default());
         while let Some((key, after_version)) = next {
@@ -160,15 +160,18 @@ impl Moving {
 }
 
 /// Whether no key could be brought now.
-fn concerns_all(setback: &Setback) -> bool {
+fn concerns_all(setback: &MigrationError) -> bool {
     match setback {
-        Setback::Stale | Setback::Remote(Trouble::Unreachable(_) | Trouble::Key(_) | Trouble::Unconfirmed) => true,
-        Setback::Here(error) => *error.code() == S3ErrorCode::SlowDown,
-        Setback::Remote(_) | Setback::Refused(_) | Setback::Changed | Setback::LeadsOut => false,
+        MigrationError::Stale
+        | MigrationError::Remote(RemoteError::Unreachable(_) | RemoteError::Key(_) | RemoteError::Unconfirmed) => true,
+        MigrationError::Here(error) => *error.code() == S3ErrorCode::SlowDown,
+        MigrationError::Remote(_) | MigrationError::Refused(_) | MigrationError::Changed | MigrationError::LeadsOut => {
+            false
+        }
     }
 }
 
-fn difference(state: KeyState, there: Option<&History>, here: &[Summary]) -> Option<&'static str> {
+fn difference(state: KeyState, there: Option<&KeyHistory>, here: &[Summary]) -> Option<&'static str> {
     let Some(there) = there else {
         return (state.brought > 0).then_some("it was deleted in the other store after the move began");
     };

@@ -5,29 +5,29 @@ use std::any::Any;
 use std::time::Duration;
 
 use holdfast_wire::id::{BucketId, ObjectKey, VersionId};
-use holdfast_wire::moving::{Keys, Stage};
-use holdfast_wire::seam::turns;
+use holdfast_wire::moving::{KeySelection, MigrationStage};
+use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use s3s::{S3Result, dto, s3_error};
 use tokio::time::timeout;
 
 use super::fetch::CUSTOMER;
-use super::key::{Awaited, Found};
-use super::{Moving, Setback};
+use super::key::{PendingVersion, VersionLocation};
+use super::{MigratingBucket, MigrationError};
 use crate::body::Intake;
-use crate::call::{BasedOn, Basis, Call};
+use crate::call::{Call, DecisionSubject, ObjectFingerprint};
 use crate::error::slow_down;
 use crate::guard::copied;
 use crate::header::READ;
 use crate::operation::Operation;
-use crate::remote::object::Described;
+use crate::remote::object::ObjectDescription;
 use crate::remote::upload::stream_of;
-use crate::s3::fork::{Purpose, There};
+use crate::s3::fork::{RemotePurpose, RemoteTarget};
 use crate::s3::read::ObjectBody;
 use crate::s3::request::key;
 
 /// A reader waits for so many bytes to be stored. More are passed through, and brought beside that.
-const WAITED_FOR: u64 = 8 << 20;
+const WAIT_BYTES_MAX: u64 = 8 << 20;
 /// And so long.
 const WAIT: Duration = Duration::from_secs(2);
 /// Keys that a gateway brings for readers at a time. The others come with the copy.
@@ -36,14 +36,14 @@ const FETCHING_MAX: usize = 32;
 const CONDITIONS: [&str; 4] = ["if-match", "if-none-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size"];
 
 /// A request as its handler will get it.
-pub struct Parsed<'a> {
+pub struct ParsedRequest<'a> {
     /// One of s3s's inputs.
     pub input: &'a mut (dyn Any + Send),
     /// Its headers.
     pub headers: &'a mut HeaderMap,
 }
 
-impl Parsed<'_> {
+impl ParsedRequest<'_> {
     /// The version id that it names.
     fn version(&mut self) -> Option<&mut String> {
         macro_rules! among {
@@ -62,15 +62,20 @@ impl Parsed<'_> {
     }
 }
 
-impl Moving {
+impl MigratingBucket {
     /// Prepares a request for its handler, or says that the other store is to answer it.
-    pub async fn prepare(&self, call: &Call, name: &str, parsed: &mut Parsed<'_>) -> Result<Option<There>, Setback> {
+    pub async fn prepare(
+        &self,
+        call: &Call,
+        name: &str,
+        parsed: &mut ParsedRequest<'_>,
+    ) -> Result<Option<RemoteTarget>, MigrationError> {
         use Operation as Op;
-        if self.origin.stage != Stage::Finished {
+        if self.origin.stage != MigrationStage::Finished {
             parsed.headers.insert(READ, HeaderValue::from_static("strong"));
         }
         if name.is_empty() {
-            return self.states(Keys::These(Vec::new())).await.map(|_| None);
+            return self.states(KeySelection::These(Vec::new())).await.map(|_| None);
         }
         let (key, id) = (key(name.to_owned())?, parsed.version().cloned());
         if let Some(there) = self.begun_there(call, &key, parsed).await? {
@@ -87,11 +92,11 @@ impl Moving {
                 | Op::GetObjectLegalHold,
                 id,
             ) => match self.find(&key, id).await? {
-                Found::Here(version) => version,
-                Found::There(awaited) if self.bring_for_reader(call, &awaited).await? => {
+                VersionLocation::Here(version) => version,
+                VersionLocation::There(awaited) if self.bring_for_reader(call, &awaited).await? => {
                     id.map(|_| awaited.summary().version())
                 }
-                Found::There(awaited) => return self.read_there(call, &awaited, id.is_some()).map(Some),
+                VersionLocation::There(awaited) => return self.read_there(call, &awaited, id.is_some()).map(Some),
             },
             (Op::DeleteObject, Some(id)) => self.need_all(&key, id).await?,
             (
@@ -114,13 +119,14 @@ impl Moving {
                 }
                 self.need(&key, None).await?
             }
-            (Op::PutObject, _) if headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag == "*") => match self
-                .find(&key, None)
-                .await?
-            {
-                Found::There(awaited) if !awaited.summary().marker => return Err(s3_error!(PreconditionFailed).into()),
-                Found::There(_) | Found::Here(_) => None,
-            },
+            (Op::PutObject, _) if headers.get(header::IF_NONE_MATCH).is_some_and(|tag| tag == "*") => {
+                match self.find(&key, None).await? {
+                    VersionLocation::There(awaited) if !awaited.summary().marker => {
+                        return Err(s3_error!(PreconditionFailed).into());
+                    }
+                    VersionLocation::There(_) | VersionLocation::Here(_) => None,
+                }
+            }
             _ if CONDITIONS.iter().any(|name| headers.contains_key(*name)) => self.need(&key, None).await?,
             // Needs nothing, but learns here that the move was aborted.
             _ => self.state(&key).await.map(|_| None)?,
@@ -132,45 +138,47 @@ impl Moving {
     }
 
     /// Begins to bring what somebody reads; says whether it is here now.
-    async fn bring_for_reader(&self, call: &Call, awaited: &Awaited) -> Result<bool, Setback> {
+    async fn bring_for_reader(&self, call: &Call, awaited: &PendingVersion) -> Result<bool, MigrationError> {
         if call.operation != Operation::GetObject && awaited.bytes() > 0 {
             return Ok(false);
         }
         let customer = self.customer(call).await?;
-        let Some(fetching) = Fetching::begin(self, &awaited.history.key) else { return Ok(false) };
-        let bringing = self.s3.tasks.spawn(turns::beside(fetching.bring(awaited.clone(), customer)));
-        if awaited.bytes() > WAITED_FOR {
+        let Some(fetching) = FetchGuard::begin(self, &awaited.history.key) else { return Ok(false) };
+        let bringing = self.s3.tasks.spawn(scheduler::beside(fetching.bring(awaited.clone(), customer)));
+        if awaited.bytes() > WAIT_BYTES_MAX {
             return Ok(false);
         }
         match timeout(WAIT, bringing).await {
             Ok(Ok(Ok(()))) => Ok(true),
-            Ok(Ok(Err(setback @ Setback::Remote(_)))) if awaited.place == awaited.state.brought => Err(setback),
+            Ok(Ok(Err(setback @ MigrationError::Remote(_)))) if awaited.place == awaited.state.brought => Err(setback),
             // A full disk, say. The copy will report it.
             Ok(_) | Err(_) => Ok(false),
         }
     }
 
     /// The headers with the client's encryption key, if they came and can go on over TLS.
-    pub(super) async fn customer(&self, call: &Call) -> Result<HeaderMap, Setback> {
+    pub(super) async fn customer(&self, call: &Call) -> Result<HeaderMap, MigrationError> {
         let secure = self.store().await?.is_secure() && (call.origin.secure || self.s3.config.customer_keys_over_http);
         let headers = call.head.headers.iter().filter(|(name, _)| secure && CUSTOMER.contains(&name.as_str()));
         Ok(headers.map(|(name, value)| (name.clone(), value.clone())).collect())
     }
 
-    fn read_there(&self, call: &Call, awaited: &Awaited, named: bool) -> Result<There, Setback> {
+    fn read_there(&self, call: &Call, awaited: &PendingVersion, named: bool) -> Result<RemoteTarget, MigrationError> {
         let entry = &awaited.history.versions[awaited.place as usize];
         if !entry.summary.marker
-            && call.based_on().is_some_and(|judged| judged != BasedOn(Some(Basis::Write(entry.summary.seq))))
+            && call
+                .based_on()
+                .is_some_and(|judged| judged != DecisionSubject(Some(ObjectFingerprint::Write(entry.summary.seq))))
         {
             return Err(slow_down().into());
         }
         let theirs = (self.origin.versioned && (named || !entry.summary.marker)).then(|| entry.id.clone());
-        Ok(self.there(&awaited.history.key, Purpose::ReadThrough { theirs, ours: entry.summary.version() }))
+        Ok(self.there(&awaited.history.key, RemotePurpose::ReadThrough { theirs, ours: entry.summary.version() }))
     }
 
     /// The key in the other store.
-    pub(super) fn there(&self, key: &ObjectKey, purpose: Purpose) -> There {
-        There {
+    pub(super) fn there(&self, key: &ObjectKey, purpose: RemotePurpose) -> RemoteTarget {
+        RemoteTarget {
             bucket: self.bucket.clone(),
             at: self.origin.at.clone(),
             key: key.to_string(),
@@ -186,7 +194,7 @@ pub fn read_through(call: &Call, mut answer: Response<s3s::Body>, ours: VersionI
     if answer.headers().contains_key("x-amz-version-id") {
         name_version(&mut answer, ours);
     }
-    let described = Described(answer.headers());
+    let described = ObjectDescription(answer.headers());
     let whole = call.operation == Operation::GetObject && answer.status() == StatusCode::OK;
     let Some(left) = described.text("content-length").and_then(|len| len.parse().ok()).filter(|_| whole) else {
         return Ok(answer);
@@ -206,23 +214,23 @@ pub(super) fn name_version(answer: &mut Response<s3s::Body>, version: VersionId)
 }
 
 /// A key that this gateway brings for a reader, until this is dropped.
-struct Fetching {
-    moving: Moving,
+struct FetchGuard {
+    moving: MigratingBucket,
     key: (BucketId, ObjectKey),
 }
 
-impl Fetching {
-    fn begin(moving: &Moving, key: &ObjectKey) -> Option<Self> {
+impl FetchGuard {
+    fn begin(moving: &MigratingBucket, key: &ObjectKey) -> Option<Self> {
         let (mut all, key) = (moving.s3.moves.fetching.lock(), (moving.bucket.id, key.clone()));
         (all.len() < FETCHING_MAX && all.insert(key.clone())).then(|| Self { moving: moving.clone(), key })
     }
 
-    async fn bring(self, awaited: Awaited, customer: HeaderMap) -> Result<(), Setback> {
+    async fn bring(self, awaited: PendingVersion, customer: HeaderMap) -> Result<(), MigrationError> {
         self.moving.bring(&awaited.history, awaited.state, awaited.place, &customer).await
     }
 }
 
-impl Drop for Fetching {
+impl Drop for FetchGuard {
     fn drop(&mut self) {
         self.moving.s3.moves.fetching.lock().remove(&self.key);
     }

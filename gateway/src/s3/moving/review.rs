@@ -3,22 +3,22 @@
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
-use holdfast_wire::moving::{Findings, KeyState, Keys, Move};
+use holdfast_wire::moving::{KeySelection, KeyState, Migration, MigrationFindings};
 use holdfast_wire::request::{ListUploads, NotRead};
 
 use super::pass::ROWS;
-use super::{Moving, Setback};
+use super::{MigratingBucket, MigrationError};
 
-impl Moving {
+impl MigratingBucket {
     /// Puts the changes into the record; says why the abort cannot go on, if it cannot.
-    pub(super) async fn review(&self, record: &mut Move, now_ms: u64) -> Result<Option<String>, Setback> {
-        record.changes = Findings::default();
+    pub(super) async fn review(&self, record: &mut Migration, now_ms: u64) -> Result<Option<String>, MigrationError> {
+        record.changes = MigrationFindings::default();
         let (mut after, mut locked) = (Some(String::new()), None);
         while let Some(from) = after {
             let states = self
-                .states(Keys::Page { prefix: String::new(), after: from, limit: ROWS })
+                .states(KeySelection::Page { prefix: String::new(), after: from, limit: ROWS })
                 .await?
-                .ok_or(Setback::Stale)?;
+                .ok_or(MigrationError::Stale)?;
             after = states.keys().next_back().map(ObjectKey::to_string);
             for (key, state) in states {
                 if !state.changed {
@@ -55,7 +55,7 @@ impl Moving {
         })
     }
 
-    async fn is_locked(&self, key: &ObjectKey, state: KeyState, now_ms: u64) -> Result<bool, Setback> {
+    async fn is_locked(&self, key: &ObjectKey, state: KeyState, now_ms: u64) -> Result<bool, MigrationError> {
         if self.bucket.configuration.lock.is_none() {
             return Ok(false);
         }

@@ -11,7 +11,7 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::{BucketId, BucketName};
-use holdfast_wire::moving::{MoveChange, Stage};
+use holdfast_wire::moving::{MigrationChange, MigrationStage};
 use holdfast_wire::request::RootRefusal;
 use s3s::S3Result;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,23 +25,23 @@ pub const LEASE: Duration = Duration::from_secs(5);
 /// When it asks again.
 const RENEW_AFTER: Duration = Duration::from_secs(1);
 /// How long that may hold a request up while the lease lasts.
-const RENEW_WITHIN: Duration = Duration::from_millis(250);
+const RENEW_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long a write waits for the switch: a worker may die in it, and another take over.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Between its looks.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A write that a move waits for, until this is dropped.
-pub struct Registered {
+pub struct RegisteredWrite {
     router: Router,
     tasks: TaskTracker,
     bucket: BucketId,
     write: u64,
 }
 
-impl Drop for Registered {
+impl Drop for RegisteredWrite {
     fn drop(&mut self) {
-        let (router, end) = (self.router.clone(), MoveChange::EndWrite(self.bucket, self.write));
+        let (router, end) = (self.router.clone(), MigrationChange::EndWrite(self.bucket, self.write));
         self.tasks.spawn(async move {
             if let Err(error) = router.change_move(end).await {
                 tracing::warn!(%error, "a write that has ended may still hold a move up");
@@ -57,10 +57,11 @@ impl S3Service {
         if bucket.document(Document::Elsewhere).is_none() {
             return Ok(bucket);
         }
-        let leased = self.moves.leases.lock().get(&bucket.id).copied().filter(|_| Stage::of(&bucket).is_none());
+        let leased =
+            self.moves.leases.lock().get(&bucket.id).copied().filter(|_| MigrationStage::of(&bucket).is_none());
         match leased.map(|since| since.elapsed()) {
             Some(age) if age < RENEW_AFTER => Ok(bucket),
-            Some(age) if age < LEASE => match timeout(RENEW_WITHIN, Box::pin(self.renew(name))).await {
+            Some(age) if age < LEASE => match timeout(RENEW_TIMEOUT, Box::pin(self.renew(name))).await {
                 Ok(answer @ (Ok(_) | Err(RouteError::NoSuchBucket))) => answer,
                 Ok(Err(_)) | Err(_) => Ok(bucket),
             },
@@ -73,22 +74,27 @@ impl S3Service {
         let bucket = self.router.bucket_now(name).await?;
         let mut leases = self.moves.leases.lock();
         leases.retain(|_, since| since.elapsed() < LEASE);
-        if Stage::of(&bucket).is_none() {
+        if MigrationStage::of(&bucket).is_none() {
             leases.insert(bucket.id, asked);
         }
         Ok(bucket)
     }
 
     /// Waits until a write may begin, here or there; gives the record that says where.
-    pub(in crate::s3) async fn writable(&self, mut bucket: Arc<Bucket>) -> S3Result<(Arc<Bucket>, Option<Registered>)> {
+    pub(in crate::s3) async fn writable(
+        &self,
+        mut bucket: Arc<Bucket>,
+    ) -> S3Result<(Arc<Bucket>, Option<RegisteredWrite>)> {
         let began = Instant::now();
         while began.elapsed() < WAIT_MAX {
-            match Stage::of(&bucket) {
-                Some(Stage::Announced) => match self.register(&bucket).await {
+            match MigrationStage::of(&bucket) {
+                Some(MigrationStage::Announced) => match self.register(&bucket).await {
                     Err(RouteError::Root(RootRefusal::Changed)) => {}
                     registered => return Ok((bucket, Some(registered.map_err(of_route)?))),
                 },
-                Some(Stage::Draining | Stage::Opening | Stage::Closing) => sleep(LOOK_EVERY).await,
+                Some(MigrationStage::Draining | MigrationStage::Opening | MigrationStage::Closing) => {
+                    sleep(POLL_INTERVAL).await
+                }
                 _ => return Ok((bucket, None)),
             }
             bucket = self.renew(&bucket.name).await.map_err(of_route)?;
@@ -96,10 +102,10 @@ impl S3Service {
         Err(slow_down())
     }
 
-    async fn register(&self, bucket: &Bucket) -> Result<Registered, RouteError> {
+    async fn register(&self, bucket: &Bucket) -> Result<RegisteredWrite, RouteError> {
         let (bucket, write) = (bucket.id, self.random.next_u64());
-        let registered = Registered { router: self.router.clone(), tasks: self.tasks.clone(), bucket, write };
-        self.router.change_move(MoveChange::BeginWrite(bucket, write)).await?;
+        let registered = RegisteredWrite { router: self.router.clone(), tasks: self.tasks.clone(), bucket, write };
+        self.router.change_move(MigrationChange::BeginWrite(bucket, write)).await?;
         Ok(registered)
     }
 
@@ -107,7 +113,7 @@ impl S3Service {
     pub(in crate::s3) async fn written_there<T>(
         &self,
         bucket: &Bucket,
-        registered: Option<&Registered>,
+        registered: Option<&RegisteredWrite>,
         write: impl Future<Output = S3Result<T>>,
     ) -> S3Result<T> {
         // A long write may see a move announced, given up, and announced again.
@@ -117,7 +123,7 @@ impl S3Service {
             loop {
                 sleep(RENEW_AFTER).await;
                 if let Ok(now) = self.confirmed(&bucket.name).await
-                    && Stage::of(&now) == Some(Stage::Announced)
+                    && MigrationStage::of(&now) == Some(MigrationStage::Announced)
                     && now.document(Document::Origin) != known_to.as_deref()
                     && let Ok(registered) = self.register(&now).await
                 {
@@ -131,8 +137,8 @@ impl S3Service {
             answer = write => answer?,
             never = watch => never,
         };
-        match Stage::of(&*self.renew(&bucket.name).await.map_err(of_route)?) {
-            None | Some(Stage::Announced | Stage::Draining) => Ok(answer),
+        match MigrationStage::of(&*self.renew(&bucket.name).await.map_err(of_route)?) {
+            None | Some(MigrationStage::Announced | MigrationStage::Draining) => Ok(answer),
             Some(_) => Err(of_route(RouteError::Unknown(
                 "the bucket began to move during a write to the other store".to_owned(),
             ))),

@@ -1,19 +1,19 @@
-//! Large bodies with a cache before them: clients see what they see without one.
+//! Large bodies behind the cache. Clients must get the same responses as without it.
 
 use std::sync::atomic::Ordering;
 
 use super::*;
 
-async fn start() -> (Gateway, Arc<Cache>) {
-    let cache = Arc::new(Cache::new(Some(64 << 20), Vec::new(), None, Seams::real().random));
+async fn start() -> (Gateway, Arc<BodyCache>) {
+    let cache = Arc::new(BodyCache::new(Some(64 << 20), Vec::new(), None, Seams::real().random));
     (Gateway::start_cached(|_| {}, Some(cache.clone())).await, cache)
 }
 
-fn hits(cache: &Cache) -> u64 {
+fn hits(cache: &BodyCache) -> u64 {
     cache.counts()[0].1.hits.load(Ordering::Relaxed)
 }
 
-/// Of three blocks, other ones for each number.
+/// A body of three blocks that differs for each number.
 fn body(number: usize) -> Bytes {
     (0..2 * MIB + 77_777).map(|at| (at / 5 * number % 251) as u8).collect()
 }

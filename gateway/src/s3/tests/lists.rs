@@ -1,4 +1,4 @@
-//! Access control lists where they do not count.
+//! ACL requests to buckets with ACLs disabled.
 
 use super::*;
 

@@ -16,7 +16,7 @@ use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
-use holdfast_wire::transport::Target;
+use holdfast_wire::transport::PeerTarget;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use s3s::service::{S3Service as Protocol, S3ServiceBuilder};
@@ -24,16 +24,16 @@ use tokio_util::task::TaskTracker;
 
 use super::replica::{OWNER, Replica};
 use super::{ResponseDocument, ResponseStatus, S3Config, S3Service};
-use crate::cache::Cache;
+use crate::cache::BodyCache;
 use crate::checksum::{encode, of};
 use crate::seal::KeyRing;
 
 const MIB: usize = 1 << 20;
-/// Of a form that only Amazon S3 gives out.
+/// A version ID in a format that only Amazon S3 issues.
 const AMAZONS_VERSION: &str = "3sL4kqtJlcpXroDTDmJ.rmSpXd3_IbrH";
 
 impl Dial for Replica {
-    fn dial(&self, _: Target) -> Arc<dyn Service> {
+    fn dial(&self, _: PeerTarget) -> Arc<dyn Service> {
         Arc::new(self.clone())
     }
 }
@@ -78,7 +78,7 @@ impl Gateway {
         Self::start_cached(change, None).await
     }
 
-    async fn start_cached(change: impl FnOnce(&mut S3Config), cache: Option<Arc<Cache>>) -> Self {
+    async fn start_cached(change: impl FnOnce(&mut S3Config), cache: Option<Arc<BodyCache>>) -> Self {
         let replica = Replica::default();
         let seams = Seams::real();
         let local: Arc<dyn Service> = Arc::new(replica.clone());
@@ -116,7 +116,7 @@ impl Gateway {
         self.send("PUT", &format!("/bucket/{key}"), headers, body).await
     }
 
-    /// How many blobs wait for their commit when everything that goes on behind clients' backs is done.
+    /// The number of uncommitted blobs after all background tasks have finished.
     async fn uncommitted(&self) -> usize {
         self.tasks.close();
         self.tasks.wait().await;

@@ -1,8 +1,8 @@
-//! docs/s3-compatibility.md says of every operation of S3 what becomes of it: it must be what the code does.
+//! Checks that the support level of every S3 operation in docs/s3-compatibility.md matches the code.
 
 use std::collections::BTreeMap;
 
-use crate::operation::{Fate, Operation};
+use crate::operation::{Operation, OperationSupport};
 use crate::s3s::operations::OPERATIONS;
 
 const PAGE: &str = include_str!("../../../../docs/s3-compatibility.md");
@@ -46,22 +46,24 @@ fn every_operation_is_documented_as_it_is() {
     let documented = documented();
     assert_eq!(documented.len(), ALL);
     let mut carried_out = 0;
-    let all = Operation::ALL.iter().filter(|operation| operation.row().fate != Fate::None);
+    let all = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::None);
     assert_eq!(all.clone().count(), ALL);
     for operation in all {
         let name = operation.name();
         let line = OPERATIONS.iter().find(|(method_name, ..)| *method_name == method(name));
         carried_out += usize::from(line.is_some());
         let actual = match line {
-            None => Fate::Refused,
-            Some((_, "=", what)) if !what.starts_with("inert") && !what.starts_with("unconfigured") => Fate::Served,
-            Some(_) => Fate::Stub,
+            None => OperationSupport::Refused,
+            Some((_, "=", what)) if !what.starts_with("inert") && !what.starts_with("unconfigured") => {
+                OperationSupport::Served
+            }
+            Some(_) => OperationSupport::Stub,
         };
         assert_eq!(operation.row().fate, actual, "{name}: stubs, and only they, are in `inert` or `unconfigured`");
         let state = match actual {
-            Fate::Served => "yes",
-            Fate::Stub => "stub",
-            Fate::Refused | Fate::None => "refused",
+            OperationSupport::Served => "yes",
+            OperationSupport::Stub => "stub",
+            OperationSupport::Refused | OperationSupport::None => "refused",
         };
         assert_eq!(documented.get(name), Some(&state), "{name} in docs/s3-compatibility.md");
     }

@@ -11,18 +11,18 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document};
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, NodeInfo, Role, UNSAID};
+use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{
-    Attributes, Checksum, Detail, NewBody, Object, ObjectPart, Part, Piece, Source, Summary, Upload,
+    Attributes, Checksum, Detail, NewBody, Object, ObjectPart, Part, Piece, PieceSource, Summary, Upload,
 };
-use holdfast_wire::placement::{GroupPlace, HashRange, Placement, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::request::{
     Amendment, DeleteKey, Deleted, ListFrom, ListObjects, ListPage, ListedVersion, NotRead, RangeSpec, Read, Refusal,
     Request, Response, RootRefusal, RootRequest, VersionPage, Write, WriteOutcome,
 };
 use holdfast_wire::sealed;
-use holdfast_wire::service::{Answer, Body, Service};
+use holdfast_wire::service::{Body, Service, ServiceResponse};
 use parking_lot::Mutex;
 
 pub const OWNER: &str = "owner";
@@ -35,7 +35,7 @@ pub struct Tables {
     objects: BTreeMap<String, (Object, Bytes)>,
     uploads: BTreeMap<UploadId, Open>,
     pub blobs: BTreeMap<BlobId, Bytes>,
-    /// It does not answer when it is to let go of one.
+    /// Makes requests to drop a blob hang.
     pub keeps_blobs: bool,
     tags: Vec<(String, String)>,
     configuration: Configuration,
@@ -135,7 +135,7 @@ impl Tables {
             tags: attributes.tags,
             checksum: checksum.clone().map(|checksum| checksum.value),
             parts,
-            pieces: vec![Piece { source: Source::Inline(seq.index), len: bytes.len() as u64 }],
+            pieces: vec![Piece { source: PieceSource::Inline(seq.index), len: bytes.len() as u64 }],
             lock: attributes.lock,
             noncurrent_ms: None,
             seal: attributes.seal,
@@ -361,7 +361,7 @@ fn plain(stored: &Bytes, sealed: bool, parts: &[ObjectPart]) -> u64 {
 }
 
 impl Service for Replica {
-    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, Answer> {
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         let tables = self.0.clone();
         async move {
             match request {
@@ -428,7 +428,7 @@ fn heartbeat() -> Heartbeat {
     let node = NodeInfo { id: NodeId(1), name: "n1".to_owned(), address: "n1:9003".to_owned(), version: String::new() };
     let ranges = HashRange::tile(2);
     let groups = [None, Some(ranges[0]), Some(ranges[1])];
-    let places = groups.into_iter().zip(0..).map(|(range, group)| GroupPlace {
+    let places = groups.into_iter().zip(0..).map(|(range, group)| GroupPlacement {
         group: GroupId(group),
         range,
         epoch: Default::default(),
@@ -437,7 +437,7 @@ fn heartbeat() -> Heartbeat {
     let map = ShardMap { epoch: Default::default(), groups: places.collect() };
     let statuses = (0..3).map(|group| GroupStatus {
         group: GroupId(group),
-        role: Role::Leader,
+        role: RaftRole::Leader,
         leader: Some(NodeId(1)),
         term: 1,
         voters: vec![NodeId(1)],
@@ -450,7 +450,7 @@ fn heartbeat() -> Heartbeat {
     Heartbeat {
         cluster: ClusterId(1),
         node: node.clone(),
-        clock_ms: UNSAID,
+        clock_ms: CLOCK_UNKNOWN,
         not_ready: None,
         load: Load::default(),
         groups: statuses.collect(),

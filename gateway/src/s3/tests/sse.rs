@@ -1,12 +1,12 @@
-//! Encryption: what the replica gets, what comes back, and to whom.
+//! Server-side encryption: what the replica stores, and who can read it back.
 
 use holdfast_wire::handshake::ClusterSecret;
 
 use super::*;
-use crate::auth::keys::{RootKey, Secret};
-use crate::auth::{Access, Keyring};
-use crate::call::{Call, Head, Origin};
-use crate::call::{Intent, ObjectName, Who};
+use crate::auth::keys::{RootKey, SigningSecret};
+use crate::auth::{AccessChecker, Keyring};
+use crate::call::{Call, ClientOrigin, SignedHead};
+use crate::call::{CallerIdentity, Intent, ObjectName};
 use crate::guard::request_id::RequestIds;
 use crate::operation::Operation;
 
@@ -130,12 +130,12 @@ async fn customers_keys_need_a_secure_connection_unless_configured() {
     let address = std::net::IpAddr::from([127, 0, 0, 1]);
     let (parts, body) = request.into_parts();
     let id = RequestIds::new(Seams::real().random.as_ref()).next();
-    let call = Call::new(id, Operation::PutObject, Origin { address, secure: true }, Head::of(&parts));
-    let root = RootKey::new("AKROOT", Secret::new("root-secret")).unwrap();
+    let call = Call::new(id, Operation::PutObject, ClientOrigin { address, secure: true }, SignedHead::of(&parts));
+    let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
     let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
-    call.identify(Who::Root { access_key: "AKROOT".into() });
+    call.identify(CallerIdentity::Root { access_key: "AKROOT".into() });
     let intent = Intent { target: ObjectName::new("bucket", "d/k"), ..Intent::default() };
-    Access::new(Arc::new(keyring), None, String::new()).authorize(&call, intent).await.unwrap();
+    AccessChecker::new(Arc::new(keyring), None, String::new()).authorize(&call, intent).await.unwrap();
     let mut request = Request::from_parts(parts, body);
     request.extensions_mut().insert(Arc::new(call));
     assert_eq!(gateway.protocol.call(request).await.unwrap().status(), StatusCode::OK);

@@ -1,4 +1,4 @@
-//! Version ids that cannot be one, wherever a request may name one.
+//! Invalid version IDs in every request that accepts one.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The chunks that wait for one of the other voters. The receiver of the upload puts in, the connection takes out.
+//! The queue of chunks for one follower. The receiver of the upload fills it, and the connection drains it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -12,87 +12,86 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::course::WINDOW;
+use super::state::WINDOW;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+enum FeedEnd {
     Open,
-    /// All bytes were put in.
+    /// All data was queued.
     Sound,
-    /// There will be no more, and the blob is not whole.
+    /// No more data will come, and the blob is incomplete.
     Broken,
 }
 
-struct Queue {
+struct FeedQueue {
     chunks: VecDeque<Bytes>,
     bytes: usize,
     taken: Option<Instant>,
-    end: End,
+    end: FeedEnd,
     waker: Option<Waker>,
 }
 
-/// The receiver's end. Dropped without [`end`](Self::end), the other side sees an abort.
-pub(super) struct Feed(Arc<Mutex<Queue>>);
+/// The producer's end. If it is dropped without [`end`](Self::end), the consumer sees an abort.
+pub(super) struct FeedSender(Arc<Mutex<FeedQueue>>);
 
 /// The connection's end.
-pub(super) struct Fed {
-    queue: Arc<Mutex<Queue>>,
-    /// Told when a follower is on pace again.
+pub(super) struct FeedReceiver {
+    queue: Arc<Mutex<FeedQueue>>,
+    /// Notified when the follower is on pace again.
     moved: Arc<Notify>,
 }
 
-/// A feed; `moved` is told when so much was taken out that no more than [`WINDOW`] bytes wait.
-pub(super) fn feed(moved: Arc<Notify>) -> (Feed, Fed) {
-    let queue = Queue { chunks: VecDeque::new(), bytes: 0, taken: None, end: End::Open, waker: None };
+/// Creates a feed. `moved` is notified when the backlog falls to [`WINDOW`] bytes or less.
+pub(super) fn feed(moved: Arc<Notify>) -> (FeedSender, FeedReceiver) {
+    let queue = FeedQueue { chunks: VecDeque::new(), bytes: 0, taken: None, end: FeedEnd::Open, waker: None };
     let queue = Arc::new(Mutex::new(queue));
-    (Feed(queue.clone()), Fed { queue, moved })
+    (FeedSender(queue.clone()), FeedReceiver { queue, moved })
 }
 
-impl Feed {
-    /// Puts chunks in.
+impl FeedSender {
     pub fn put(&self, chunks: &[Bytes]) {
         let mut queue = self.0.lock();
-        if queue.end == End::Open {
+        if queue.end == FeedEnd::Open {
             queue.bytes += chunks.iter().map(Bytes::len).sum::<usize>();
             queue.chunks.extend(chunks.iter().cloned());
             queue.wake();
         }
     }
 
-    /// All bytes were put in.
+    /// Marks the data as complete.
     pub fn end(&self) {
-        self.0.lock().close(End::Sound);
+        self.0.lock().close(FeedEnd::Sound);
     }
 
-    /// Gives up: what waits is let go at once.
+    /// Aborts the feed and frees its backlog immediately.
     pub fn abort(&self) {
         let mut queue = self.0.lock();
-        queue.end = End::Broken;
+        queue.end = FeedEnd::Broken;
         queue.chunks = VecDeque::new();
         queue.bytes = 0;
         queue.wake();
     }
 
-    /// Bytes that wait, and when some were last taken.
+    /// The backlog in bytes, and when data was last consumed.
     pub fn backlog(&self) -> (usize, Option<Instant>) {
         let queue = self.0.lock();
         (queue.bytes, queue.taken)
     }
 }
 
-impl Drop for Feed {
+impl Drop for FeedSender {
     fn drop(&mut self) {
         let mut queue = self.0.lock();
-        if queue.end == End::Open {
+        if queue.end == FeedEnd::Open {
             queue.chunks = VecDeque::new();
         }
-        queue.close(End::Broken);
+        queue.close(FeedEnd::Broken);
     }
 }
 
-impl Queue {
-    fn close(&mut self, how: End) {
-        if self.end == End::Open {
+impl FeedQueue {
+    fn close(&mut self, how: FeedEnd) {
+        if self.end == FeedEnd::Open {
             self.end = how;
             self.wake();
         }
@@ -105,7 +104,7 @@ impl Queue {
     }
 }
 
-impl Stream for Fed {
+impl Stream for FeedReceiver {
     type Item = Result<Bytes, CallError>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -120,12 +119,12 @@ impl Stream for Fed {
             return Poll::Ready(Some(Ok(chunk)));
         }
         match queue.end {
-            End::Open => {
+            FeedEnd::Open => {
                 queue.waker = Some(cx.waker().clone());
                 Poll::Pending
             }
-            End::Sound => Poll::Ready(None),
-            End::Broken => Poll::Ready(Some(Err(CallError::Aborted))),
+            FeedEnd::Sound => Poll::Ready(None),
+            FeedEnd::Broken => Poll::Ready(Some(Err(CallError::Aborted))),
         }
     }
 }

@@ -1,14 +1,16 @@
-//! The receiving voter's side of an upload: writes its own copy and passes every chunk on, as it arrives, to the others.
+//! The receiving voter's side of an upload: writes its own copy and passes every chunk on, as it arrives, to the
+//! others.
 //!
 //! ```text
 //! client ──▶ receive ──▶ own writer ──▶ disk
 //!               ├──▶ feed ──▶ follower ──▶ disk
 //!               └──▶ feed ──▶ follower ──▶ disk
 //! ```
-//! Everything runs in the caller's task, so dropping it ends the upload everywhere. [`course`] decides; this file does.
+//! Everything runs in the caller's task, so dropping it ends the upload on all nodes. [`state`] makes the decisions,
+//! and this file performs the I/O.
 
-mod course;
 mod feed;
+mod state;
 #[cfg(test)]
 mod tests;
 
@@ -24,38 +26,38 @@ use holdfast_wire::frame::Frames;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, Target, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-pub use self::course::Part;
-use self::course::{Course, Step};
-use self::feed::{Feed, feed};
+use self::feed::{FeedSender, feed};
+pub use self::state::FollowerRole;
+use self::state::{FanoutState, FanoutStep};
 use super::error::BlobError;
-use super::peer::{DROP, DropHead, WRITE, WriteAnswer, WriteHead};
+use super::peer::{BlobWriteResponse, DROP, DropHead, WRITE, WriteHead};
 use super::stats::count;
 use super::store::BlobStore;
 use super::writer::BlobWriter;
-use crate::custody::Proof;
+use crate::custody::DeletionProof;
 
-/// The time a request to a follower may take in all; its progress is watched by [`course`].
-const WITHIN: Duration = Duration::from_secs(24 * 3600);
-/// How long telling the others that an upload failed may take.
-const DROP_WITHIN: Duration = Duration::from_secs(1);
+/// The overall timeout of a request to a follower. [`state`] detects stalls much earlier.
+const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The timeout for notifying followers that an upload failed.
+const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Answer = (usize, Result<u64, CallError>);
+type FollowerResult = (usize, Result<u64, CallError>);
 
-/// Where this node's copy stands.
-enum Own {
+/// The state of this node's copy.
+enum LocalCopy {
     Receiving(Box<BlobWriter>),
     Finishing(BoxFuture<'static, Result<u64, BlobError>>),
     Kept,
     Failed,
-    /// Another upload has brought a blob of this id, here and to the others.
+    /// Another upload has already stored a blob with this id, on this node and the followers.
     Taken,
 }
 
-impl Own {
+impl LocalCopy {
     fn after(finished: &Result<u64, BlobError>) -> Self {
         match finished {
             Ok(_) => Self::Kept,
@@ -65,31 +67,29 @@ impl Own {
     }
 }
 
-/// Something that happened.
-enum Event {
+/// An event that advances the upload.
+enum FanoutEvent {
     /// The client's next chunk, or its end.
     Chunk(Option<Bytes>),
     /// This node's copy is on disk.
     Kept,
-    /// A follower's answer.
-    Answer(Answer),
+    Answer(FollowerResult),
     /// Time passed, or a follower is on pace again.
     Look,
 }
 
-/// Takes a large body from the client's stream and puts it on disk here and on
-/// `followers`. Returns who has it, this node (`own`) first, and its length, when `majority` voters including this one
-/// have it on disk.
+/// Stores a large body from the client's stream on this node and on `followers`. Once `majority` voters including this
+/// one have it on disk, returns the nodes that have it, `own` first, and its length.
 ///
 /// # Errors
-/// Whatever the client's stream ends with ([`CallError::Aborted`] when it falls silent), [`CallError::NoSpace`],
-/// [`CallError::Unavailable`] when this node or too many others cannot keep it. Nothing is kept then; nodes that cannot
-/// be reached at that moment may keep a copy that nobody names.
+/// The error of the client's stream ([`CallError::Aborted`] if it stalls), [`CallError::NoSpace`], or
+/// [`CallError::Unavailable`] if this node or too many others cannot store the blob. Nothing is stored then, except
+/// that unreachable nodes may keep an unreferenced copy.
 #[expect(clippy::too_many_arguments, reason = "all of them are facts of one upload")]
 pub async fn receive(
     store: &BlobStore,
     client: &Client,
-    followers: Vec<(NodeId, Target, Part)>,
+    followers: Vec<(NodeId, PeerTarget, FollowerRole)>,
     own: NodeId,
     group: GroupId,
     id: BlobId,
@@ -106,18 +106,18 @@ pub async fn receive(
         feeds.push((feed, dropped.clone()));
         let (client, target, head) = (client.clone(), target.clone(), head.clone());
         answers.push(async move {
-            let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), WITHIN);
+            let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), TIMEOUT);
             let answer = tokio::select! {
-                answer = sending => answer.and_then(|(head, _)| decode::<WriteAnswer>(&head)),
+                answer = sending => answer.and_then(|(head, _)| decode::<BlobWriteResponse>(&head)),
                 () = dropped.notified() => Err(CallError::Aborted),
             };
             (index, answer.map(|answer| answer.len))
         });
     }
-    let course = Course::new(majority, followers.iter().map(|(.., part)| *part), Instant::now());
-    let mut upload = Upload {
+    let course = FanoutState::new(majority, followers.iter().map(|(.., part)| *part), Instant::now());
+    let mut upload = FanoutUpload {
         body,
-        own: Own::Receiving(Box::new(writer)),
+        own: LocalCopy::Receiving(Box::new(writer)),
         frames: Frames::default(),
         feeds,
         answers,
@@ -143,23 +143,23 @@ pub async fn receive(
     }
 }
 
-struct Upload {
+struct FanoutUpload {
     body: BoxStream<'static, Result<Bytes, CallError>>,
-    own: Own,
+    own: LocalCopy,
     frames: Frames,
-    /// By follower: its frames, and how its request is ended.
-    feeds: Vec<(Feed, Arc<Notify>)>,
-    answers: Race<'static, Answer>,
-    course: Course,
+    /// For each follower, its queue of frames and the signal that cancels its request.
+    feeds: Vec<(FeedSender, Arc<Notify>)>,
+    answers: Race<'static, FollowerResult>,
+    course: FanoutState,
     moved: Arc<Notify>,
     len: u64,
-    /// When the client last sent something, or was not listened to.
+    /// When the client last sent data, or was last held back by backpressure.
     heard: Instant,
     silence: Duration,
 }
 
-impl Upload {
-    /// The followers that have it.
+impl FanoutUpload {
+    /// Runs the upload and returns the followers that have the blob.
     async fn run(&mut self) -> Result<Vec<usize>, CallError> {
         loop {
             let now = Instant::now();
@@ -168,64 +168,66 @@ impl Upload {
                 self.course.saw(index, behind, taken, now);
             }
             let (take, look) = match self.course.next(now) {
-                Step::Take(look) => (true, look),
-                Step::Hold(look) => (false, Some(look)),
-                Step::Drop(index) => {
+                FanoutStep::Take(look) => (true, look),
+                FanoutStep::Hold(look) => (false, Some(look)),
+                FanoutStep::Drop(index) => {
                     self.feeds[index].0.abort();
                     self.feeds[index].1.notify_one();
                     continue;
                 }
-                Step::Done(holders) => return Ok(holders),
-                Step::Fail(error) => return Err(error),
+                FanoutStep::Done(holders) => return Ok(holders),
+                FanoutStep::Fail(error) => return Err(error),
             };
             if !take {
                 self.heard = now;
             }
             match self.event(take, look).await? {
-                Event::Chunk(Some(chunk)) => self.pass_on(chunk),
-                Event::Chunk(None) => self.end(),
-                Event::Kept => self.course.own_done(),
-                Event::Answer((index, answer)) => self.answered(index, answer),
-                Event::Look => {}
+                FanoutEvent::Chunk(Some(chunk)) => self.pass_on(chunk),
+                FanoutEvent::Chunk(None) => self.end(),
+                FanoutEvent::Kept => self.course.own_done(),
+                FanoutEvent::Answer((index, answer)) => self.answered(index, answer),
+                FanoutEvent::Look => {}
             }
         }
     }
 
-    async fn event(&mut self, take: bool, look: Option<Instant>) -> Result<Event, CallError> {
+    async fn event(&mut self, take: bool, look: Option<Instant>) -> Result<FanoutEvent, CallError> {
         let Self { body, own, answers, moved, heard, silence, .. } = self;
         let own_step = async {
             match own {
-                Own::Receiving(writer) if take => {
+                LocalCopy::Receiving(writer) if take => {
                     if !writer.has_room() {
                         writer.ready().await?;
                         *heard = Instant::now();
                     }
                     match timeout_at(*heard + *silence, body.next()).await {
-                        Ok(chunk) => chunk.transpose().map(Event::Chunk),
+                        Ok(chunk) => chunk.transpose().map(FanoutEvent::Chunk),
                         Err(_) => Err(CallError::Aborted),
                     }
                 }
-                Own::Finishing(finishing) => {
+                LocalCopy::Finishing(finishing) => {
                     let finished = finishing.await;
-                    *own = Own::after(&finished);
-                    Ok(finished.map(|_| Event::Kept)?)
+                    *own = LocalCopy::after(&finished);
+                    Ok(finished.map(|_| FanoutEvent::Kept)?)
                 }
-                Own::Receiving(_) | Own::Kept | Own::Failed | Own::Taken => std::future::pending().await,
+                LocalCopy::Receiving(_) | LocalCopy::Kept | LocalCopy::Failed | LocalCopy::Taken => {
+                    std::future::pending().await
+                }
             }
         };
         tokio::select! {
             biased;
-            Some(answer) = answers.next() => Ok(Event::Answer(answer)),
+            Some(answer) = answers.next() => Ok(FanoutEvent::Answer(answer)),
             event = own_step => event,
-            () = moved.notified() => Ok(Event::Look),
-            () = sleep_until(look.unwrap_or_else(Instant::now)), if look.is_some() => Ok(Event::Look),
+            () = moved.notified() => Ok(FanoutEvent::Look),
+            () = sleep_until(look.unwrap_or_else(Instant::now)), if look.is_some() => Ok(FanoutEvent::Look),
         }
     }
 
     fn pass_on(&mut self, chunk: Bytes) {
         self.heard = Instant::now();
         self.len += chunk.len() as u64;
-        if let Own::Receiving(writer) = &mut self.own {
+        if let LocalCopy::Receiving(writer) = &mut self.own {
             writer.push(&chunk);
         }
         if !self.feeds.is_empty() {
@@ -240,8 +242,8 @@ impl Upload {
             feed.end();
         }
         self.course.ended(Instant::now());
-        self.own = match std::mem::replace(&mut self.own, Own::Failed) {
-            Own::Receiving(writer) => Own::Finishing(writer.finish().boxed()),
+        self.own = match std::mem::replace(&mut self.own, LocalCopy::Failed) {
+            LocalCopy::Receiving(writer) => LocalCopy::Finishing(writer.finish().boxed()),
             other => other,
         };
     }
@@ -249,44 +251,44 @@ impl Upload {
     fn answered(&mut self, index: usize, answer: Result<u64, CallError>) {
         let answer = match answer {
             Ok(len) if len == self.len => Ok(()),
-            Ok(len) => Err(CallError::Malformed { reason: format!("kept {len} of {} bytes", self.len) }),
+            Ok(len) => Err(CallError::Malformed { reason: format!("stored {len} of {} bytes", self.len) }),
             Err(error) => Err(error),
         };
         if let Err(error) = &answer {
-            tracing::debug!(%error, index, "a follower does not take the blob");
+            tracing::debug!(%error, index, "a follower failed to store the blob");
             self.feeds[index].0.abort();
         }
         self.course.answered(index, answer);
     }
 
-    /// Lets go of everything, here and where it may be kept already.
+    /// Discards the blob, on this node and on followers that may already have stored it.
     async fn undo(
         &mut self,
         store: &BlobStore,
         client: &Client,
-        followers: &[(NodeId, Target, Part)],
+        followers: &[(NodeId, PeerTarget, FollowerRole)],
         group: GroupId,
         id: BlobId,
     ) {
         self.feeds.iter().for_each(|(feed, _)| feed.abort());
         self.answers = Race::default();
-        // A copy that is being finished, or is finished, has its name or may get it; one being received does not.
-        if let Own::Finishing(finishing) = &mut self.own {
-            self.own = Own::after(&finishing.await);
+        // A copy that is finished or finishing may have its final name. A copy still being received does not.
+        if let LocalCopy::Finishing(finishing) = &mut self.own {
+            self.own = LocalCopy::after(&finishing.await);
         }
-        let removed = match std::mem::replace(&mut self.own, Own::Failed) {
-            Own::Kept => store.delete(Proof::never_proposed(group, id)).await,
-            Own::Taken => return,
-            Own::Receiving(_) | Own::Finishing(_) | Own::Failed => Ok(()),
+        let removed = match std::mem::replace(&mut self.own, LocalCopy::Failed) {
+            LocalCopy::Kept => store.delete(DeletionProof::never_proposed(group, id)).await,
+            LocalCopy::Taken => return,
+            LocalCopy::Receiving(_) | LocalCopy::Finishing(_) | LocalCopy::Failed => Ok(()),
         };
         if let Err(error) = removed {
-            tracing::warn!(%error, %group, blob = %id, "a blob whose upload failed could not be removed");
+            tracing::warn!(%error, %group, blob = %id, "failed to remove the blob of a failed upload");
         }
         if self.course.is_ended() {
             let head = encode(&DropHead { group, id });
             let tell = followers
                 .iter()
-                .map(|(_, target, _)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_WITHIN));
+                .map(|(_, target, _)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_TIMEOUT));
             futures::future::join_all(tell).await;
         }
     }

@@ -8,11 +8,11 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
-use holdfast_wire::transport::{Client, Target};
+use holdfast_wire::transport::{Client, PeerTarget};
 use tokio_util::task::TaskTracker;
 
 use super::super::peer::{self, FetchError};
-use super::super::testing::{GROUP, Node, Rig, body, bytes, client, read, until};
+use super::super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
 use super::receive;
 
@@ -21,7 +21,7 @@ const ID: BlobId = BlobId(0xabc << 100);
 /// This node and two followers.
 struct Three {
     own: Rig,
-    followers: [Node; 2],
+    followers: [BlobTestNode; 2],
     client: Client,
     tasks: TaskTracker,
 }
@@ -29,7 +29,7 @@ struct Three {
 impl Three {
     async fn new() -> Self {
         let tasks = TaskTracker::new();
-        let followers = [Node::new(&tasks).await, Node::new(&tasks).await];
+        let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
         Self { own: Rig::new().await, followers, client: client(), tasks }
     }
 
@@ -37,7 +37,8 @@ impl Three {
         &self,
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
-        let targets = [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), super::Part::VOTER));
+        let targets =
+            [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), super::FollowerRole::VOTER));
         let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, body, 2);
         tokio::time::timeout(Duration::from_secs(60), receiving).await.expect("an upload does not hang")
     }
@@ -61,8 +62,8 @@ impl Three {
 }
 
 /// Nobody listens there.
-fn dead() -> Target {
-    Target { address: "127.0.0.1:1".to_owned(), cluster: None, node: None }
+fn dead() -> PeerTarget {
+    PeerTarget { address: "127.0.0.1:1".to_owned(), cluster: None, node: None }
 }
 
 fn nodes(ids: &[u64]) -> Vec<NodeId> {
@@ -214,12 +215,13 @@ async fn a_fetched_copy_is_the_holders() {
 async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_alone() {
     let three = Three::new().await;
     let data = bytes(1_000_000, 1);
-    let targets: Vec<Target> = three.followers.iter().map(|node| node.target.clone()).collect();
+    let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     for rig in [&three.own, &three.followers[0].rig, &three.followers[1].rig] {
         rig.put(ID, &data).await;
     }
     for rig in [&three.own, &three.followers[0].rig] {
-        let file = crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::Open::Write).unwrap();
+        let file =
+            crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::OpenMode::Write).unwrap();
         file.write_all_at(b"rot", 500_000).unwrap();
     }
     let repair = |targets| peer::repair(&three.own.store, &three.client, targets, GROUP, ID);
@@ -239,12 +241,13 @@ async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_a
 async fn copies_with_different_bad_blocks_repair_each_other() {
     let three = Three::new().await;
     let data = bytes(1_000_000, 1);
-    let targets: Vec<Target> = three.followers.iter().map(|node| node.target.clone()).collect();
+    let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     let rigs = [&three.own, &three.followers[0].rig, &three.followers[1].rig];
     // Each of the blocks 0, 1 and 15, which is the last and shorter, is intact in exactly one copy.
     for (rig, blocks) in rigs.into_iter().zip([[0, 15], [0, 1], [1, 15]]) {
         rig.put(ID, &data).await;
-        let file = crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::Open::Write).unwrap();
+        let file =
+            crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::OpenMode::Write).unwrap();
         blocks.iter().for_each(|block| file.write_all_at(b"rot", block * 65_536 + 9).unwrap());
     }
     let repair = |targets| peer::repair(&three.own.store, &three.client, targets, GROUP, ID);
@@ -264,10 +267,10 @@ async fn copies_with_different_bad_blocks_repair_each_other() {
 async fn a_missing_copy_is_assembled_from_damaged_ones() {
     let three = Three::new().await;
     let data = bytes(1_000_000, 1);
-    let targets: Vec<Target> = three.followers.iter().map(|node| node.target.clone()).collect();
+    let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     for (node, at) in three.followers.iter().zip([9, 900_000]) {
         node.rig.put(ID, &data).await;
-        let file = crate::file::Files::open(&crate::file::RealFiles, &node.rig.file(ID), crate::file::Open::Write);
+        let file = crate::file::Files::open(&crate::file::RealFiles, &node.rig.file(ID), crate::file::OpenMode::Write);
         file.unwrap().write_all_at(b"rot", at).unwrap();
     }
     assert!(peer::repair(&three.own.store, &three.client, &targets, GROUP, ID).await.unwrap());

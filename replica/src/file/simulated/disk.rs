@@ -1,4 +1,4 @@
-//! What is on a simulated disk: bytes and names as they are, as they would be without power, and what lies in between.
+//! The state of a simulated disk: current and durable data and names, and the pending changes between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use holdfast_wire::seam::Clock;
 
-use super::{Cut, Fault, SECTOR};
+use super::{IoFault, PowerCut, SECTOR};
 
 #[derive(Clone)]
 pub(super) struct Disk {
@@ -16,10 +16,10 @@ pub(super) struct Disk {
     pub(super) inodes: BTreeMap<u64, Inode>,
     pub(super) dirs: BTreeMap<PathBuf, Dir>,
     pub(super) next_inode: u64,
-    /// Handles of earlier lives are dead.
+    /// Counts power cuts. Handles from before the last one are invalid.
     pub(super) life: u64,
     pub(super) operations: u64,
-    /// Inodes whose bytes the medium does not give back.
+    /// Inodes that fail to read because of a latent sector error.
     pub(super) latent: BTreeSet<u64>,
     pub(super) crash_at: Option<u64>,
     pub(super) crashed: bool,
@@ -60,7 +60,7 @@ pub(super) fn write_at(bytes: &mut Vec<u8>, offset: u64, new: &[u8]) {
     bytes[offset as usize..end].copy_from_slice(new);
 }
 
-/// Cuts off, or adds zeros: as a whole, for without optimisation `resize` writes them one by one.
+/// Truncates or zero-extends. Appends in bulk, because `resize` writes byte by byte in unoptimized builds.
 pub(super) fn set_len(bytes: &mut Vec<u8>, len: u64) {
     match (len as usize).checked_sub(bytes.len()) {
         Some(more) => bytes.append(&mut vec![0; more]),
@@ -96,7 +96,7 @@ impl Disk {
     }
 
     /// Counts one call that changes something.
-    pub(super) fn operation(&mut self, fault: Option<Fault>) -> io::Result<()> {
+    pub(super) fn operation(&mut self, fault: Option<IoFault>) -> io::Result<()> {
         if self.crashed {
             return Err(crashed());
         }
@@ -108,7 +108,7 @@ impl Disk {
         self.fault(fault)
     }
 
-    pub(super) fn fault(&mut self, fault: Option<Fault>) -> io::Result<()> {
+    pub(super) fn fault(&mut self, fault: Option<IoFault>) -> io::Result<()> {
         if self.crashed {
             return Err(crashed());
         }
@@ -122,7 +122,7 @@ impl Disk {
     }
 
     pub(super) fn used(&self) -> u64 {
-        // A file with two names is there once.
+        // Hard links to one file count once.
         let named: BTreeSet<&u64> = self.dirs.values().flat_map(|dir| dir.current.values()).collect();
         named.into_iter().map(|inode| self.inodes[inode].current.len() as u64).sum()
     }
@@ -163,7 +163,7 @@ impl Disk {
         self.inodes.retain(|id, inode| inode.open > 0 || named.contains(id));
     }
 
-    pub(super) fn power_cut(&mut self, cut: Cut) {
+    pub(super) fn power_cut(&mut self, cut: PowerCut) {
         self.life += 1;
         self.crashed = false;
         self.crash_at = None;
@@ -172,7 +172,7 @@ impl Disk {
         for id in ids {
             let pending = std::mem::take(&mut self.inodes.get_mut(&id).expect("listed above").pending);
             let mut bytes = std::mem::take(&mut self.inodes.get_mut(&id).expect("listed above").durable);
-            for change in pending.iter().filter(|_| cut == Cut::Torn) {
+            for change in pending.iter().filter(|_| cut == PowerCut::Torn) {
                 match change {
                     Change::Write(offset, new) => self.tear(Arc::make_mut(&mut bytes), *offset, new),
                     Change::Len(len) if self.random().is_multiple_of(2) => {
@@ -189,7 +189,7 @@ impl Disk {
         let paths = self.dirs.keys().cloned().collect::<Vec<_>>();
         for path in paths {
             let count = self.dirs[&path].pending.len() as u64 + 1;
-            let kept = if cut == Cut::Torn { (self.random() % count) as usize } else { 0 };
+            let kept = if cut == PowerCut::Torn { (self.random() % count) as usize } else { 0 };
             let dir = self.dirs.get_mut(&path).expect("listed above");
             for changes in dir.pending.drain(..).take(kept) {
                 apply(&mut dir.durable, &changes);

@@ -1,4 +1,4 @@
-//! Files in memory that forget like a disk whose power is cut.
+//! An in-memory file system that loses unsynced data like a disk in a power failure.
 //!
 //! Bytes become durable with [`File::sync_data`], names with [`Files::sync_dir`]; [`SimulatedFiles::power_cut`] drops
 //! the rest or keeps a random part of it. Every run from the same seed and with the same calls is the same.
@@ -14,23 +14,23 @@ use holdfast_wire::seam::Clock;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::disk::{Change, Dir, Disk, Inode, crashed, eio, not_found, set_len, split, write_at};
-use super::{DirEntry, File, Files, Lane, Open, Space};
+use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
 
 /// Torn writes are torn at multiples of this many bytes.
 pub const SECTOR: usize = 512;
 
-/// What of the unsynced a power cut leaves.
+/// How much unsynced data survives a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cut {
-    /// Nothing.
+pub enum PowerCut {
+    /// No unsynced data survives.
     Clean,
-    /// Of every write a random set of sectors, in any order; of the changes of a directory a random first part.
+    /// A random set of sectors of each write survives, and a random prefix of each directory's changes.
     Torn,
 }
 
 /// Which calls fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub enum IoFault {
     /// Writes and growth, with `EIO`.
     Write,
     /// `sync_data` and `sync_dir`, with `EIO`. What was to be synced stays unsynced.
@@ -39,11 +39,11 @@ pub enum Fault {
     Read,
 }
 
-/// A file system in memory; clones are the same one.
+/// An in-memory file system. Clones share their state.
 #[derive(Clone)]
 pub struct SimulatedFiles {
     disk: Arc<Mutex<Disk>>,
-    /// The life that the handle belongs to, if it is a process's.
+    /// For a process's handle, the number of power cuts at the time it was created.
     life: Option<u64>,
 }
 
@@ -70,13 +70,13 @@ impl SimulatedFiles {
         Self { disk: Arc::new(Mutex::new(disk)), life: None }
     }
 
-    /// With the time of this clock as that of every later change; without one, changes are counted instead.
+    /// Uses `clock` for modification times. Without a clock, the operation count is used instead.
     pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
         self.disk.lock().clock = Some(clock);
         self
     }
 
-    /// A handle for a process that runs until the next power cut: later calls of what is left of it fail.
+    /// A handle for a process that runs until the next power cut, after which its calls fail.
     pub fn process(&self) -> Self {
         Self { disk: self.disk.clone(), life: Some(self.disk.lock().life) }
     }
@@ -86,9 +86,9 @@ impl SimulatedFiles {
         if self.life.is_some_and(|life| life != disk.life) { Err(crashed()) } else { Ok(disk) }
     }
 
-    /// Cuts the power and restores it: what is durable stays, of the rest what `cut` says; open handles are dead;
-    /// crashes and faults that were asked for are forgotten.
-    pub fn power_cut(&self, cut: Cut) {
+    /// Cuts and restores the power. Durable data survives, and `cut` decides about the rest. Open handles become
+    /// invalid, and injected crashes and faults are cleared.
+    pub fn power_cut(&self, cut: PowerCut) {
         self.disk.lock().power_cut(cut);
     }
 
@@ -99,7 +99,7 @@ impl SimulatedFiles {
         disk.crash_at = Some(disk.operations + count);
     }
 
-    /// Whether the crash that was asked for has come.
+    /// Whether the scheduled crash has happened.
     pub fn has_crashed(&self) -> bool {
         self.disk.lock().crashed
     }
@@ -110,7 +110,7 @@ impl SimulatedFiles {
     }
 
     /// Lets `count` more calls of a kind pass; all later ones fail until [`heal`](Self::heal).
-    pub fn fail_after(&self, fault: Fault, count: u64) {
+    pub fn fail_after(&self, fault: IoFault, count: u64) {
         self.disk.lock().faults.insert(fault as u8, count);
     }
 
@@ -119,7 +119,7 @@ impl SimulatedFiles {
         self.disk.lock().faults.clear();
     }
 
-    /// Bytes that all files together may have; writes beyond fail with `ENOSPC`.
+    /// Sets the total capacity in bytes. Writes beyond it fail with `ENOSPC`.
     pub fn set_capacity(&self, bytes: u64) {
         self.disk.lock().capacity = bytes;
     }
@@ -131,7 +131,7 @@ impl SimulatedFiles {
         Self { disk: Arc::new(Mutex::new(disk)), life: None }
     }
 
-    /// Bytes that all files have.
+    /// The total size of all files in bytes.
     pub fn used(&self) -> u64 {
         self.disk.lock().used()
     }
@@ -152,7 +152,7 @@ impl SimulatedFiles {
         Some(disk.inodes[&id].durable.len() as u64)
     }
 
-    /// Changes a file's durable bytes behind everybody's back.
+    /// Silently corrupts a file's durable bytes.
     pub fn corrupt(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.disk.lock();
@@ -166,7 +166,7 @@ impl SimulatedFiles {
 }
 
 impl SimulatedFiles {
-    /// Lets every read of the bytes that a file has now fail with `EIO`, until it is replaced: a latent sector error.
+    /// Injects a latent sector error: every read of the file fails with `EIO` until the file is replaced.
     pub fn spoil(&self, path: &Path) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.disk.lock();
@@ -177,17 +177,17 @@ impl SimulatedFiles {
 }
 
 impl Files for SimulatedFiles {
-    fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
+    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         let (dir, name) = split(path)?;
         let mut disk = self.lock()?;
-        if how == Open::Create {
+        if how == OpenMode::Create {
             disk.operation(None)?;
         }
         disk.fault(None)?;
         let found = disk.dir(&dir)?.current.get(&name).copied();
         let inode = match (found, how) {
-            (Some(_), Open::Create) => return Err(io::ErrorKind::AlreadyExists.into()),
-            (None, Open::Create) => {
+            (Some(_), OpenMode::Create) => return Err(io::ErrorKind::AlreadyExists.into()),
+            (None, OpenMode::Create) => {
                 let inode = disk.next_inode;
                 disk.next_inode += 1;
                 disk.inodes.insert(inode, Inode::default());
@@ -199,7 +199,7 @@ impl Files for SimulatedFiles {
         };
         let life = disk.life;
         disk.inodes.get_mut(&inode).expect("names lead to inodes").open += 1;
-        Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), inode, life, writes: how != Open::Read }))
+        Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), inode, life, writes: how != OpenMode::Read }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -285,7 +285,7 @@ impl Files for SimulatedFiles {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.lock()?;
-        disk.operation(Some(Fault::Sync))?;
+        disk.operation(Some(IoFault::Sync))?;
         let dir = disk.dir(path)?;
         dir.durable.clone_from(&dir.current);
         dir.pending.clear();
@@ -293,10 +293,10 @@ impl Files for SimulatedFiles {
         Ok(())
     }
 
-    fn space(&self, _path: &Path) -> io::Result<Space> {
+    fn space(&self, _path: &Path) -> io::Result<DiskSpace> {
         let mut disk = self.lock()?;
         disk.fault(None)?;
-        Ok(Space { total: disk.capacity, free: disk.capacity.saturating_sub(disk.used()) })
+        Ok(DiskSpace { total: disk.capacity, free: disk.capacity.saturating_sub(disk.used()) })
     }
 
     fn lane(&self, _name: &str) -> Lane {
@@ -336,7 +336,7 @@ impl SimulatedFile {
             if !self.writes {
                 return Err(io::ErrorKind::PermissionDenied.into());
             }
-            disk.operation(Some(Fault::Write))?;
+            disk.operation(Some(IoFault::Write))?;
             disk.grow(self.inode, end(&disk.inodes[&self.inode]))?;
             let modified = disk.clock.as_ref().map_or(disk.operations, |clock| clock.unix_millis());
             let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
@@ -354,7 +354,7 @@ impl SimulatedFile {
 impl File for SimulatedFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.with(|disk| {
-            disk.fault(Some(Fault::Read))?;
+            disk.fault(Some(IoFault::Read))?;
             if disk.latent.contains(&self.inode) {
                 return Err(eio());
             }
@@ -372,7 +372,7 @@ impl File for SimulatedFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.with(|disk| {
-            disk.operation(Some(Fault::Sync))?;
+            disk.operation(Some(IoFault::Sync))?;
             let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
             for change in std::mem::take(&mut inode.pending) {
                 match change {

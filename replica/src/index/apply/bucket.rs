@@ -4,17 +4,17 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 
 use super::draft::Draft;
 use super::{lifecycle, multipart, quota};
 use crate::index::IndexError;
-use crate::index::command::Outcome;
+use crate::index::command::CommandOutcome;
 use crate::index::key::{self, Table};
-use crate::index::record::{self, Shard, UploadPlace};
+use crate::index::record::{self, ShardRecord, UploadPosition};
 use crate::index::rows::read;
 
-pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<Outcome, IndexError> {
+pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, IndexError> {
     let id = bucket.id;
     let newer = draft.bucket(id).is_none_or(|known| known.revision < bucket.revision);
     // A copy that was sent before the bucket was deleted, but arrives afterwards, must not recreate it.
@@ -29,14 +29,14 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<Outcome, IndexEr
         }
         draft.put_bucket(bucket);
     }
-    Ok(Outcome::BucketInstalled { empty: draft.usage(id).is_empty() })
+    Ok(CommandOutcome::BucketInstalled { empty: draft.usage(id).is_empty() })
 }
 
-pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError> {
+pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, IndexError> {
     // A bucket that is in use again, or was never frozen, is kept: its deletion has been cancelled in the meantime.
     let in_use = draft.bucket(id).is_some_and(|bucket| bucket.state != BucketState::Deleting);
     if in_use || !draft.usage(id).is_empty() {
-        return Ok(Outcome::BucketInstalled { empty: false });
+        return Ok(CommandOutcome::BucketInstalled { empty: false });
     }
     let uploads: Vec<Upload> = draft
         .before()
@@ -47,7 +47,7 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError
         })
         .collect::<Result<_, _>>()?;
     for upload in uploads {
-        let place = UploadPlace { bucket: id, key: upload.key, initiated_ms: upload.initiated_ms };
+        let place = UploadPosition { bucket: id, key: upload.key, initiated_ms: upload.initiated_ms };
         multipart::abandon(draft, upload.id, &place)?;
     }
     quota::forget(draft, id)?;
@@ -61,14 +61,15 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, IndexError
     if draft.bucket(id).is_some() {
         draft.remove_bucket(id);
     }
-    Ok(Outcome::BucketInstalled { empty: true })
+    Ok(CommandOutcome::BucketInstalled { empty: true })
 }
 
 /// A range can only shrink, because whatever a shard has given up belongs to another shard.
-pub fn set_range(draft: &mut Draft<'_>, range: HashRange, epoch: Epoch) -> Outcome {
-    let within = |shard: Shard| shard.range.contains(range.first) && shard.range.contains(range.last);
-    if draft.shard().is_none_or(|shard| shard.epoch < epoch && (within(shard) || Fault::RangeWidened.is_planted())) {
-        draft.put_shard(Shard { range, epoch });
+pub fn set_range(draft: &mut Draft<'_>, range: HashRange, epoch: Epoch) -> CommandOutcome {
+    let within = |shard: ShardRecord| shard.range.contains(range.first) && shard.range.contains(range.last);
+    if draft.shard().is_none_or(|shard| shard.epoch < epoch && (within(shard) || PlantedBug::RangeWidened.is_planted()))
+    {
+        draft.put_shard(ShardRecord { range, epoch });
     }
-    Outcome::Done
+    CommandOutcome::Done
 }

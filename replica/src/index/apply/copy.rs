@@ -1,22 +1,22 @@
 //! Copies and renames within a shard. No blob data is copied; each blob gains a reference.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::condition::{ReadCondition, Unmet};
+use holdfast_wire::condition::{ReadCondition, UnmetCondition};
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::Why;
+use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::object::{ChecksumKind, Detail, Object, Part, Piece, Source, Summary};
+use holdfast_wire::object::{ChecksumKind, Detail, Object, Part, Piece, PieceSource, Summary};
 use holdfast_wire::request::{CopyObject, CopyPart, Refusal, RenameObject, WriteOutcome};
 
 use super::draft::Draft;
 use super::object::{modified_ms, stored};
-use super::version::{self, Found};
-use super::{Stop, held, lock, multipart};
+use super::version::{self, LocatedVersion};
+use super::{ApplyError, held, lock, multipart};
 use crate::index::IndexError;
 use crate::index::key;
 
-pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Result<WriteOutcome, Stop> {
+pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &copy.key)?;
     let source = source(draft, copy.from_bucket, &copy.from_key, copy.from_version, copy.from_seq)?;
     let current = draft.object(bucket.id, &copy.key)?;
@@ -47,7 +47,7 @@ pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Resul
     Ok(stored(bucket, object))
 }
 
-pub fn part(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyPart) -> Result<WriteOutcome, Stop> {
+pub fn part(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyPart) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &copy.key)?;
     multipart::open(draft, bucket, &copy.key, copy.upload)?;
     let source = source_of_seq(draft, copy.from_bucket, &copy.from_key, copy.from_seq)?;
@@ -69,7 +69,7 @@ pub fn part(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyPart) -> Result<Wr
     Ok(multipart::part_stored(part))
 }
 
-pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> Result<WriteOutcome, Stop> {
+pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &rename.key)?;
     held(draft, bucket, &rename.from_key)?;
     let source = draft.object(bucket.id, &rename.from_key)?.ok_or(Refusal::NoSuchKey)?;
@@ -88,11 +88,11 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
     let object = version::put(draft, bucket, &rename.key, object, current)?;
     match bucket.versioning() {
         Versioning::Off => {
-            version::remove(draft, bucket.id, &rename.from_key, &Found { object: source, current: true })?;
+            version::remove(draft, bucket.id, &rename.from_key, &LocatedVersion { object: source, current: true })?;
         }
         // The version stays under its old key, with its Object Lock settings, behind a delete marker.
         Versioning::Enabled | Versioning::Suspended => {
-            version::cover(draft, bucket, &rename.from_key, Some(source), Why::Deleted)?;
+            version::cover(draft, bucket, &rename.from_key, Some(source), DeletionCause::Deleted)?;
         }
     }
     Ok(stored(bucket, object))
@@ -104,7 +104,7 @@ fn judge(condition: &ReadCondition, object: Option<&Summary>) -> Result<(), Refu
         Some(object) => condition.judge(object).is_ok(),
         None => condition.if_match.is_none(),
     };
-    if met { Ok(()) } else { Err(Refusal::Condition(Unmet::Different)) }
+    if met { Ok(()) } else { Err(Refusal::Condition(UnmetCondition::Different)) }
 }
 
 /// The source of a copy, if it is still the one that the gateway saw.
@@ -114,7 +114,7 @@ fn source(
     key: &ObjectKey,
     version: Option<VersionId>,
     seq: Seq,
-) -> Result<Object, Stop> {
+) -> Result<Object, ApplyError> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
     held(draft, &bucket, key)?;
     let source = match version {
@@ -128,7 +128,7 @@ fn source(
 }
 
 /// Finds the version with this sequence number, whether or not it is current.
-fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<Object, Stop> {
+fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<Object, ApplyError> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
     held(draft, &bucket, key)?;
     if let Some(object) = draft.object(bucket.id, key)?
@@ -145,8 +145,8 @@ fn share(draft: &mut Draft<'_>, pieces: &[Piece]) -> Result<Vec<Piece>, IndexErr
     let mut shared = Vec::with_capacity(pieces.len());
     for piece in pieces {
         shared.push(match piece.source {
-            Source::Blob(blob) => draft.retain_blob(blob, piece.len)?,
-            Source::Inline(number) => {
+            PieceSource::Blob(blob) => draft.retain_blob(blob, piece.len)?,
+            PieceSource::Inline(number) => {
                 let body = draft.body(number)?;
                 draft.add_body(body)
             }

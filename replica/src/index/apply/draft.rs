@@ -9,22 +9,24 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
-use holdfast_wire::object::{Object, Piece, Source};
+use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::split::Split;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::index::IndexError;
-use crate::index::engine::{Space, behind};
+use crate::index::engine::{KeySpace, behind};
 use crate::index::key::{self, Suffix, Table};
-use crate::index::record::{self, BlobRow, Kept, Leaving, Lineage, MARK, Root, Shard, Splits, Usage};
+use crate::index::record::{
+    self, BlobRow, DeletionRecord, Lineage, MARK, RetainedUsage, RootRecord, ShardRecord, Splits, Usage,
+};
 use crate::index::resident::{Resident, ResidentChanges};
-use crate::index::rows::{Row, Rows, read};
+use crate::index::rows::{GroupRow, GroupRows, read};
 use crate::position::Position;
 
 /// The context of a log entry: the only input of `apply` besides the state and the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct EntryContext {
     pub group: GroupId,
     /// The entry's position in the group's log.
     pub position: Position,
@@ -32,7 +34,7 @@ pub struct Place {
     pub now_ms: u64,
 }
 
-impl Place {
+impl EntryContext {
     /// The version number of the entry's write.
     pub fn seq(&self) -> Seq {
         Seq { group: self.group, index: self.position.index }
@@ -67,7 +69,7 @@ impl Effects {
 
 /// The changes that one log entry makes.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Changes {
+pub struct EntryChanges {
     /// Changed records; `None` removes one.
     pub records: BTreeMap<Suffix, Option<Bytes>>,
     /// Changed inline bodies; `None` removes one.
@@ -81,10 +83,10 @@ pub struct Changes {
 
 /// The changes of an entry that is being applied. Reads see these changes on top of the stored rows.
 pub struct Draft<'a> {
-    pub place: Place,
-    rows: Rows<'a>,
+    pub place: EntryContext,
+    rows: GroupRows<'a>,
     resident: &'a Resident,
-    changes: Changes,
+    changes: EntryChanges,
     /// For each blob: its row before the entry, and its row with the current reference count.
     blobs: BTreeMap<BlobId, (Option<BlobRow>, BlobRow)>,
     named: BTreeSet<BlobId>,
@@ -95,12 +97,12 @@ pub struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub fn new(place: Place, rows: Rows<'a>, resident: &'a Resident) -> Self {
+    pub fn new(place: EntryContext, rows: GroupRows<'a>, resident: &'a Resident) -> Self {
         Self {
             place,
             rows,
             resident,
-            changes: Changes::default(),
+            changes: EntryChanges::default(),
             blobs: BTreeMap::new(),
             named: BTreeSet::new(),
             new_bodies: 0,
@@ -114,7 +116,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The rows as they were before the entry.
-    pub fn before(&self) -> Rows<'a> {
+    pub fn before(&self) -> GroupRows<'a> {
         self.rows
     }
 
@@ -194,7 +196,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Updates the counters of deleted objects that are retained for undelete.
-    pub fn recount_kept(&mut self, change: impl FnOnce(&mut Kept)) {
+    pub fn recount_kept(&mut self, change: impl FnOnce(&mut RetainedUsage)) {
         let kept = self.changes.resident.kept.get_or_insert(self.resident.kept);
         change(kept);
         let row = record::encode(kept);
@@ -202,11 +204,11 @@ impl<'a> Draft<'a> {
     }
 
     /// The shard's hash range and epoch.
-    pub fn shard(&self) -> Option<Shard> {
+    pub fn shard(&self) -> Option<ShardRecord> {
         self.changes.resident.shard.or(self.resident.shard)
     }
 
-    pub fn put_shard(&mut self, shard: Shard) {
+    pub fn put_shard(&mut self, shard: ShardRecord) {
         self.put(key::table(Table::Shard), &shard);
         self.changes.resident.shard = Some(shard);
     }
@@ -254,16 +256,16 @@ impl<'a> Draft<'a> {
     }
 
     /// The state of the root group.
-    pub fn root(&self) -> Root {
+    pub fn root(&self) -> RootRecord {
         self.changes
             .resident
             .root
             .as_ref()
             .or(self.resident.root.as_ref())
-            .map_or_else(Root::default, |r| (**r).clone())
+            .map_or_else(RootRecord::default, |r| (**r).clone())
     }
 
-    pub fn put_root(&mut self, root: Root) {
+    pub fn put_root(&mut self, root: RootRecord) {
         self.put(key::table(Table::Root), &root);
         self.changes.effects.layout |= self.root().layout != root.layout;
         self.changes.resident.root = Some(Arc::new(root));
@@ -314,12 +316,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The object in a row of [`Table::Deleted`], with the time and cause of its deletion.
-    pub fn deleted_at(&self, suffix: &[u8]) -> Result<Option<(Leaving, Object)>, IndexError> {
+    pub fn deleted_at(&self, suffix: &[u8]) -> Result<Option<(DeletionRecord, Object)>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode_deleted(&value))).transpose()
     }
 
     /// Writes a row of [`Table::Deleted`].
-    pub fn put_deleted_at(&mut self, suffix: Suffix, leaving: Leaving, object: &Object) {
+    pub fn put_deleted_at(&mut self, suffix: Suffix, leaving: DeletionRecord, object: &Object) {
         self.changes.records.insert(suffix, Some(record::encode_deleted(leaving, object)));
     }
 
@@ -329,12 +331,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The records under `prefix`, with the changes so far, in order.
-    pub fn under(&self, prefix: &[u8]) -> impl Iterator<Item = Row> + '_ {
+    pub fn under(&self, prefix: &[u8]) -> impl Iterator<Item = GroupRow> + '_ {
         self.between(prefix.to_vec(), behind(prefix))
     }
 
-    fn between(&self, from: Suffix, to: Suffix) -> impl Iterator<Item = Row> + '_ {
-        let rows = self.rows.range(Space::Records, &from, &to);
+    fn between(&self, from: Suffix, to: Suffix) -> impl Iterator<Item = GroupRow> + '_ {
+        let rows = self.rows.range(KeySpace::Records, &from, &to);
         Overlay { rows: rows.peekable(), changed: self.changes.records.range(from..to).peekable() }
     }
 
@@ -354,7 +356,7 @@ impl<'a> Draft<'a> {
         self.new_bodies += 1;
         let len = body.len() as u64;
         self.changes.bodies.insert(number, Some(body));
-        Piece { source: Source::Inline(number), len }
+        Piece { source: PieceSource::Inline(number), len }
     }
 
     /// Reads an inline body. A missing body means that the index is corrupt.
@@ -375,17 +377,17 @@ impl<'a> Draft<'a> {
     /// Adds a reference to a blob.
     pub fn retain_blob(&mut self, blob: BlobId, len: u64) -> Result<Piece, IndexError> {
         self.blob(blob, len)?.references += 1;
-        Ok(Piece { source: Source::Blob(blob), len })
+        Ok(Piece { source: PieceSource::Blob(blob), len })
     }
 
     /// Releases the data of an object or part: removes its inline bodies and drops its blob references.
     pub fn release(&mut self, pieces: &[Piece]) -> Result<(), IndexError> {
         for piece in pieces {
             match piece.source {
-                Source::Inline(number) => {
+                PieceSource::Inline(number) => {
                     self.changes.bodies.insert(number, None);
                 }
-                Source::Blob(blob) => {
+                PieceSource::Blob(blob) => {
                     let row = self.blob(blob, piece.len)?;
                     row.references =
                         row.references.checked_sub(1).ok_or(IndexError::Corrupt { table: Table::Blobs as u8 })?;
@@ -404,7 +406,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Writes the blob and usage rows, and returns all changes.
-    pub fn finish(mut self) -> Changes {
+    pub fn finish(mut self) -> EntryChanges {
         for (blob, (before, mut row)) in std::mem::take(&mut self.blobs) {
             let referenced = before.is_some_and(|before| before.references > 0);
             if row.references > 0 {
@@ -437,15 +439,15 @@ impl<'a> Draft<'a> {
 }
 
 /// An iterator that merges uncommitted changes into stored rows.
-struct Overlay<'d, R: Iterator<Item = Row>> {
+struct Overlay<'d, R: Iterator<Item = GroupRow>> {
     rows: std::iter::Peekable<R>,
     changed: std::iter::Peekable<std::collections::btree_map::Range<'d, Suffix, Option<Bytes>>>,
 }
 
-impl<R: Iterator<Item = Row>> Iterator for Overlay<'_, R> {
-    type Item = Row;
+impl<R: Iterator<Item = GroupRow>> Iterator for Overlay<'_, R> {
+    type Item = GroupRow;
 
-    fn next(&mut self) -> Option<Row> {
+    fn next(&mut self) -> Option<GroupRow> {
         loop {
             let from_rows = match (self.rows.peek(), self.changed.peek()) {
                 (Some(Err(_)), _) | (Some(_), None) => true,

@@ -7,21 +7,21 @@ use std::collections::BTreeSet;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::Why;
+use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
-use holdfast_wire::moving::Standing;
+use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::object::{Object, Upload};
 
 use super::draft::Draft;
-use super::version::{self, Found};
+use super::version::{self, LocatedVersion};
 use super::{lock, multipart};
 use crate::index::IndexError;
-use crate::index::command::{Expired, Outcome};
-use crate::index::engine::{Space, behind};
-use crate::index::key::{self, Expiry, Suffix, Table, What};
-use crate::index::record::{self, Reindex, UploadPlace};
+use crate::index::command::{CommandOutcome, Expired};
+use crate::index::engine::{KeySpace, behind};
+use crate::index::key::{self, ExpiryKey, ExpiryKind, Suffix, Table};
+use crate::index::record::{self, Reindex, UploadPosition};
 use crate::index::rows::read;
 
 /// The delay before a row is checked again while its bucket is being deleted.
@@ -37,7 +37,7 @@ fn rules(draft: &Draft<'_>, bucket: BucketId) -> Option<std::sync::Arc<Bucket>> 
 /// The rules that apply to a bucket. They are suspended during a migration, because a delete marker that has no local
 /// versions may have versions that are not yet ingested.
 pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
-    bucket.configuration.lifecycle.as_ref().filter(|_| Standing::of(bucket) == Standing::Here)
+    bucket.configuration.lifecycle.as_ref().filter(|_| ShardBucketState::of(bucket) == ShardBucketState::Here)
 }
 
 /// When a version is due for a lifecycle check, in Unix milliseconds.
@@ -53,7 +53,7 @@ pub fn due(lifecycle: &Lifecycle, key: &ObjectKey, object: &Object) -> Option<u6
 fn row(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object) -> Option<Suffix> {
     let home = rules(draft, bucket)?;
     let due_ms = due(home.configuration.lifecycle.as_ref()?, key, object)?;
-    Some(key::expiry(due_ms, bucket, &What::Version(key.as_str().as_bytes().to_vec(), object.summary.seq)))
+    Some(key::expiry(due_ms, bucket, &ExpiryKind::Version(key.as_str().as_bytes().to_vec(), object.summary.seq)))
 }
 
 /// Adds the expiry row of a version that has just become current or noncurrent.
@@ -70,21 +70,21 @@ pub fn unschedule(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, obje
     }
 }
 
-fn upload_row(draft: &Draft<'_>, id: UploadId, place: &UploadPlace) -> Option<Suffix> {
+fn upload_row(draft: &Draft<'_>, id: UploadId, place: &UploadPosition) -> Option<Suffix> {
     let home = rules(draft, place.bucket)?;
     let due_ms = home.configuration.lifecycle.as_ref()?.upload(place.key.as_str(), place.initiated_ms)?;
-    Some(key::expiry(due_ms, place.bucket, &What::Upload(id)))
+    Some(key::expiry(due_ms, place.bucket, &ExpiryKind::Upload(id)))
 }
 
 /// Adds the expiry row of a new upload.
-pub fn schedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPlace) {
+pub fn schedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPosition) {
     if let Some(row) = upload_row(draft, id, place) {
         draft.mark(row);
     }
 }
 
 /// Removes the expiry row of an upload that has ended.
-pub fn unschedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPlace) {
+pub fn unschedule_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPosition) {
     if let Some(row) = upload_row(draft, id, place) {
         draft.remove(row);
     }
@@ -132,26 +132,26 @@ fn versions_behind(
 }
 
 /// Processes at most `limit` expiry rows that are due.
-pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<Outcome, IndexError> {
+pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, IndexError> {
     let to = key::expiry_from(draft.place.now_ms.saturating_add(1));
-    let rows = draft.before().range(Space::Records, &key::table(Table::Expiry), &to).take(limit as usize);
+    let rows = draft.before().range(KeySpace::Records, &key::table(Table::Expiry), &to).take(limit as usize);
     let rows = rows.map(|row| Ok(row?.0)).collect::<Result<Vec<_>, IndexError>>()?;
     let mut done = Expired { more: rows.len() == limit as usize, ..Expired::default() };
     for suffix in rows {
         draft.remove(suffix.to_vec());
         let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
-        let Expiry { bucket, what, .. } = key::read_expiry(&suffix).ok_or(corrupt)?;
+        let ExpiryKey { bucket, what, .. } = key::read_expiry(&suffix).ok_or(corrupt)?;
         let Some(home) = rules(draft, bucket) else { continue };
         if home.state == BucketState::Deleting {
             draft.mark(key::expiry(draft.place.now_ms + LATER_MS, bucket, &what));
             continue;
         }
         match what {
-            What::Version(name, seq) => expire_version(draft, &home, name, seq, &mut done)?,
-            What::Upload(id) => expire_upload(draft, &home, id, &mut done)?,
+            ExpiryKind::Version(name, seq) => expire_version(draft, &home, name, seq, &mut done)?,
+            ExpiryKind::Upload(id) => expire_upload(draft, &home, id, &mut done)?,
         }
     }
-    Ok(Outcome::Expired(done))
+    Ok(CommandOutcome::Expired(done))
 }
 
 fn expire_version(
@@ -173,9 +173,9 @@ fn expire_version(
             Some(_) => {
                 done.objects += 1;
                 if home.versioning() == Versioning::Off {
-                    version::let_go(draft, home.id, &key, object, Why::Expired);
+                    version::let_go(draft, home.id, &key, object, DeletionCause::Expired);
                 } else {
-                    version::cover(draft, home, &key, current, Why::Expired)?;
+                    version::cover(draft, home, &key, current, DeletionCause::Expired)?;
                 }
             }
         }
@@ -188,7 +188,7 @@ fn expire_version(
         match due(lifecycle, &key, &object) {
             Some(due_ms) if due_ms > now_ms => schedule(draft, home.id, &key, &object),
             Some(_) if alone => {
-                version::remove(draft, home.id, &key, &Found { object, current: false })?;
+                version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
                 done.markers += 1;
             }
             _ => {}
@@ -217,18 +217,18 @@ fn expire_version(
         let until_ms = object.detail.lock.retention.map_or(0, |retention| retention.until_ms);
         next_ms = Some(until_ms.max(now_ms + if object.detail.lock.is_held() { DAY_MS } else { 1 }));
     } else if goes {
-        version::remove(draft, home.id, &key, &Found { object, current: false })?;
+        version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
         done.versions += 1;
         return Ok(());
     }
     if let Some(next_ms) = next_ms {
-        draft.mark(key::expiry(next_ms, home.id, &What::Version(key.as_str().as_bytes().to_vec(), seq)));
+        draft.mark(key::expiry(next_ms, home.id, &ExpiryKind::Version(key.as_str().as_bytes().to_vec(), seq)));
     }
     Ok(())
 }
 
 fn expire_upload(draft: &mut Draft<'_>, home: &Bucket, id: UploadId, done: &mut Expired) -> Result<(), IndexError> {
-    let place = draft.record::<UploadPlace>(&key::by_upload(Table::UploadIds, id))?;
+    let place = draft.record::<UploadPosition>(&key::by_upload(Table::UploadIds, id))?;
     let Some(place) = place.filter(|place| place.bucket == home.id) else { return Ok(()) };
     let lifecycle = home.configuration.lifecycle.as_ref();
     match lifecycle.and_then(|lifecycle| lifecycle.upload(place.key.as_str(), place.initiated_ms)) {
@@ -252,13 +252,13 @@ pub fn rules_changed(draft: &mut Draft<'_>, bucket: &Bucket) {
 }
 
 /// Creates the expiry rows for entries that predate the rules, in pages of at most `limit` entries.
-pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Outcome, IndexError> {
+pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<CommandOutcome, IndexError> {
     let progress_key = key::bucket(Table::Reindex, bucket);
-    let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(Outcome::Done) };
+    let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(CommandOutcome::Done) };
     let Some(table) = TABLES.get(usize::from(progress.table)).copied().filter(|_| rules(draft, bucket).is_some())
     else {
         draft.remove(progress_key);
-        return Ok(Outcome::Done);
+        return Ok(CommandOutcome::Done);
     };
     let first = key::bucket(table, bucket);
     let from = match progress.after.is_empty() {
@@ -266,14 +266,14 @@ pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Ou
         false => [&progress.after[..], &[0]].concat(),
     };
     let mut count = 0;
-    for row in draft.before().range(Space::Records, &from, &behind(&first)).take(limit as usize) {
+    for row in draft.before().range(KeySpace::Records, &from, &behind(&first)).take(limit as usize) {
         let (suffix, value) = row?;
         count += 1;
         progress.after = suffix.to_vec();
         match table {
             Table::Uploads => {
                 let upload: Upload = read(&suffix, record::decode(&value))?;
-                let place = UploadPlace { bucket, key: upload.key, initiated_ms: upload.initiated_ms };
+                let place = UploadPosition { bucket, key: upload.key, initiated_ms: upload.initiated_ms };
                 schedule_upload(draft, upload.id, &place);
             }
             _ => {
@@ -287,7 +287,7 @@ pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Ou
         progress = Reindex { table: progress.table + 1, after: Vec::new() };
     }
     draft.put(progress_key, &progress);
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 fn key_of(table: Table, suffix: &[u8]) -> Option<ObjectKey> {

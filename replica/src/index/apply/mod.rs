@@ -3,14 +3,14 @@
 //! It uses no clock, no randomness, no I/O except reads of the state, and no ordering that differs between members.
 //! Every command has an outcome.
 
-mod bring;
 mod bucket;
-mod collect;
 mod copy;
 mod draft;
+mod gc;
+mod ingest;
 mod lifecycle;
 mod lock;
-mod moves;
+mod migration;
 mod multipart;
 mod object;
 pub(super) mod offline;
@@ -25,46 +25,46 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
-use holdfast_wire::moving::{Stage, Standing};
+use holdfast_wire::moving::{MigrationStage, ShardBucketState};
 use holdfast_wire::object::NewBody;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 
 use super::IndexError;
-use super::command::{Command, Outcome};
+use super::command::{Command, CommandOutcome};
 
-pub use draft::{Changes, Draft, Effects, Place};
+pub use draft::{Draft, Effects, EntryChanges, EntryContext};
 pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
-pub use undelete::{AT_ONCE, len as kept_len};
+pub use undelete::{BATCH_SIZE, len as kept_len};
 
 /// Applies a command to the draft. If the command is rejected, the only changes move its unused blobs to the trash.
-pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<Outcome, IndexError> {
+pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, IndexError> {
     name_blobs(draft, &command)?;
     match command {
         Command::Write(write) => {
             let brought = brought(&write);
             match self::write(draft, write) {
-                Ok(outcome) => Ok(Outcome::Written(outcome)),
-                Err(Stop::Refused(refusal)) => {
+                Ok(outcome) => Ok(CommandOutcome::Written(outcome)),
+                Err(ApplyError::Refused(refusal)) => {
                     if matches!(refusal, Refusal::ShareUsedUp { .. }) {
                         // A quota violation is detected only after all changes have been drafted.
                         draft.start_over();
                         brought.map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))?;
                     }
-                    Ok(Outcome::Written(WriteOutcome::Refused(refusal)))
+                    Ok(CommandOutcome::Written(WriteOutcome::Refused(refusal)))
                 }
-                Err(Stop::Failed(error)) => Err(error),
+                Err(ApplyError::Failed(error)) => Err(error),
             }
         }
         Command::InstallBucket(bucket) => bucket::install(draft, bucket),
         Command::RemoveBucket { bucket } => bucket::remove(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
         Command::Root(command) => root::apply(draft, command),
-        Command::ClearMove { bucket } => bring::clear(draft, bucket),
+        Command::ClearMove { bucket } => ingest::clear(draft, bucket),
         Command::Expire { limit } => lifecycle::expire(draft, limit),
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
-        Command::Collect { before_ms } => collect::collect(draft, before_ms),
+        Command::Collect { before_ms } => gc::collect(draft, before_ms),
         Command::Forget { before_ms } => undelete::forget(draft, before_ms),
         Command::Quota { bucket, round, step } => quota::step(draft, bucket, round, step),
         Command::PlanSplit(plan) => Ok(split::plan(draft, plan)),
@@ -96,27 +96,27 @@ fn brought(write: &Write) -> Option<(BlobId, u64)> {
 }
 
 /// Why a write ends early.
-enum Stop {
+enum ApplyError {
     Refused(Refusal),
     Failed(IndexError),
 }
 
-impl From<Refusal> for Stop {
+impl From<Refusal> for ApplyError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<IndexError> for Stop {
+impl From<IndexError> for ApplyError {
     fn from(error: IndexError) -> Self {
         Self::Failed(error)
     }
 }
 
-fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
+fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError> {
     let bucket = writable(draft, write.bucket())?;
     let before = draft.usage(bucket.id).weight();
-    let touched = bring::touched(&bucket, &write);
+    let touched = ingest::touched(&bucket, &write);
     // Quotas never block a delete, even if it creates a delete marker.
     let removes = matches!(write, Write::Delete { .. });
     let outcome = match write {
@@ -131,19 +131,21 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, Stop> {
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
-        Write::Bring(version) => bring::bring(draft, &bucket, *version),
+        Write::Bring(version) => ingest::bring(draft, &bucket, *version),
     }?;
     if !removes {
         quota::judge(draft, &bucket, before)??;
     }
-    bring::note(draft, &bucket, touched, &outcome)?;
+    ingest::note(draft, &bucket, touched, &outcome)?;
     Ok(outcome)
 }
 
 /// Returns the bucket if it accepts writes.
 fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
-    if Standing::of(&bucket) == Standing::Away || Stage::of(&bucket) == Some(Stage::Frozen) {
+    if ShardBucketState::of(&bucket) == ShardBucketState::Away
+        || MigrationStage::of(&bucket) == Some(MigrationStage::Frozen)
+    {
         return Err(Refusal::Elsewhere);
     }
     match bucket.state {
@@ -156,7 +158,7 @@ fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal>
 /// Checks that the key belongs to this shard.
 fn held(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey) -> Result<(), Refusal> {
     match draft.shard() {
-        _ if Fault::RangeUnchecked.is_planted() => Ok(()),
+        _ if PlantedBug::RangeUnchecked.is_planted() => Ok(()),
         Some(shard) if !shard.holds(bucket, key) => Err(Refusal::WrongShard),
         Some(_) | None => Ok(()),
     }

@@ -11,22 +11,22 @@ use holdfast_wire::request::{CompleteUpload, Deleted, PutPart, Refusal, WriteOut
 
 use super::draft::Draft;
 use super::object::{modified_ms, plain_size, stored, take_body};
-use super::{Stop, held, lifecycle, lock, version};
+use super::{ApplyError, held, lifecycle, lock, version};
 use crate::index::IndexError;
 use crate::index::key::{self, Table};
-use crate::index::record::{self, Finished, UploadPlace};
+use crate::index::record::{self, FinishedUpload, UploadPosition};
 use crate::index::rows::read;
 
 /// The minimum size in bytes of every part but the last (S3 API reference, "Amazon S3 multipart upload limits").
 pub const PART_MIN: u64 = 5 << 20;
 
-pub fn create(draft: &mut Draft<'_>, bucket: &Bucket, mut upload: Upload) -> Result<WriteOutcome, Stop> {
+pub fn create(draft: &mut Draft<'_>, bucket: &Bucket, mut upload: Upload) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &upload.key)?;
     upload.initiated_ms = draft.place.now_ms;
     lock::of_new(bucket, upload.attributes.lock, upload.initiated_ms)?;
-    let place = UploadPlace { bucket: bucket.id, key: upload.key.clone(), initiated_ms: upload.initiated_ms };
+    let place = UploadPosition { bucket: bucket.id, key: upload.key.clone(), initiated_ms: upload.initiated_ms };
     // Upload IDs are random and never reused, so a known ID means that this request is a retry.
-    let known = draft.record::<UploadPlace>(&key::by_upload(Table::UploadIds, upload.id))?;
+    let known = draft.record::<UploadPosition>(&key::by_upload(Table::UploadIds, upload.id))?;
     let modified_ms = known.as_ref().map_or(upload.initiated_ms, |known| known.initiated_ms);
     if known.is_none() {
         draft.put(key::by_upload(Table::UploadIds, upload.id), &place);
@@ -37,7 +37,7 @@ pub fn create(draft: &mut Draft<'_>, bucket: &Bucket, mut upload: Upload) -> Res
     Ok(WriteOutcome::Stored { seq: draft.place.seq(), etag: String::new(), modified_ms, checksum: None, version: None })
 }
 
-pub fn put_part(draft: &mut Draft<'_>, bucket: &Bucket, put: PutPart) -> Result<WriteOutcome, Stop> {
+pub fn put_part(draft: &mut Draft<'_>, bucket: &Bucket, put: PutPart) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &put.key)?;
     open(draft, bucket, &put.key, put.upload)?;
     let suffix = key::part(put.upload, put.number);
@@ -83,10 +83,10 @@ pub fn part_stored(part: Part) -> WriteOutcome {
     }
 }
 
-pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload) -> Result<WriteOutcome, Stop> {
+pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &complete.key)?;
     let finished_key = key::by_upload(Table::Finished, complete.upload);
-    if let Some(finished) = draft.record::<Finished>(&finished_key)?
+    if let Some(finished) = draft.record::<FinishedUpload>(&finished_key)?
         && finished.bucket == bucket.id
         && finished.key == complete.key
     {
@@ -148,7 +148,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
         },
     };
     let object = version::put(draft, bucket, &complete.key, object, current)?;
-    let finished = Finished {
+    let finished = FinishedUpload {
         bucket: bucket.id,
         key: complete.key,
         seq: object.summary.seq,
@@ -169,7 +169,7 @@ pub fn hand_over(
     key: &ObjectKey,
     upload: UploadId,
     object: &mut Object,
-) -> Result<(), Stop> {
+) -> Result<(), ApplyError> {
     let place = open(draft, bucket, key, upload)?;
     let parts = parts(draft, upload)?;
     // A concurrent fetch of the same object may have replaced a part since it was verified.
@@ -213,7 +213,12 @@ fn choose(parts: &mut BTreeMap<u16, Part>, named: &[(u16, String)]) -> Result<Ve
     Ok(named.iter().filter_map(|(number, _)| parts.remove(number)).collect())
 }
 
-pub fn abort(draft: &mut Draft<'_>, bucket: &Bucket, key: &ObjectKey, upload: UploadId) -> Result<WriteOutcome, Stop> {
+pub fn abort(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    upload: UploadId,
+) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, key)?;
     let place = open(draft, bucket, key, upload)?;
     abandon(draft, upload, &place)?;
@@ -221,7 +226,7 @@ pub fn abort(draft: &mut Draft<'_>, bucket: &Bucket, key: &ObjectKey, upload: Up
 }
 
 /// Drops an upload and its parts.
-pub fn abandon(draft: &mut Draft<'_>, upload: UploadId, place: &UploadPlace) -> Result<(), IndexError> {
+pub fn abandon(draft: &mut Draft<'_>, upload: UploadId, place: &UploadPosition) -> Result<(), IndexError> {
     for part in parts(draft, upload)?.into_values() {
         draft.remove(key::part(upload, part.number));
         draft.recount(place.bucket, |usage| usage.part_bytes -= part.size);
@@ -231,8 +236,13 @@ pub fn abandon(draft: &mut Draft<'_>, upload: UploadId, place: &UploadPlace) -> 
 }
 
 /// Looks up an upload in progress, which must belong to this bucket and key.
-pub fn open(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey, upload: UploadId) -> Result<UploadPlace, Stop> {
-    match draft.record::<UploadPlace>(&key::by_upload(Table::UploadIds, upload))? {
+pub fn open(
+    draft: &Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    upload: UploadId,
+) -> Result<UploadPosition, ApplyError> {
+    match draft.record::<UploadPosition>(&key::by_upload(Table::UploadIds, upload))? {
         Some(place) if place.bucket == bucket.id && place.key == *key => Ok(place),
         Some(_) | None => Err(Refusal::NoSuchUpload.into()),
     }
@@ -252,7 +262,7 @@ fn parts(draft: &Draft<'_>, upload: UploadId) -> Result<BTreeMap<u16, Part>, Ind
 }
 
 /// Removes an upload's own rows.
-fn drop_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPlace) -> Result<Upload, IndexError> {
+fn drop_upload(draft: &mut Draft<'_>, id: UploadId, place: &UploadPosition) -> Result<Upload, IndexError> {
     let suffix = key::upload(place.bucket, place.key.as_str(), place.initiated_ms, id);
     let upload = draft.record(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Uploads as u8 })?;
     draft.remove(suffix);

@@ -2,17 +2,17 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::Why;
+use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::object::{Detail, NewBody, Object, Piece, Summary};
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Refusal, WriteOutcome};
 use holdfast_wire::sealed;
 
 use super::draft::Draft;
-use super::version::{self, Found};
-use super::{Stop, held, lock};
+use super::version::{self, LocatedVersion};
+use super::{ApplyError, held, lock};
 use crate::index::IndexError;
 
-pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, Stop> {
+pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &put.key)?;
     let current = draft.object(bucket.id, &put.key)?;
     put.condition.judge(current.as_ref().map(|object| &object.summary)).map_err(Refusal::Condition)?;
@@ -51,19 +51,19 @@ pub fn delete(
     bucket: &Bucket,
     keys: Vec<DeleteKey>,
     bypass: bool,
-) -> Result<WriteOutcome, Stop> {
+) -> Result<WriteOutcome, ApplyError> {
     let mut outcomes = Vec::with_capacity(keys.len());
     for key in keys {
         outcomes.push(match delete_one(draft, bucket, &key, bypass) {
             Ok(deleted) => Ok(deleted),
-            Err(Stop::Refused(refusal)) => Err(refusal),
-            Err(Stop::Failed(error)) => return Err(error.into()),
+            Err(ApplyError::Refused(refusal)) => Err(refusal),
+            Err(ApplyError::Failed(error)) => return Err(error.into()),
         });
     }
     Ok(WriteOutcome::Deleted { seq: draft.place.seq(), keys: outcomes })
 }
 
-fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass: bool) -> Result<Deleted, Stop> {
+fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass: bool) -> Result<Deleted, ApplyError> {
     let DeleteKey { key, version, condition } = delete;
     held(draft, bucket, key)?;
     if let Some(id) = *version {
@@ -81,25 +81,27 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     condition.judge(current.as_ref().map(|object| &object.summary)).map_err(Refusal::Condition)?;
     if bucket.versioning() == Versioning::Off {
         if let Some(object) = current {
-            version::let_go(draft, bucket.id, key, &object, Why::Deleted);
+            version::let_go(draft, bucket.id, key, &object, DeletionCause::Deleted);
         }
         return Ok(Deleted::default());
     }
     // A key that is listed twice in one request gets one delete marker, because the entry has one sequence number.
     let marker = match draft.newest_version(bucket.id, key)? {
         Some(newest) if current.is_none() && newest.summary.seq == draft.place.seq() => newest.summary,
-        _ => version::cover(draft, bucket, key, current, Why::Deleted)?,
+        _ => version::cover(draft, bucket, key, current, DeletionCause::Deleted)?,
     };
     Ok(Deleted { version: Some(marker.version()), marker: true })
 }
 
-pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<WriteOutcome, Stop> {
+pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &amend.key)?;
     let found = match amend.version {
         Some(id) => version::find(draft, bucket.id, &amend.key, id)?.ok_or(Refusal::NoSuchVersion)?,
-        None => Found { object: draft.object(bucket.id, &amend.key)?.ok_or(Refusal::NoSuchKey)?, current: true },
+        None => {
+            LocatedVersion { object: draft.object(bucket.id, &amend.key)?.ok_or(Refusal::NoSuchKey)?, current: true }
+        }
     };
-    let Found { object: before, current } = found;
+    let LocatedVersion { object: before, current } = found;
     let mut object = before.clone();
     if object.summary.marker {
         return Err(Refusal::IsMarker.into());

@@ -8,12 +8,12 @@ use super::draft::Draft;
 use super::{bucket, multipart, undelete, version};
 use crate::index::IndexError;
 use crate::index::key::{self, Table};
-use crate::index::names::{Name, Named};
+use crate::index::names::{BlobReference, ReferenceKind};
 
 /// Removes an entry and releases its bytes.
-pub fn remove(draft: &mut Draft<'_>, Name { bucket, key, named }: &Name) -> Result<(), IndexError> {
+pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &BlobReference) -> Result<(), IndexError> {
     match named {
-        Named::Version(summary) => {
+        ReferenceKind::Version(summary) => {
             // The migration report then lists the key, because the source may have the last copy.
             let row = key::state(*bucket, key.as_str());
             if let Some(state) = draft.record::<KeyState>(&row)? {
@@ -22,13 +22,13 @@ pub fn remove(draft: &mut Draft<'_>, Name { bucket, key, named }: &Name) -> Resu
             let found = version::find(draft, *bucket, key, summary.version())?;
             found.map_or(Ok(()), |found| version::remove(draft, *bucket, key, &found))
         }
-        Named::Deleted(summary) => {
+        ReferenceKind::Deleted(summary) => {
             let found = draft.deleted_at(&key::deleted(*bucket, key.as_str().as_bytes(), summary.seq))?;
             let Some((leaving, object)) = found else { return Ok(()) };
             undelete::remove(draft, *bucket, key, leaving, &object);
             draft.release(&object.detail.pieces)
         }
-        Named::Upload(upload) => {
+        ReferenceKind::Upload(upload) => {
             let place = draft.record(&key::by_upload(Table::UploadIds, *upload))?;
             place.map_or(Ok(()), |place| multipart::abandon(draft, *upload, &place))
         }

@@ -1,11 +1,11 @@
 //! Root group: remotes, which are other S3 stores. A remote cannot be removed while a bucket refers to it.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Elsewhere, REMOTES_MAX, Remote, RemoteRefusal};
+use holdfast_wire::elsewhere::{REMOTES_MAX, Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::request::RootRefusal;
 
 use super::draft::Draft;
-use crate::index::command::Outcome;
+use crate::index::command::CommandOutcome;
 
 /// Sets a remote, or removes it if `remote` is `None`.
 pub fn change(
@@ -13,7 +13,7 @@ pub fn change(
     expect: u64,
     name: String,
     remote: Option<Remote>,
-) -> Result<Outcome, RootRefusal> {
+) -> Result<CommandOutcome, RootRefusal> {
     let mut remotes = draft.remotes().clone();
     if remotes.version != expect {
         return Err(RootRefusal::Remote(RemoteRefusal::Moved));
@@ -27,7 +27,7 @@ pub fn change(
         }
         None => {
             if let Some(bucket) =
-                draft.buckets().find(|bucket| Elsewhere::needed_by(bucket).is_some_and(|at| at.remote == name))
+                draft.buckets().find(|bucket| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name))
             {
                 let bucket = bucket.name.to_string();
                 return Err(RootRefusal::Remote(RemoteRefusal::InUse { bucket }));
@@ -39,12 +39,12 @@ pub fn change(
     }
     remotes.version = draft.place.position.index;
     draft.put_remotes(remotes);
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Checks that a remote bucket refers to a known remote.
 pub fn judge(draft: &Draft<'_>, bucket: &Bucket) -> Result<(), RootRefusal> {
-    match Elsewhere::of(bucket) {
+    match RemoteBucket::of(bucket) {
         Some(at) if !draft.remotes().stores.contains_key(&at.remote) => {
             Err(RootRefusal::Remote(RemoteRefusal::NoSuch(at.remote)))
         }

@@ -8,18 +8,18 @@ use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
-use holdfast_wire::moving::Stage;
-use holdfast_wire::placement::{GroupPlace, Placement, ShardMap};
+use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::placement::{GroupPlacement, Placement, ShardMap};
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
-use super::{moves, remote, split};
+use super::{migration, remote, split};
 use crate::index::IndexError;
-use crate::index::command::{Outcome, RootCommand};
+use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::key::{self, Table};
-use crate::index::record::Root;
+use crate::index::record::RootRecord;
 
-pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<Outcome, IndexError> {
+pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome, IndexError> {
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
@@ -42,7 +42,7 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<Outcome, Ind
         RootCommand::ChangeBucket { name, change } => change_bucket(draft, &name, change),
         RootCommand::BeginDeleteBucket { name } => match draft.bucket_named(&name) {
             None => Err(RootRefusal::NoSuchBucket),
-            Some(bucket) if Stage::of(&bucket).is_some_and(|stage| !stage.has_ended()) => {
+            Some(bucket) if MigrationStage::of(&bucket).is_some_and(|stage| !stage.has_ended()) => {
                 Err(RootRefusal::BucketNotEmpty)
             }
             Some(bucket) => by_id(draft, bucket.id, |state| match state {
@@ -62,23 +62,23 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<Outcome, Ind
         RootCommand::DrainNode { node, drain } => drain_node(draft, node, drain),
         RootCommand::ChangeIdentities { expect, changes } => change_identities(draft, expect, changes),
         RootCommand::ChangeRemote { expect, name, remote } => remote::change(draft, expect, name, remote),
-        RootCommand::BeginRound => Ok(Outcome::Round(draft.place.position.index)),
+        RootCommand::BeginRound => Ok(CommandOutcome::Round(draft.place.position.index)),
         RootCommand::PlanSplit { group, at } => split::begin(draft, group, at),
         RootCommand::CutSplit { child } => Ok(split::cut(draft, child)),
         RootCommand::DropSplit { child } => Ok(split::give_up(draft, child)),
         RootCommand::EndSplit { child } => Ok(split::end(draft, child)),
-        RootCommand::ChangeMove(change) => Ok(moves::change(draft, change)?),
+        RootCommand::ChangeMove(change) => Ok(migration::change(draft, change)?),
     };
-    Ok(result.unwrap_or_else(Outcome::RootRefused))
+    Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }
 
-fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: u8) -> Outcome {
+fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: u8) -> CommandOutcome {
     let root = draft.root();
     if root.cluster.is_none() {
         let highest = layout.nodes.iter().map(|node| node.id).max().unwrap_or_default();
         let next_node = root.next_node.max(NodeId(highest.0 + 1));
         let version = draft.place.position.index;
-        draft.put_root(Root {
+        draft.put_root(RootRecord {
             cluster: Some(cluster),
             replicas,
             next_node,
@@ -86,7 +86,7 @@ fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: 
             ..root
         });
     }
-    Outcome::Done
+    CommandOutcome::Done
 }
 
 fn create(
@@ -96,11 +96,11 @@ fn create(
     placement: Placement,
     tags: Vec<(String, String)>,
     configuration: Configuration,
-) -> Result<Outcome, RootRefusal> {
+) -> Result<CommandOutcome, RootRefusal> {
     if let Some(existing) = draft.bucket_named(&name) {
         return match existing.state {
             BucketState::Active => Err(RootRefusal::BucketExists(Box::new((*existing).clone()))),
-            BucketState::Creating if existing.owner == owner => Ok(Outcome::Bucket((*existing).clone())),
+            BucketState::Creating if existing.owner == owner => Ok(CommandOutcome::Bucket((*existing).clone())),
             BucketState::Creating | BucketState::Deleting => Err(RootRefusal::BucketBusy),
         };
     }
@@ -121,7 +121,7 @@ fn create(
     root.next_bucket = BucketId(id.0 + 1);
     draft.put_root(root);
     draft.put_bucket(bucket.clone());
-    Ok(Outcome::Bucket(bucket))
+    Ok(CommandOutcome::Bucket(bucket))
 }
 
 /// Moves a bucket to the state that `next` returns for its current state.
@@ -129,7 +129,7 @@ fn by_id(
     draft: &mut Draft<'_>,
     id: BucketId,
     next: impl FnOnce(BucketState) -> Result<BucketState, RootRefusal>,
-) -> Result<Outcome, RootRefusal> {
+) -> Result<CommandOutcome, RootRefusal> {
     let mut bucket = (*draft.bucket(id).ok_or(RootRefusal::NoSuchBucket)?).clone();
     let state = next(bucket.state)?;
     if state != bucket.state {
@@ -137,10 +137,14 @@ fn by_id(
         bucket.revision += 1;
         draft.put_bucket(bucket.clone());
     }
-    Ok(Outcome::Bucket(bucket))
+    Ok(CommandOutcome::Bucket(bucket))
 }
 
-fn change_bucket(draft: &mut Draft<'_>, name: &BucketName, change: BucketChange) -> Result<Outcome, RootRefusal> {
+fn change_bucket(
+    draft: &mut Draft<'_>,
+    name: &BucketName,
+    change: BucketChange,
+) -> Result<CommandOutcome, RootRefusal> {
     let before = draft.bucket_named(name).ok_or(RootRefusal::NoSuchBucket)?;
     let mut bucket = (*before).clone();
     match bucket.state {
@@ -152,12 +156,12 @@ fn change_bucket(draft: &mut Draft<'_>, name: &BucketName, change: BucketChange)
         bucket.revision += 1;
         draft.put_bucket(bucket.clone());
     }
-    Ok(Outcome::Bucket(bucket))
+    Ok(CommandOutcome::Bucket(bucket))
 }
 
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
     let elsewhere = bucket.document(Document::Elsewhere).is_some();
-    let moving = Stage::of(bucket).is_some_and(Stage::is_moving);
+    let moving = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
@@ -189,7 +193,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
     Ok(())
 }
 
-fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, RootRefusal> {
+fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, RootRefusal> {
     match draft.bucket(id).map(|bucket| bucket.state) {
         None => {}
         Some(BucketState::Deleting | BucketState::Creating) => {
@@ -201,10 +205,10 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<Outcome, RootRef
         }
         Some(BucketState::Active) => return Err(RootRefusal::BucketBusy),
     }
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
-fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> Outcome {
+fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> CommandOutcome {
     let mut root = draft.root();
     let nodes = &mut root.layout.nodes;
     if let Some(known) = nodes.iter_mut().find(|known| known.id == node.id && known.name == node.name) {
@@ -214,7 +218,7 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> Outcome {
             *known = node;
             change_layout(draft, root, |_| false);
         }
-        return Outcome::Joined { node: id };
+        return CommandOutcome::Joined { node: id };
     }
     let id = root.next_node;
     root.next_node = NodeId(id.0 + 1);
@@ -239,10 +243,10 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> Outcome {
         }
         before < replicas
     });
-    Outcome::Joined { node: id }
+    CommandOutcome::Joined { node: id }
 }
 
-fn remove_node(draft: &mut Draft<'_>, node: NodeId) -> Result<Outcome, RootRefusal> {
+fn remove_node(draft: &mut Draft<'_>, node: NodeId) -> Result<CommandOutcome, RootRefusal> {
     let mut root = draft.root();
     if !root.layout.nodes.iter().any(|known| known.id == node) {
         return Err(RootRefusal::NoSuchNode);
@@ -251,18 +255,18 @@ fn remove_node(draft: &mut Draft<'_>, node: NodeId) -> Result<Outcome, RootRefus
     root.layout.draining.retain(|draining| *draining != node);
     unseat(&mut root.layout, node)?;
     change_layout(draft, root, |_| false);
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Starts or cancels a drain. A drain is rejected if too few nodes would remain for the replication factor.
-fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Outcome, RootRefusal> {
+fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<CommandOutcome, RootRefusal> {
     let mut root = draft.root();
     let Layout { nodes, draining, .. } = &mut root.layout;
     if !nodes.iter().any(|known| known.id == node) {
         return Err(RootRefusal::NoSuchNode);
     }
     if draining.contains(&node) == drain {
-        return Ok(Outcome::Done);
+        return Ok(CommandOutcome::Done);
     }
     if drain {
         draining.push(node);
@@ -276,7 +280,7 @@ fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Outcom
         draining.retain(|draining| *draining != node);
     }
     change_layout(draft, root, |_| false);
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Replaces a node as a voter in each of its groups with the node that votes in the fewest groups.
@@ -303,9 +307,9 @@ fn unseat(layout: &mut Layout, node: NodeId) -> Result<(), RootRefusal> {
     Ok(())
 }
 
-fn set_voters(draft: &mut Draft<'_>, group: GroupId, mut voters: Vec<NodeId>) -> Result<Outcome, RootRefusal> {
+fn set_voters(draft: &mut Draft<'_>, group: GroupId, mut voters: Vec<NodeId>) -> Result<CommandOutcome, RootRefusal> {
     let root = draft.root();
-    let Some(place) = root.layout.map.group(group) else { return Ok(Outcome::None) };
+    let Some(place) = root.layout.map.group(group) else { return Ok(CommandOutcome::None) };
     if voters.is_empty() {
         return Err(RootRefusal::TooFewNodes);
     }
@@ -323,10 +327,10 @@ fn set_voters(draft: &mut Draft<'_>, group: GroupId, mut voters: Vec<NodeId>) ->
             ours
         });
     }
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
-fn update_node(draft: &mut Draft<'_>, node: NodeInfo) -> Result<Outcome, RootRefusal> {
+fn update_node(draft: &mut Draft<'_>, node: NodeInfo) -> Result<CommandOutcome, RootRefusal> {
     let mut root = draft.root();
     let known = root.layout.nodes.iter_mut().find(|known| known.id == node.id).ok_or(RootRefusal::NoSuchNode)?;
     let updated = NodeInfo { name: known.name.clone(), ..node };
@@ -334,10 +338,14 @@ fn update_node(draft: &mut Draft<'_>, node: NodeInfo) -> Result<Outcome, RootRef
         *known = updated;
         change_layout(draft, root, |_| false);
     }
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
-fn change_identities(draft: &mut Draft<'_>, expect: u64, changes: Vec<IdentityChange>) -> Result<Outcome, RootRefusal> {
+fn change_identities(
+    draft: &mut Draft<'_>,
+    expect: u64,
+    changes: Vec<IdentityChange>,
+) -> Result<CommandOutcome, RootRefusal> {
     let before = draft.identities();
     if before.version != expect {
         return Err(RootRefusal::Identity(IdentityRefusal::Moved));
@@ -345,12 +353,16 @@ fn change_identities(draft: &mut Draft<'_>, expect: u64, changes: Vec<IdentityCh
     let mut after = before.change(changes).map_err(RootRefusal::Identity)?;
     after.version = draft.place.position.index;
     draft.put_identities(after);
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Stores a changed layout and advances its version and epochs. `change` may edit each group and returns whether it
 /// did.
-pub(super) fn change_layout(draft: &mut Draft<'_>, mut root: Root, mut change: impl FnMut(&mut GroupPlace) -> bool) {
+pub(super) fn change_layout(
+    draft: &mut Draft<'_>,
+    mut root: RootRecord,
+    mut change: impl FnMut(&mut GroupPlacement) -> bool,
+) {
     let Layout { version, nodes, map: ShardMap { epoch, groups }, .. } = &mut root.layout;
     *version = draft.place.position.index;
     epoch.0 += 1;
@@ -364,7 +376,7 @@ pub(super) fn change_layout(draft: &mut Draft<'_>, mut root: Root, mut change: i
 }
 
 /// Advances the epoch of a group whose voters have changed.
-fn moved(group: &mut GroupPlace) {
+fn moved(group: &mut GroupPlacement) {
     group.voters.sort_unstable();
     group.epoch.0 += 1;
 }

@@ -5,7 +5,7 @@
 //! number, must fit into the quota, and gets the Object Lock settings of a new object.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::{Undelete, Why};
+use holdfast_wire::deleted::{DeletionCause, Undelete};
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Summary};
@@ -13,21 +13,21 @@ use holdfast_wire::request::{Refusal, WriteOutcome};
 
 use super::draft::Draft;
 use super::object::{modified_ms, stored};
-use super::{Stop, held, lock, version};
+use super::{ApplyError, held, lock, version};
 use crate::index::IndexError;
-use crate::index::command::Outcome;
-use crate::index::engine::Space;
-use crate::index::key::{self, Expiry, Table, What};
-use crate::index::record::{self, Leaving};
+use crate::index::command::CommandOutcome;
+use crate::index::engine::KeySpace;
+use crate::index::key::{self, ExpiryKey, ExpiryKind, Table};
+use crate::index::record::{self, DeletionRecord};
 use crate::index::rows::read;
 
 /// The maximum number of rows that one command purges.
-pub const AT_ONCE: usize = 1000;
+pub const BATCH_SIZE: usize = 1000;
 
 /// Retains an object that has just been deleted or overwritten, together with its data.
-pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: Why) {
+pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: DeletionCause) {
     let (bytes, seq, since_ms) = (key.as_str().as_bytes(), object.summary.seq, draft.place.now_ms);
-    draft.put_deleted_at(key::deleted(bucket, bytes, seq), Leaving { since_ms, why }, object);
+    draft.put_deleted_at(key::deleted(bucket, bytes, seq), DeletionRecord { since_ms, why }, object);
     draft.mark(key::deleted_at(since_ms, bucket, bytes, seq));
     draft.recount_kept(|kept| {
         kept.objects += 1;
@@ -36,13 +36,13 @@ pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &O
 }
 
 /// Restores a retained object.
-pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Result<WriteOutcome, Stop> {
+pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Result<WriteOutcome, ApplyError> {
     let Undelete { key, seq, replace, .. } = wish;
     held(draft, bucket, &key)?;
     let bytes = key.as_str().as_bytes();
     let found = match seq {
         Some(seq) => draft.deleted_at(&key::deleted(bucket.id, bytes, seq))?,
-        None => match draft.under(&key::deleted_of(bucket.id, bytes)).next().transpose().map_err(Stop::Failed)? {
+        None => match draft.under(&key::deleted_of(bucket.id, bytes)).next().transpose().map_err(ApplyError::Failed)? {
             Some((suffix, value)) => Some(read(&suffix, record::decode_deleted(&value))?),
             None => None,
         },
@@ -65,20 +65,20 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
 }
 
 /// Purges retained objects that were deleted before `before_ms`.
-pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<Outcome, IndexError> {
+pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<CommandOutcome, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let to = key::timed_from(Table::DeletedAt, before_ms);
-    let rows = draft.before().range(Space::Records, &key::table(Table::DeletedAt), &to).take(AT_ONCE);
+    let rows = draft.before().range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(BATCH_SIZE);
     for row in rows {
-        let Expiry { bucket, what, .. } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
-        let What::Version(name, seq) = what else { return Err(corrupt()) };
+        let ExpiryKey { bucket, what, .. } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
+        let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
         let key: ObjectKey = String::from_utf8(name).ok().and_then(|name| name.try_into().ok()).ok_or_else(corrupt)?;
         let found = draft.deleted_at(&key::deleted(bucket, key.as_str().as_bytes(), seq))?;
         let (leaving, object) = found.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         remove(draft, bucket, &key, leaving, &object);
         draft.release(&object.detail.pieces)?;
     }
-    Ok(Outcome::Done)
+    Ok(CommandOutcome::Done)
 }
 
 /// Purges the newest retained object of a key. Returns whether there was one.
@@ -91,7 +91,7 @@ pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -
 }
 
 /// The inverse of [`keep`].
-pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: Leaving, object: &Object) {
+pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: DeletionRecord, object: &Object) {
     let (bytes, seq) = (key.as_str().as_bytes(), object.summary.seq);
     draft.remove(key::deleted(bucket, bytes, seq));
     draft.remove(key::deleted_at(leaving.since_ms, bucket, bytes, seq));

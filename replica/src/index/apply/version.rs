@@ -7,7 +7,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::Why;
+use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
 
@@ -17,7 +17,7 @@ use crate::index::IndexError;
 use crate::index::key;
 
 /// The result of looking up a version.
-pub struct Found {
+pub struct LocatedVersion {
     pub object: Object,
     /// Whether it is the current object.
     pub current: bool,
@@ -29,11 +29,11 @@ pub fn find(
     bucket: BucketId,
     key: &ObjectKey,
     version: VersionId,
-) -> Result<Option<Found>, IndexError> {
+) -> Result<Option<LocatedVersion>, IndexError> {
     if let Some(object) = draft.object(bucket, key)?
         && object.summary.version() == version
     {
-        return Ok(Some(Found { object, current: true }));
+        return Ok(Some(LocatedVersion { object, current: true }));
     }
     let bytes = key.as_str().as_bytes();
     let seq = match version {
@@ -43,7 +43,9 @@ pub fn find(
     let Some(seq) = seq else { return Ok(None) };
     let object = draft.object_at(&key::version(bucket, bytes, seq))?;
     // A `null` version has a sequence number too, but cannot be addressed by it.
-    Ok(object.filter(|object| object.summary.version() == version).map(|object| Found { object, current: false }))
+    Ok(object
+        .filter(|object| object.summary.version() == version)
+        .map(|object| LocatedVersion { object, current: false }))
 }
 
 /// Makes `object` the newest version of the key. Depending on the bucket's versioning state, the previous version is
@@ -56,7 +58,7 @@ pub fn put(
     current: Option<Object>,
 ) -> Result<Object, IndexError> {
     object.summary.versioned = bucket.versioning() == Versioning::Enabled;
-    make_way(draft, bucket, key, current, Why::Overwritten)?;
+    make_way(draft, bucket, key, current, DeletionCause::Overwritten)?;
     insert(draft, bucket.id, key, &object, true);
     Ok(object)
 }
@@ -80,7 +82,7 @@ pub fn cover(
     bucket: &Bucket,
     key: &ObjectKey,
     current: Option<Object>,
-    why: Why,
+    why: DeletionCause,
 ) -> Result<Summary, IndexError> {
     make_way(draft, bucket, key, current, why)?;
     let summary = Summary {
@@ -97,13 +99,18 @@ pub fn cover(
 }
 
 /// Deletes the current object in an unversioned bucket, and retains it for undelete.
-pub fn let_go(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: Why) {
+pub fn let_go(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: DeletionCause) {
     take(draft, bucket, key, object, true);
     undelete::keep(draft, bucket, key, object, why);
 }
 
 /// Deletes a version permanently. If it was the newest, the next version takes its place.
-pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, found: &Found) -> Result<(), IndexError> {
+pub fn remove(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    found: &LocatedVersion,
+) -> Result<(), IndexError> {
     take(draft, bucket, key, &found.object, found.current);
     draft.release(&found.object.detail.pieces)?;
     if draft.object(bucket, key)?.is_none()
@@ -138,7 +145,7 @@ fn make_way(
     bucket: &Bucket,
     key: &ObjectKey,
     current: Option<Object>,
-    why: Why,
+    why: DeletionCause,
 ) -> Result<(), IndexError> {
     let versioning = bucket.versioning();
     let null_goes = versioning != Versioning::Enabled;
@@ -171,7 +178,7 @@ fn make_way(
         take(draft, bucket.id, key, &found.object, found.current);
         // The newer versions had already overwritten it. A delete marker has no data to retain.
         if !found.object.summary.marker {
-            undelete::keep(draft, bucket.id, key, &found.object, Why::Overwritten);
+            undelete::keep(draft, bucket.id, key, &found.object, DeletionCause::Overwritten);
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What every engine must do, run on each.
+//! The conformance suite, which runs against every engine.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use proptest::prelude::*;
 use super::in_redis::RedisServer;
 use super::*;
 
-fn put(space: Space, key: &str, value: &str) -> Mutation {
+fn put(space: KeySpace, key: &str, value: &str) -> Mutation {
     Mutation::Put(space, key.as_bytes().to_vec(), Bytes::copy_from_slice(value.as_bytes()))
 }
 
-fn remove(space: Space, key: &str) -> Mutation {
+fn remove(space: KeySpace, key: &str) -> Mutation {
     Mutation::Remove(space, key.as_bytes().to_vec())
 }
 
-fn get(view: &dyn View, space: Space, key: &str) -> Option<String> {
+fn get(view: &dyn EngineView, space: KeySpace, key: &str) -> Option<String> {
     view.get(space, key.as_bytes()).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-fn keys(view: &dyn View, space: Space, from: &str, to: &str) -> Vec<String> {
+fn keys(view: &dyn EngineView, space: KeySpace, from: &str, to: &str) -> Vec<String> {
     view.range(space, from.as_bytes(), to.as_bytes())
         .map(|row| String::from_utf8(row.unwrap().0.to_vec()).unwrap())
         .collect()
@@ -27,57 +27,59 @@ fn keys(view: &dyn View, space: Space, from: &str, to: &str) -> Vec<String> {
 
 fn spaces_are_apart(engine: &dyn Engine) {
     engine
-        .write(vec![put(Space::Records, "a", "record"), put(Space::Bodies, "a", "body")], Durability::Buffered)
+        .write(vec![put(KeySpace::Records, "a", "record"), put(KeySpace::Bodies, "a", "body")], Durability::Buffered)
         .unwrap();
-    engine.write(vec![remove(Space::Records, "a"), remove(Space::Records, "never")], Durability::Synced).unwrap();
-    assert_eq!(get(engine, Space::Records, "a"), None);
-    assert_eq!(get(engine, Space::Bodies, "a").as_deref(), Some("body"));
+    engine.write(vec![remove(KeySpace::Records, "a"), remove(KeySpace::Records, "never")], Durability::Synced).unwrap();
+    assert_eq!(get(engine, KeySpace::Records, "a"), None);
+    assert_eq!(get(engine, KeySpace::Bodies, "a").as_deref(), Some("body"));
     engine.write(vec![], Durability::Synced).unwrap();
     engine.write(vec![], Durability::Buffered).unwrap();
 }
 
 fn ranges_are_half_open_and_ordered(engine: &dyn Engine) {
-    let rows = ["b", "a", "ab", "a\u{0}", "ä", "c"].map(|key| put(Space::Records, key, "x"));
+    let rows = ["b", "a", "ab", "a\u{0}", "ä", "c"].map(|key| put(KeySpace::Records, key, "x"));
     engine.write(rows.to_vec(), Durability::Buffered).unwrap();
-    assert_eq!(keys(engine, Space::Records, "", ""), ["a", "a\0", "ab", "b", "c", "ä"]);
-    assert_eq!(keys(engine, Space::Records, "a\0", "c"), ["a\0", "ab", "b"]);
-    assert_eq!(keys(engine, Space::Records, "d", ""), ["ä"]);
-    assert!(keys(engine, Space::Records, "b", "b").is_empty());
-    assert!(keys(engine, Space::Records, "c", "a").is_empty());
+    assert_eq!(keys(engine, KeySpace::Records, "", ""), ["a", "a\0", "ab", "b", "c", "ä"]);
+    assert_eq!(keys(engine, KeySpace::Records, "a\0", "c"), ["a\0", "ab", "b"]);
+    assert_eq!(keys(engine, KeySpace::Records, "d", ""), ["ä"]);
+    assert!(keys(engine, KeySpace::Records, "b", "b").is_empty());
+    assert!(keys(engine, KeySpace::Records, "c", "a").is_empty());
 }
 
 fn a_snapshot_stays_as_it_is(engine: &dyn Engine) {
-    engine.write(vec![put(Space::Records, "a", "1"), put(Space::Bodies, "b", "1")], Durability::Buffered).unwrap();
+    engine
+        .write(vec![put(KeySpace::Records, "a", "1"), put(KeySpace::Bodies, "b", "1")], Durability::Buffered)
+        .unwrap();
     let first = engine.snapshot();
     engine
         .write(
-            vec![put(Space::Records, "a", "2"), put(Space::Records, "c", "2"), remove(Space::Bodies, "b")],
+            vec![put(KeySpace::Records, "a", "2"), put(KeySpace::Records, "c", "2"), remove(KeySpace::Bodies, "b")],
             Durability::Buffered,
         )
         .unwrap();
     let second = engine.snapshot();
-    let all = Space::ALL
+    let all = KeySpace::ALL
         .into_iter()
         .flat_map(|space| engine.range(space, b"", b"").map(move |row| Mutation::Remove(space, row.unwrap().0.into())));
     engine.write(all.collect(), Durability::Buffered).unwrap();
-    assert_eq!(get(&*first, Space::Records, "a").as_deref(), Some("1"));
-    assert_eq!(get(&*first, Space::Bodies, "b").as_deref(), Some("1"));
-    assert_eq!(keys(&*first, Space::Records, "", ""), ["a"]);
-    assert_eq!(get(&*second, Space::Records, "a").as_deref(), Some("2"));
-    assert_eq!(get(&*second, Space::Bodies, "b"), None);
+    assert_eq!(get(&*first, KeySpace::Records, "a").as_deref(), Some("1"));
+    assert_eq!(get(&*first, KeySpace::Bodies, "b").as_deref(), Some("1"));
+    assert_eq!(keys(&*first, KeySpace::Records, "", ""), ["a"]);
+    assert_eq!(get(&*second, KeySpace::Records, "a").as_deref(), Some("2"));
+    assert_eq!(get(&*second, KeySpace::Bodies, "b"), None);
     drop(first);
-    assert_eq!(keys(&*second, Space::Records, "", ""), ["a", "c"]);
-    assert!(keys(engine, Space::Records, "", "").is_empty());
+    assert_eq!(keys(&*second, KeySpace::Records, "", ""), ["a", "c"]);
+    assert!(keys(engine, KeySpace::Records, "", "").is_empty());
 }
 
 fn a_range_shows_one_moment(engine: &dyn Engine) {
-    let batch = (0..500).map(|i| put(Space::Records, &format!("{i:03}"), "old")).collect();
+    let batch = (0..500).map(|i| put(KeySpace::Records, &format!("{i:03}"), "old")).collect();
     engine.write(batch, Durability::Buffered).unwrap();
-    let mut rows = engine.range(Space::Records, b"", b"");
+    let mut rows = engine.range(KeySpace::Records, b"", b"");
     rows.next().unwrap().unwrap();
-    let batch = (0..500).map(|i| put(Space::Records, &format!("{i:03}"), "new")).collect();
+    let batch = (0..500).map(|i| put(KeySpace::Records, &format!("{i:03}"), "new")).collect();
     engine.write(batch, Durability::Buffered).unwrap();
-    engine.write(vec![put(Space::Records, "999", "new")], Durability::Buffered).unwrap();
+    engine.write(vec![put(KeySpace::Records, "999", "new")], Durability::Buffered).unwrap();
     let rest: Vec<_> = rows.map(Result::unwrap).collect();
     assert_eq!(rest.len(), 499);
     assert!(rest.iter().all(|(_, value)| value == "old"));
@@ -87,7 +89,7 @@ fn large_values_come_back(engine: &dyn Engine) {
     for len in [0, 1, 511, 512, 4096, 65536, 1 << 20] {
         let value: Bytes = (0..len).map(|i| (i * 7 + len) as u8).collect::<Vec<_>>().into();
         let key = format!("{len}").into_bytes();
-        for space in Space::ALL {
+        for space in KeySpace::ALL {
             engine.write(vec![Mutation::Put(space, key.clone(), value.clone())], Durability::Buffered).unwrap();
             assert_eq!(engine.get(space, &key).unwrap().as_ref(), Some(&value));
         }
@@ -107,14 +109,14 @@ fn run(make: &dyn Fn() -> Box<dyn Engine>) {
     }
 }
 
-/// A lsm engine and the directory that goes with it.
+/// An LSM engine with its temporary directory.
 struct OnDisk(Lsm, #[expect(dead_code, reason = "removed when dropped")] tempfile::TempDir);
 
-impl View for OnDisk {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for OnDisk {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.0.get(space, key)
     }
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         self.0.range(space, from, to)
     }
 }
@@ -123,13 +125,13 @@ impl Engine for OnDisk {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         self.0.snapshot()
     }
     fn stats(&self) -> EngineStats {
         self.0.stats()
     }
-    fn stored(&self) -> Vec<Stored> {
+    fn stored(&self) -> Vec<EngineFile> {
         self.0.stored()
     }
 }
@@ -139,14 +141,14 @@ fn on_disk() -> OnDisk {
     OnDisk(Lsm::open(directory.path(), LsmOptions::default()).unwrap(), directory)
 }
 
-/// A Redis engine and the directory that goes with it.
-struct InRedis(Redis, #[expect(dead_code, reason = "removed when dropped")] tempfile::TempDir);
+/// A Redis engine with its temporary directory.
+struct InRedis(RedisEngine, #[expect(dead_code, reason = "removed when dropped")] tempfile::TempDir);
 
-impl View for InRedis {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for InRedis {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.0.get(space, key)
     }
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         self.0.range(space, from, to)
     }
 }
@@ -155,18 +157,18 @@ impl Engine for InRedis {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         self.0.snapshot()
     }
     fn stats(&self) -> EngineStats {
         self.0.stats()
     }
-    fn stored(&self) -> Vec<Stored> {
+    fn stored(&self) -> Vec<EngineFile> {
         self.0.stored()
     }
 }
 
-/// A new data directory takes the set over from the one before.
+/// Each new data directory takes over the sorted set from the previous one.
 fn on_redis(server: &RedisServer) -> InRedis {
     let directory = tempfile::tempdir().unwrap();
     InRedis(in_redis::open(server, directory.path(), 1).unwrap(), directory)
@@ -174,8 +176,8 @@ fn on_redis(server: &RedisServer) -> InRedis {
 
 #[test]
 fn memory_conforms() {
-    run(&|| Box::new(Memory::new()));
-    run(&|| Box::new(Memory::with_power_cuts()));
+    run(&|| Box::new(MemoryEngine::new()));
+    run(&|| Box::new(MemoryEngine::with_power_cuts()));
 }
 
 #[test]
@@ -194,9 +196,10 @@ fn lsm_finds_everything_again_in_the_same_process() {
     let directory = tempfile::tempdir().unwrap();
     for round in 0..3 {
         let engine = Lsm::open(directory.path(), LsmOptions::default()).unwrap();
-        assert_eq!(keys(&engine, Space::Records, "", "").len(), round);
+        assert_eq!(keys(&engine, KeySpace::Records, "", "").len(), round);
         assert!(Lsm::open(directory.path(), LsmOptions::default()).is_err(), "one engine at a time");
-        let batch = vec![put(Space::Records, &format!("{round}"), "x"), put(Space::Bodies, &format!("{round}"), "y")];
+        let batch =
+            vec![put(KeySpace::Records, &format!("{round}"), "x"), put(KeySpace::Bodies, &format!("{round}"), "y")];
         engine.write(batch, Durability::Buffered).unwrap();
     }
 }
@@ -204,34 +207,37 @@ fn lsm_finds_everything_again_in_the_same_process() {
 #[test]
 fn a_power_cut_leaves_a_prefix_that_holds_what_was_synced() {
     for surviving in 0..4 {
-        let engine = Memory::with_power_cuts();
-        engine.write(vec![put(Space::Records, "a", "1")], Durability::Synced).unwrap();
-        engine.write(vec![put(Space::Records, "a", "2"), put(Space::Bodies, "b", "2")], Durability::Buffered).unwrap();
-        engine.write(vec![remove(Space::Records, "a")], Durability::Buffered).unwrap();
+        let engine = MemoryEngine::with_power_cuts();
+        engine.write(vec![put(KeySpace::Records, "a", "1")], Durability::Synced).unwrap();
+        engine
+            .write(vec![put(KeySpace::Records, "a", "2"), put(KeySpace::Bodies, "b", "2")], Durability::Buffered)
+            .unwrap();
+        engine.write(vec![remove(KeySpace::Records, "a")], Durability::Buffered).unwrap();
         assert_eq!(engine.cut_power(surviving), 2);
         let expected = [(Some("1"), None), (Some("2"), Some("2")), (None, Some("2"))][surviving.min(2) as usize];
-        assert_eq!(get(&engine, Space::Records, "a").as_deref(), expected.0);
-        assert_eq!(get(&engine, Space::Bodies, "b").as_deref(), expected.1);
+        assert_eq!(get(&engine, KeySpace::Records, "a").as_deref(), expected.0);
+        assert_eq!(get(&engine, KeySpace::Bodies, "b").as_deref(), expected.1);
         assert_eq!(engine.cut_power(0), 0, "what survived one cut survives the next");
     }
 }
 
 #[derive(Clone, Debug)]
-enum Step {
+enum ModelStep {
     Write(Vec<(bool, u8, Option<u8>)>),
     Freeze,
     Thaw,
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let write = proptest::collection::vec((any::<bool>(), 0..12u8, any::<Option<u8>>()), 0..6).prop_map(Step::Write);
-    proptest::collection::vec(prop_oneof![4 => write, 1 => Just(Step::Freeze), 1 => Just(Step::Thaw)], 1..40)
+fn steps() -> impl Strategy<Value = Vec<ModelStep>> {
+    let write =
+        proptest::collection::vec((any::<bool>(), 0..12u8, any::<Option<u8>>()), 0..6).prop_map(ModelStep::Write);
+    proptest::collection::vec(prop_oneof![4 => write, 1 => Just(ModelStep::Freeze), 1 => Just(ModelStep::Thaw)], 1..40)
 }
 
 type Model = [BTreeMap<Vec<u8>, Bytes>; 2];
 
-fn assert_same(view: &dyn View, model: &Model) {
-    for space in Space::ALL {
+fn assert_same(view: &dyn EngineView, model: &Model) {
+    for space in KeySpace::ALL {
         let rows: Vec<_> = view.range(space, b"", b"").map(|row| row.unwrap()).map(|(k, v)| (k.to_vec(), v)).collect();
         assert_eq!(rows, model[space as usize].clone().into_iter().collect::<Vec<_>>());
         for key in 0..12u8 {
@@ -240,16 +246,16 @@ fn assert_same(view: &dyn View, model: &Model) {
     }
 }
 
-fn check(engine: &dyn Engine, steps: Vec<Step>) {
+fn check(engine: &dyn Engine, steps: Vec<ModelStep>) {
     let mut model = Model::default();
-    let mut frozen: Vec<(Box<dyn View>, Model)> = Vec::new();
+    let mut frozen: Vec<(Box<dyn EngineView>, Model)> = Vec::new();
     for step in steps {
         match step {
-            Step::Write(changes) => {
+            ModelStep::Write(changes) => {
                 let mut batch = Vec::new();
                 for (bodies, key, value) in changes {
-                    let space = if bodies { Space::Bodies } else { Space::Records };
-                    // An engine need not say which of two changes of one key in one batch wins.
+                    let space = if bodies { KeySpace::Bodies } else { KeySpace::Records };
+                    // It is unspecified which of two changes to the same key in one batch wins.
                     let known = |m: &Mutation| match m {
                         Mutation::Put(s, k, _) | Mutation::Remove(s, k) => *s == space && k[..] == [key],
                     };
@@ -270,8 +276,8 @@ fn check(engine: &dyn Engine, steps: Vec<Step>) {
                 }
                 engine.write(batch, Durability::Buffered).unwrap();
             }
-            Step::Freeze => frozen.push((engine.snapshot(), model.clone())),
-            Step::Thaw => {
+            ModelStep::Freeze => frozen.push((engine.snapshot(), model.clone())),
+            ModelStep::Thaw => {
                 if !frozen.is_empty() {
                     frozen.remove(0);
                 }
@@ -288,8 +294,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn memory_behaves_as_a_map_with_frozen_views(steps in steps()) {
-        check(&Memory::new(), steps.clone());
-        check(&Memory::with_power_cuts(), steps);
+        check(&MemoryEngine::new(), steps.clone());
+        check(&MemoryEngine::with_power_cuts(), steps);
     }
 }
 

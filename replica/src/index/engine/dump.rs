@@ -1,9 +1,9 @@
-//! An engine's rows in one file: what an engine that lives elsewhere is rebuilt from, with the log behind it.
+//! A dump of an engine's rows in one file. An external engine is rebuilt from the dump and the log entries after it.
 //!
 //! ```text
 //! file    "HFDUMP\0" | version 01 | owner u128 LE | number u64 LE | frame… | end
 //! frame   length u32 LE (> 0) | xxh3_64 of the chunk u64 LE | chunk (index/chunk.rs)
-//! end     0 u32 LE | rows u64 LE | xxh3_64 of the file's head, all checksums of frames and that, u64 LE
+//! end     0 u32 LE | rows u64 LE | xxh3_64 of the header, all frame checksums and the row count, u64 LE
 //! ```
 
 use std::io;
@@ -13,38 +13,41 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use super::{Durability, Engine, EngineError, Mutation, Space, View};
-use crate::file::{File, Files, Open};
+use super::{Durability, Engine, EngineError, EngineView, KeySpace, Mutation};
+use crate::file::{File, Files, OpenMode};
 use crate::index::chunk;
 
 const MAGIC: &[u8; 8] = b"HFDUMP\0\x01";
 const HEAD: u64 = 8 + 16 + 8;
-/// A frame ends with the row that makes it this long, bytes.
+/// A frame ends with the row that brings it to this many bytes.
 const FRAME: usize = 1 << 20;
-/// The longest frame that is believed, bytes.
+/// The largest frame that is accepted, in bytes.
 const FRAME_MAX: u32 = 64 << 20;
 
-/// Whose rows, as of which batch.
+/// The dump's header: whose rows it holds, and as of which batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Head {
-    /// See the stamp in Redis (`redis/layout.rs`).
+pub struct DumpHeader {
+    /// The ID of the data directory; see the stamp in `redis/layout.rs`.
     pub owner: u128,
-    /// The newest batch in it.
+    /// The newest batch in the dump.
     pub number: u64,
 }
 
-/// A file that is not what it should be.
+/// The dump file is corrupt or incomplete.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: not a whole dump of an index; to replace this node, empty its data directory and start it", .0.display())]
-pub struct Damaged(pub std::path::PathBuf);
+#[error(
+    "the index dump {} is corrupt or incomplete; to replace this node, empty its data directory and restart it",
+    .0.display()
+)]
+pub struct CorruptDump(pub std::path::PathBuf);
 
-/// Writes all rows of `view` to the file at `path`, durable on return; what was there is replaced in one step, if `sound`
-/// finds nothing wrong with what was written. Bytes written.
+/// Durably writes all rows of `view` to `path` and returns the number of bytes written. The previous file is replaced
+/// atomically, and only if `sound` succeeds after the rows have been written.
 pub fn write(
     files: &dyn Files,
     path: &Path,
-    head: Head,
-    view: &dyn View,
+    head: DumpHeader,
+    view: &dyn EngineView,
     sound: &dyn Fn() -> Result<(), EngineError>,
 ) -> Result<u64, EngineError> {
     let beside = path.with_extension("new");
@@ -52,8 +55,8 @@ pub fn write(
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
         _ => {}
     }
-    let file = files.open(&beside, Open::Create)?;
-    let mut out = Out { file, at: 0, sums: Xxh3::new(), rows: 0 };
+    let file = files.open(&beside, OpenMode::Create)?;
+    let mut out = DumpWriter { file, at: 0, sums: Xxh3::new(), rows: 0 };
     let written = out.all(head, view).and_then(|()| {
         sound()?;
         out.file.sync_data()?;
@@ -68,28 +71,28 @@ pub fn write(
     Ok(out.at)
 }
 
-struct Out {
+struct DumpWriter {
     file: Arc<dyn File>,
     at: u64,
     sums: Xxh3,
     rows: u64,
 }
 
-impl Out {
+impl DumpWriter {
     fn put(&mut self, bytes: &[u8]) -> Result<(), EngineError> {
         self.file.write_all_at(bytes, self.at)?;
         self.at += bytes.len() as u64;
         Ok(())
     }
 
-    fn all(&mut self, head: Head, view: &dyn View) -> Result<(), EngineError> {
+    fn all(&mut self, head: DumpHeader, view: &dyn EngineView) -> Result<(), EngineError> {
         let mut first = MAGIC.to_vec();
         first.put_u128_le(head.owner);
         first.put_u64_le(head.number);
         self.sums.update(&first);
         self.put(&first)?;
         let mut frame = chunk::begin(FRAME + (FRAME >> 2));
-        for space in Space::ALL {
+        for space in KeySpace::ALL {
             for row in view.range(space, b"", b"") {
                 let (key, value) = row?;
                 chunk::put_row(&mut frame, space, &key, &value);
@@ -120,9 +123,9 @@ impl Out {
     }
 }
 
-/// The head of the file at `path`; `None` if there is no file.
-pub fn head(files: &dyn Files, path: &Path) -> Result<Option<Head>, EngineError> {
-    let file = match files.open(path, Open::Read) {
+/// Reads the header of the dump at `path`. Returns `None` if the file does not exist.
+pub fn head(files: &dyn Files, path: &Path) -> Result<Option<DumpHeader>, EngineError> {
+    let file = match files.open(path, OpenMode::Read) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
@@ -130,31 +133,31 @@ pub fn head(files: &dyn Files, path: &Path) -> Result<Option<Head>, EngineError>
     read_head(&*file, path).map(Some)
 }
 
-fn read_head(file: &dyn File, path: &Path) -> Result<Head, EngineError> {
-    let damaged = || EngineError(Box::new(Damaged(path.to_owned())));
+fn read_head(file: &dyn File, path: &Path) -> Result<DumpHeader, EngineError> {
+    let damaged = || EngineError(Box::new(CorruptDump(path.to_owned())));
     let mut bytes = [0; HEAD as usize];
     file.read_exact_at(&mut bytes, 0).map_err(|_| damaged())?;
     let Some(rest) = bytes.strip_prefix(MAGIC) else { return Err(damaged()) };
     let (owner, number) = rest.split_at(16);
-    Ok(Head {
+    Ok(DumpHeader {
         owner: u128::from_le_bytes(owner.try_into().expect("16 bytes")),
         number: u64::from_le_bytes(number.try_into().expect("8 bytes")),
     })
 }
 
-/// Writes the rows of the file at `path` into `engine`, a batch per frame, buffered. Rows.
+/// Loads the dump at `path` into `engine`, with one buffered batch per frame. Returns the number of rows.
 pub fn load(files: &dyn Files, path: &Path, engine: &dyn Engine) -> Result<u64, EngineError> {
     each(files, path, &mut |batch| engine.write(batch, Durability::Buffered))
 }
 
-/// Hands out the rows of the file at `path`, a batch per frame. Rows.
+/// Passes the rows of the dump at `path` to `take`, one batch per frame. Returns the number of rows.
 pub fn each(
     files: &dyn Files,
     path: &Path,
     take: &mut dyn FnMut(Vec<Mutation>) -> Result<(), EngineError>,
 ) -> Result<u64, EngineError> {
-    let damaged = || EngineError(Box::new(Damaged(path.to_owned())));
-    let file = files.open(path, Open::Read)?;
+    let damaged = || EngineError(Box::new(CorruptDump(path.to_owned())));
+    let file = files.open(path, OpenMode::Read)?;
     let mut head = [0; HEAD as usize];
     file.read_exact_at(&mut head, 0).map_err(|_| damaged())?;
     if !head.starts_with(MAGIC) {
@@ -200,24 +203,24 @@ pub fn each(
 mod tests {
     use super::*;
     use crate::file::RealFiles;
-    use crate::index::engine::Memory;
+    use crate::index::engine::MemoryEngine;
 
-    fn filled() -> Memory {
-        let engine = Memory::new();
+    fn filled() -> MemoryEngine {
+        let engine = MemoryEngine::new();
         for number in 0..3000u32 {
             let key = number.to_be_bytes().to_vec();
             let batch = vec![
-                Mutation::Put(Space::Records, key.clone(), Bytes::from(vec![1; 100])),
-                Mutation::Put(Space::Bodies, key, Bytes::from(vec![2; 900])),
+                Mutation::Put(KeySpace::Records, key.clone(), Bytes::from(vec![1; 100])),
+                Mutation::Put(KeySpace::Bodies, key, Bytes::from(vec![2; 900])),
             ];
             engine.write(batch, Durability::Buffered).unwrap();
         }
         engine
     }
 
-    fn rows(view: &dyn View) -> Vec<(Space, Bytes, Bytes)> {
+    fn rows(view: &dyn EngineView) -> Vec<(KeySpace, Bytes, Bytes)> {
         let of = |space| view.range(space, b"", b"").map(move |row| row.map(|(k, v)| (space, k, v)).unwrap());
-        Space::ALL.into_iter().flat_map(of).collect()
+        KeySpace::ALL.into_iter().flat_map(of).collect()
     }
 
     #[test]
@@ -225,28 +228,28 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("index.dump");
         assert_eq!(head(&RealFiles, &path).unwrap(), None);
-        let (engine, stamped) = (filled(), Head { owner: 5, number: 6 });
+        let (engine, stamped) = (filled(), DumpHeader { owner: 5, number: 6 });
         let bytes = write(&RealFiles, &path, stamped, &engine, &|| Ok(())).unwrap();
         assert_eq!(head(&RealFiles, &path).unwrap(), Some(stamped));
-        let unsound = write(&RealFiles, &path, Head { owner: 5, number: 7 }, &Memory::new(), &|| {
+        let unsound = write(&RealFiles, &path, DumpHeader { owner: 5, number: 7 }, &MemoryEngine::new(), &|| {
             Err(EngineError("unsound".into()))
         });
         assert!(unsound.is_err());
-        let again = Memory::new();
+        let again = MemoryEngine::new();
         assert_eq!(load(&RealFiles, &path, &again).unwrap(), 6000);
         assert_eq!(rows(&again), rows(&engine));
 
-        let file = RealFiles.open(&path, Open::Write).unwrap();
+        let file = RealFiles.open(&path, OpenMode::Write).unwrap();
         assert_eq!(file.len().unwrap(), bytes);
         for at in [0, 7, 9, HEAD - 1, HEAD + 2, HEAD + 40, bytes / 2, bytes - 9, bytes - 1] {
             let mut byte = [0];
             file.read_exact_at(&mut byte, at).unwrap();
             file.write_all_at(&[byte[0] ^ 1], at).unwrap();
-            let error = load(&RealFiles, &path, &Memory::new()).unwrap_err().to_string();
-            assert!(error.contains("not a whole dump") && error.contains("index.dump"), "{error}");
+            let error = load(&RealFiles, &path, &MemoryEngine::new()).unwrap_err().to_string();
+            assert!(error.contains("is corrupt or incomplete") && error.contains("index.dump"), "{error}");
             file.write_all_at(&byte, at).unwrap();
         }
         file.set_len(bytes - 1).unwrap();
-        assert!(load(&RealFiles, &path, &Memory::new()).is_err());
+        assert!(load(&RealFiles, &path, &MemoryEngine::new()).is_err());
     }
 }

@@ -1,7 +1,8 @@
-//! The engine in memory, for tests and simulation: multi-version maps, so that a frozen view costs nothing but the
-//! versions that change behind it.
+//! An in-memory engine for tests and simulation. It uses multi-version maps, so a point-in-time view costs only the
+//! versions that are superseded while it is open.
 //!
-//! [`Memory::with_power_cuts`] also remembers what was not synced, and [`Memory::cut_power`] loses it, from any batch on.
+//! [`MemoryEngine::with_power_cuts`] also tracks unsynced batches, and [`MemoryEngine::cut_power`] discards any suffix
+//! of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -10,43 +11,43 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Durability, Engine, EngineError, EngineStats, Mutation, Row, Space, Stored, View};
+use super::{Durability, Engine, EngineError, EngineFile, EngineRow, EngineStats, EngineView, KeySpace, Mutation};
 
-/// Rows that a range fetches under one lock.
+/// The number of rows that a range scan fetches per lock acquisition.
 const FETCH: usize = 64;
 
 /// An engine in memory. Clones share the data.
 #[derive(Clone, Default)]
-pub struct Memory {
-    store: Arc<Mutex<Store>>,
+pub struct MemoryEngine {
+    store: Arc<Mutex<MemoryStore>>,
 }
 
 #[derive(Default)]
-struct Store {
-    rows: [BTreeMap<Bytes, Versions>; 2],
+struct MemoryStore {
+    rows: [BTreeMap<Bytes, ValueHistory>; 2],
     /// The number of the newest batch.
     newest: u64,
-    /// The newest batch that a power cut cannot take, where such cuts are played.
+    /// The newest batch that survives a power failure, if power failures are simulated.
     synced: Option<u64>,
-    /// Batches that frozen views look at, and how many views each.
+    /// The number of open views at each batch.
     pinned: BTreeMap<u64, usize>,
-    /// Keys with versions beyond a single live one.
-    stale: BTreeSet<(Space, Bytes)>,
+    /// Keys that have old versions or a tombstone.
+    stale: BTreeSet<(KeySpace, Bytes)>,
     bytes: u64,
 }
 
 /// The values of one key, oldest first, each with the number of its batch; `None` is a removal.
 #[derive(Default)]
-struct Versions(Vec<(u64, Option<Bytes>)>);
+struct ValueHistory(Vec<(u64, Option<Bytes>)>);
 
-impl Versions {
+impl ValueHistory {
     fn at(&self, batch: u64) -> Option<&Bytes> {
         self.0.iter().rev().find(|(number, _)| *number <= batch).and_then(|(_, value)| value.as_ref())
     }
 }
 
-impl Memory {
-    /// An empty engine that survives power cuts as it is.
+impl MemoryEngine {
+    /// An empty engine that loses nothing in a power failure.
     pub fn new() -> Self {
         Self::default()
     }
@@ -58,7 +59,7 @@ impl Memory {
         engine
     }
 
-    /// Loses the unsynced batches except the `surviving` oldest of them. Returns how many there were.
+    /// Discards the unsynced batches except for the oldest `surviving`. Returns how many batches were unsynced.
     pub fn cut_power(&self, surviving: u64) -> u64 {
         let mut store = self.store.lock();
         let Some(synced) = store.synced else { return 0 };
@@ -76,16 +77,16 @@ impl Memory {
         unsynced
     }
 
-    fn pin(&self) -> Frozen {
+    fn pin(&self) -> MemoryView {
         let mut store = self.store.lock();
         let batch = store.newest;
         *store.pinned.entry(batch).or_default() += 1;
-        Frozen { store: self.store.clone(), batch }
+        MemoryView { store: self.store.clone(), batch }
     }
 }
 
-impl Store {
-    fn set(&mut self, batch: u64, space: Space, key: Bytes, value: Option<Bytes>) {
+impl MemoryStore {
+    fn set(&mut self, batch: u64, space: KeySpace, key: Bytes, value: Option<Bytes>) {
         self.bytes += (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64;
         let versions = self.rows[space as usize].entry(key.clone()).or_default();
         if versions.0.last().is_some_and(|(number, _)| *number == batch) {
@@ -95,11 +96,11 @@ impl Store {
         self.trim(space, key);
     }
 
-    /// Drops the versions of a key that nobody can see any more.
-    fn trim(&mut self, space: Space, key: Bytes) {
+    /// Drops the versions of a key that no view can see any more.
+    fn trim(&mut self, space: KeySpace, key: Bytes) {
         let Some(versions) = self.rows[space as usize].get_mut(&key) else { return };
         let oldest = self.pinned.keys().next().copied().into_iter().chain(self.synced).min().unwrap_or(self.newest);
-        // Everything before the version that the oldest view sees is out of sight.
+        // Versions before the one that the oldest view sees are unreachable.
         let seen = versions.0.iter().rposition(|(number, _)| *number <= oldest).unwrap_or(0);
         for (_, value) in versions.0.drain(..seen) {
             self.bytes = self.bytes.saturating_sub((key.len() + value.map_or(0, |value| value.len())) as u64);
@@ -126,17 +127,17 @@ impl Store {
     }
 }
 
-impl View for Memory {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for MemoryEngine {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.store.lock().rows[space as usize].get(key).and_then(|versions| versions.at(u64::MAX)).cloned())
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         Box::new(Range::new(self.pin(), space, from, to))
     }
 }
 
-impl Engine for Memory {
+impl Engine for MemoryEngine {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         let mut store = self.store.lock();
         store.newest += 1;
@@ -158,7 +159,7 @@ impl Engine for Memory {
         Ok(())
     }
 
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         Box::new(self.pin())
     }
 
@@ -166,34 +167,34 @@ impl Engine for Memory {
         EngineStats { disk_bytes: 0, memory_bytes: self.store.lock().bytes }
     }
 
-    fn stored(&self) -> Vec<Stored> {
+    fn stored(&self) -> Vec<EngineFile> {
         Vec::new()
     }
 }
 
-/// A frozen view.
-struct Frozen {
-    store: Arc<Mutex<Store>>,
+/// A point-in-time view.
+struct MemoryView {
+    store: Arc<Mutex<MemoryStore>>,
     batch: u64,
 }
 
-impl View for Frozen {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for MemoryView {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.store.lock().rows[space as usize].get(key).and_then(|versions| versions.at(self.batch)).cloned())
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         Box::new(Range::new(self, space, from, to))
     }
 }
 
-impl AsRef<Frozen> for Frozen {
-    fn as_ref(&self) -> &Frozen {
+impl AsRef<MemoryView> for MemoryView {
+    fn as_ref(&self) -> &MemoryView {
         self
     }
 }
 
-impl Drop for Frozen {
+impl Drop for MemoryView {
     fn drop(&mut self) {
         let mut store = self.store.lock();
         let Some(views) = store.pinned.get_mut(&self.batch) else { return };
@@ -208,18 +209,18 @@ impl Drop for Frozen {
     }
 }
 
-/// Rows of a frozen view, fetched a few at a time.
+/// The rows of a view, fetched in small batches.
 struct Range<V> {
     view: V,
-    space: Space,
+    space: KeySpace,
     from: Bound<Bytes>,
     to: Bytes,
     fetched: std::vec::IntoIter<(Bytes, Bytes)>,
     done: bool,
 }
 
-impl<V: AsRef<Frozen>> Range<V> {
-    fn new(view: V, space: Space, from: &[u8], to: &[u8]) -> Self {
+impl<V: AsRef<MemoryView>> Range<V> {
+    fn new(view: V, space: KeySpace, from: &[u8], to: &[u8]) -> Self {
         Self {
             view,
             space,
@@ -255,10 +256,10 @@ impl<V: AsRef<Frozen>> Range<V> {
     }
 }
 
-impl<V: AsRef<Frozen>> Iterator for Range<V> {
-    type Item = Row;
+impl<V: AsRef<MemoryView>> Iterator for Range<V> {
+    type Item = EngineRow;
 
-    fn next(&mut self) -> Option<Row> {
+    fn next(&mut self) -> Option<EngineRow> {
         loop {
             if let Some(row) = self.fetched.next() {
                 return Some(Ok(row));

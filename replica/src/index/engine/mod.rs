@@ -1,4 +1,4 @@
-//! The seam to the ordered key-value engine: eight functions, several implementations, one conformance suite.
+//! The interface to the ordered key-value engine, its implementations, and their shared conformance suite.
 
 pub mod dump;
 mod lsm;
@@ -14,50 +14,48 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub use lsm::{Lsm, LsmOptions};
-pub use memory::Memory;
+pub use memory::MemoryEngine;
 #[cfg(test)]
 pub use redis::tests as in_redis;
-pub use redis::{BadUrl, Found, Patience, Redis, RedisOptions, check_url, dump_path, look};
+pub use redis::{RedisEngine, RedisInfo, RedisOptions, RedisTimeouts, RedisUrlError, check_url, dump_path, look};
 
-/// Why an engine failed. Never a reason to go on: the process ends and the index is verified or rebuilt.
+/// An engine failure. It is always fatal: the process exits, and the index is verified or rebuilt.
 #[derive(Debug, thiserror::Error)]
 #[error("index engine: {0}")]
 pub struct EngineError(#[source] pub Box<dyn std::error::Error + Send + Sync>);
 
-/// Which of the engine's two key spaces. Both are written in one atomic batch.
+/// One of the engine's two key spaces. A batch is atomic across both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Space {
+pub enum KeySpace {
     /// Records: small values, scanned in order.
     Records,
     /// Inline bodies: larger values, read by key.
     Bodies,
 }
 
-/// One change.
+/// One change in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mutation {
-    /// Sets a key.
-    Put(Space, Vec<u8>, Bytes),
-    /// Removes a key, if it is there.
-    Remove(Space, Vec<u8>),
+    Put(KeySpace, Vec<u8>, Bytes),
+    /// Removes a key if it exists.
+    Remove(KeySpace, Vec<u8>),
 }
 
-/// Whether a batch must survive a power cut when `write` returns. Buffered batches survive as a prefix: a later one
-/// never without the earlier ones.
+/// Whether a batch must be durable when `write` returns. After a power failure, a prefix of the buffered batches
+/// survives: never a later one without the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Perhaps in memory only: the raft log has it, and a lost tail is applied again.
+    /// The batch may be in memory only. If it is lost, it is applied again from the Raft log.
     Buffered,
-    /// This batch and all before it.
+    /// This batch and all earlier ones are durable.
     Synced,
 }
 
-impl Space {
-    /// Both.
-    pub const ALL: [Space; 2] = [Space::Records, Space::Bodies];
+impl KeySpace {
+    pub const ALL: [KeySpace; 2] = [KeySpace::Records, KeySpace::Bodies];
 }
 
-/// The end of the range of all keys with `prefix`: the first key behind them. Empty when there is no such key.
+/// The exclusive upper bound of all keys with `prefix`. Empty if there is no such bound.
 pub fn behind(prefix: &[u8]) -> Vec<u8> {
     let kept = prefix.iter().rposition(|&byte| byte != 0xff).map_or(0, |last| last + 1);
     let mut end = prefix[..kept].to_vec();
@@ -67,7 +65,7 @@ pub fn behind(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// What an engine tells about itself.
+/// An engine's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
     /// Bytes on this node's disk.
@@ -77,60 +75,57 @@ pub struct EngineStats {
 }
 
 /// One row of a range: key and value.
-pub type Row = Result<(Bytes, Bytes), EngineError>;
+pub type EngineRow = Result<(Bytes, Bytes), EngineError>;
 
-/// Reading: an engine as it is now, or frozen.
-pub trait View: Send + Sync {
-    /// The value of `key`.
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
-    /// Rows with `from <= key < to` in byte order; an empty `to` has no upper end. Rows come lazily.
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a>;
+/// Read access to an engine's current state or to a snapshot of it.
+pub trait EngineView: Send + Sync {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
+    /// Lazily yields the rows with `from <= key < to` in byte order. An empty `to` means no upper bound.
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a>;
 }
 
 /// An ordered key-value engine.
-pub trait Engine: View + 'static {
-    /// Applies all mutations, or none.
+pub trait Engine: EngineView + 'static {
+    /// Applies all mutations atomically.
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError>;
-    /// A frozen view: later writes do not show in it. Cheap.
-    fn snapshot(&self) -> Box<dyn View>;
-    /// What the engine tells about itself.
+    /// Opens a point-in-time view, which does not see later writes. This is cheap.
+    fn snapshot(&self) -> Box<dyn EngineView>;
     fn stats(&self) -> EngineStats;
-    /// The files that it has now, each to be read again and compared with its checksum. They stay as long as this.
-    fn stored(&self) -> Vec<Stored>;
-    /// Makes all that was written durable before the process ends, but waits for nobody to make room for it.
+    /// The engine's current files, for verification against their checksums. They are kept while the result exists.
+    fn stored(&self) -> Vec<EngineFile>;
+    /// Makes all writes durable before the process exits, without waiting for disk space to be freed.
     fn finish(&self) -> Result<(), EngineError> {
         self.write(Vec::new(), Durability::Synced)
     }
-    /// Rows of so many bytes were removed in bulk. An engine that would keep their space starts to free it in the background.
+    /// Reports that rows of this total size were removed in bulk. An engine that would otherwise keep their space
+    /// starts freeing it in the background.
     fn reclaim(&self, _bytes: u64) {}
-    /// The process is about to end: whoever waits for an engine that does not answer is not to wait for long any more.
+    /// Signals that the process is shutting down, so that calls to an unresponsive engine stop retrying soon.
     fn leave(&self) {}
-    /// What keeps it from answering, or from going on.
-    fn trouble(&self) -> Option<Trouble> {
+    /// The failure that currently makes the engine unavailable, if any.
+    fn trouble(&self) -> Option<EngineOutage> {
         None
     }
 }
 
-/// A file of an engine.
-pub struct Stored {
-    /// Its path.
+/// One of an engine's files.
+pub struct EngineFile {
     pub name: String,
-    /// Its bytes.
+    /// The file's size in bytes.
     pub len: u64,
-    /// Reads it; what is wrong with it. Blocks.
+    /// Reads the file and verifies its checksum. Blocks.
     pub verify: Box<dyn FnOnce() -> Result<(), String> + Send>,
 }
 
-/// What keeps an engine from answering.
+/// Why an engine is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
-    /// It is silent, perhaps for a moment: reads fail and writes wait.
+pub enum EngineOutage {
+    /// The engine is not responding, possibly only briefly. Reads fail and writes wait.
     Silent {
-        /// For how long.
+        /// How long it has been unresponsive.
         since: Duration,
-        /// Why.
         reason: String,
     },
-    /// It has failed, or holds something else than was written: this process cannot go on with it.
+    /// The engine has failed, or its contents differ from what was written. This process cannot keep using it.
     Lost(String),
 }

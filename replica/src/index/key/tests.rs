@@ -54,9 +54,9 @@ proptest! {
 
     #[test]
     fn expiry_rows_come_back(time_ms: u64, bucket: u64, key in text(), group: u32, index: u64, upload: u128) {
-        let version = What::Version(key.into_bytes(), Seq { group: GroupId(group), index });
-        for what in [version, What::Upload(UploadId(upload))] {
-            let row = Expiry { time_ms, bucket: BucketId(bucket), what };
+        let version = ExpiryKind::Version(key.into_bytes(), Seq { group: GroupId(group), index });
+        for what in [version, ExpiryKind::Upload(UploadId(upload))] {
+            let row = ExpiryKey { time_ms, bucket: BucketId(bucket), what };
             prop_assert_eq!(read_expiry(&expiry(time_ms, row.bucket, &row.what)), Some(row));
         }
     }

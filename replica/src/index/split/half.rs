@@ -1,76 +1,82 @@
-//! One half of a shard in the making: its rows stand under a generation that is not in force.
+//! One half of a shard that is being split. Its rows are written under a generation that is not active yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_wire::deleted::Kept;
+use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::id::{BlobId, BucketId};
-use holdfast_wire::object::Source;
+use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::usage::Usage;
 
-use super::home::Home;
+use super::owner::RowOwner;
 use crate::index::IndexError;
-use crate::index::engine::{Durability, Engine, Mutation, Space};
+use crate::index::engine::{Durability, Engine, KeySpace, Mutation};
 use crate::index::key::{self, PREFIX, Suffix, Table};
 use crate::index::record::{self, BlobRow};
-use crate::index::rows::Rows;
+use crate::index::rows::GroupRows;
 use crate::index::tally::Tally;
 
-/// A half.
 pub struct Half {
-    /// Of its rows' keys.
+    /// The prefix of its row keys.
     pub prefix: [u8; PREFIX],
-    /// What it will hold.
+    /// The hash range that it will own.
     pub range: HashRange,
-    /// Whether it keeps the shard's name, and with it what belongs to neither.
+    /// Whether it keeps the shard's ID, and with it the rows that belong to neither range.
     pub parent: bool,
-    /// Whether this node has it already: then it is only counted.
+    /// Whether this node already has this half. If so, its rows are counted but not written.
     pub known: bool,
-    /// What its rows count for, by bucket.
+    /// The usage of its rows, by bucket.
     pub usage: BTreeMap<BucketId, Usage>,
-    /// What it keeps of objects that are gone.
-    pub kept: Kept,
-    /// Inline bodies of the rows that have come since it last showed one view throughout. A body passes from row to row, as from
-    /// a part to its object, and the row that gave it away may be looked at some steps later.
+    /// The number and size of its retained deleted objects.
+    pub kept: RetainedUsage,
+    /// The inline bodies of the rows added since the half last matched a single view. A body can pass from one row to
+    /// another, as from a part to its object, and the row that gave it up may be processed some steps later.
     pub arrived: BTreeSet<u64>,
 }
 
-/// What some rows change in a half.
+/// The changes that a batch of rows makes to a half.
 #[derive(Default)]
-pub struct Changes {
+pub struct HalfChanges {
     records: BTreeMap<Suffix, Option<Bytes>>,
-    /// Inline bodies that come, or go.
+    /// Inline bodies to add (`true`) or remove (`false`).
     bodies: BTreeMap<u64, bool>,
-    /// How many names each blob gets, or loses.
+    /// The change in each blob's reference count.
     blobs: BTreeMap<BlobId, i64>,
 }
 
-impl Changes {
-    /// A blob's own row has changed.
+impl HalfChanges {
+    /// Records that a blob's own row has changed.
     pub fn look_at(&mut self, blob: BlobId) {
         self.blobs.entry(blob).or_default();
     }
 }
 
 impl Half {
-    /// Nothing yet.
     pub fn new(prefix: [u8; PREFIX], range: HashRange, parent: bool, known: bool) -> Self {
-        Self { prefix, range, parent, known, usage: BTreeMap::new(), kept: Kept::default(), arrived: BTreeSet::new() }
-    }
-
-    /// Whether it has rows that belong there.
-    pub fn takes(&self, home: Home) -> bool {
-        match home {
-            Home::Point(point) => self.range.contains(point),
-            Home::Both => true,
-            Home::Parent => self.parent,
-            Home::Each => false,
+        Self {
+            prefix,
+            range,
+            parent,
+            known,
+            usage: BTreeMap::new(),
+            kept: RetainedUsage::default(),
+            arrived: BTreeSet::new(),
         }
     }
 
-    /// A row comes.
-    pub fn enter(&mut self, changes: &mut Changes, suffix: &[u8], value: Bytes, tally: &Tally) {
+    /// Whether a row with this destination belongs in this half.
+    pub fn takes(&self, home: RowOwner) -> bool {
+        match home {
+            RowOwner::Point(point) => self.range.contains(point),
+            RowOwner::Both => true,
+            RowOwner::Parent => self.parent,
+            RowOwner::Each => false,
+        }
+    }
+
+    /// Adds a row.
+    pub fn enter(&mut self, changes: &mut HalfChanges, suffix: &[u8], value: Bytes, tally: &Tally) {
         changes.records.insert(suffix.to_vec(), Some(value));
         if let Some((bucket, usage)) = tally.usage {
             let counted = self.usage.entry(bucket).or_default();
@@ -80,17 +86,17 @@ impl Half {
         self.kept.bytes += tally.kept.bytes;
         for piece in &tally.pieces {
             match piece.source {
-                Source::Inline(number) => {
+                PieceSource::Inline(number) => {
                     changes.bodies.insert(number, true);
                     self.arrived.insert(number);
                 }
-                Source::Blob(blob) => *changes.blobs.entry(blob).or_default() += 1,
+                PieceSource::Blob(blob) => *changes.blobs.entry(blob).or_default() += 1,
             }
         }
     }
 
-    /// A row goes. What names its bytes now may have come already.
-    pub fn leave(&mut self, changes: &mut Changes, suffix: &[u8], tally: &Tally) {
+    /// Removes a row. The row that now references its data may already have been added.
+    pub fn leave(&mut self, changes: &mut HalfChanges, suffix: &[u8], tally: &Tally) {
         changes.records.insert(suffix.to_vec(), None);
         if let Some((bucket, usage)) = tally.usage {
             let counted = self.usage.entry(bucket).or_default();
@@ -100,29 +106,35 @@ impl Half {
         self.kept.bytes -= tally.kept.bytes;
         for piece in &tally.pieces {
             match piece.source {
-                Source::Inline(number) if self.arrived.contains(&number) => {}
-                Source::Inline(number) => drop(changes.bodies.insert(number, false)),
-                Source::Blob(blob) => *changes.blobs.entry(blob).or_default() -= 1,
+                PieceSource::Inline(number) if self.arrived.contains(&number) => {}
+                PieceSource::Inline(number) => drop(changes.bodies.insert(number, false)),
+                PieceSource::Blob(blob) => *changes.blobs.entry(blob).or_default() -= 1,
             }
         }
     }
 
-    /// Writes what has changed; `whole` is the shard as it is then. Gives the blobs that nothing named here before.
-    pub fn write(&self, engine: &dyn Engine, whole: Rows<'_>, changes: Changes) -> Result<Vec<BlobId>, IndexError> {
-        let Changes { mut records, bodies, blobs } = changes;
+    /// Writes the changes. `whole` is the unsplit shard after them. Returns the blobs that this half did not reference
+    /// before.
+    pub fn write(
+        &self,
+        engine: &dyn Engine,
+        whole: GroupRows<'_>,
+        changes: HalfChanges,
+    ) -> Result<Vec<BlobId>, IndexError> {
+        let HalfChanges { mut records, bodies, blobs } = changes;
         let mut named = Vec::new();
         if self.known {
             return Ok(named);
         }
         for (blob, change) in blobs {
             let suffix = key::blob(blob);
-            let here: Option<BlobRow> = Rows::new(engine, self.prefix).record(&suffix)?;
+            let here: Option<BlobRow> = GroupRows::new(engine, self.prefix).record(&suffix)?;
             let before = here.map_or(0, |row| row.references);
             let corrupt = IndexError::Corrupt { table: Table::Blobs as u8 };
             let references = before.checked_add_signed(change).ok_or(corrupt)?;
             let row = match whole.record::<BlobRow>(&suffix)? {
                 Some(BlobRow { len, .. }) if references > 0 => Some(BlobRow { references, len, trashed_ms: None }),
-                // It went together with a name that is still to be looked at.
+                // The blob's row was removed together with a reference that has not been processed yet.
                 None if references > 0 => here.map(|here| BlobRow { references, ..here }),
                 trashed => trashed.filter(|row| self.parent && row.references == 0),
             };
@@ -135,21 +147,21 @@ impl Half {
         }
         let mut batch = Vec::with_capacity(records.len() + bodies.len());
         for (suffix, value) in records {
-            batch.push(self.mutation(Space::Records, &suffix, value));
+            batch.push(self.mutation(KeySpace::Records, &suffix, value));
         }
         for (number, comes) in bodies {
             let body = match comes {
                 true => Some(whole.body(number)?.ok_or(IndexError::Corrupt { table: Table::Bodies as u8 })?),
                 false => None,
             };
-            batch.push(self.mutation(Space::Bodies, &key::body(number), body));
+            batch.push(self.mutation(KeySpace::Bodies, &key::body(number), body));
         }
         engine.write(batch, Durability::Buffered)?;
         Ok(named)
     }
 
-    /// Sets or removes one of its rows.
-    pub fn mutation(&self, space: Space, suffix: &[u8], value: Option<Bytes>) -> Mutation {
+    /// Builds the mutation that sets or removes one of its rows.
+    pub fn mutation(&self, space: KeySpace, suffix: &[u8], value: Option<Bytes>) -> Mutation {
         let key = [&self.prefix[..], suffix].concat();
         match value {
             Some(value) => Mutation::Put(space, key, value),

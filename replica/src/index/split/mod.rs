@@ -1,78 +1,80 @@
-//! A shard becomes two: its rows are brought to where they will belong while it serves, and an entry of its log puts both
-//! halves in force at once.
+//! Splits a shard. Its rows are copied into two halves while it keeps serving, and one log entry then activates both
+//! halves atomically.
 //!
-//! What the halves are is a function of the shard at that entry, so that all members come to the same. How a member gets there
-//! is its own business: it copies a frozen view, then again and again what has changed since, until only little is missing. One
-//! that has not begun, because it was away, does all of it when the entry is applied.
+//! The halves are a function of the shard's state at that entry, so all members reach the same result. Each member
+//! prepares independently: it copies a point-in-time view and then repeatedly copies what has changed, until little is
+//! left. A member that has not prepared, for example because it was down, does all the work when it applies the entry.
 
 mod half;
-mod home;
-mod middle;
+mod owner;
+mod split_point;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use holdfast_wire::id::{BlobId, Epoch, GroupId};
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::{Prepared, Split};
-use holdfast_wire::usage::Share;
+use holdfast_wire::usage::QuotaShare;
 
-use super::apply::Changes;
-use super::engine::{Durability, Engine, Mutation, Space};
+use super::apply::EntryChanges;
+use super::engine::{Durability, Engine, KeySpace, Mutation};
 use super::key::{self, Suffix, Table};
 use super::leftover::Leftovers;
-use super::record::{self, Allowance, Kept, Lineage, Progress, Shard, Usage};
+use super::record::{self, ApplyProgress, Lineage, QuotaAllowance, RetainedUsage, ShardRecord, Usage};
 use super::resident::Resident;
-use super::rows::{Rows, read};
+use super::rows::{GroupRows, read};
 use super::tally::Tally;
-use super::{Index, IndexError, Reader, State, Writer};
+use super::{Index, IndexError, IndexReader, IndexState, IndexWriter};
 
 use half::Half;
-use home::Placements;
-pub use middle::middle;
+use owner::Placements;
+pub use split_point::middle;
 
-/// Rows looked at in one step, which takes a core for half a millisecond. Tests have few, and are to see what changes in the middle of it.
+/// The number of rows per step, which takes about half a millisecond of CPU time. Tests use fewer, so that their small
+/// shards can change between steps.
 const ROWS: usize = if cfg!(test) { 3 } else { 48 };
-/// Bytes of their values, at which a step ends.
+/// A step also ends when its values reach this many bytes.
 const BYTES: usize = 256 << 10;
-/// So many rows may have changed before they are caught up with: they are remembered until then.
+/// The number of changed rows that triggers a catch-up. Their keys are held in memory until then.
 const FEW: usize = if cfg!(test) { 4 } else { 4096 };
-/// Rows copied from one view: as long as it is held, the engine keeps all in memory that is written, the copies too.
+/// The number of rows copied from one view. While a view is open, the engine keeps all writes in memory, including the
+/// copies.
 const PER_VIEW: u64 = if cfg!(test) { 16 } else { 1024 };
 
-/// A shard on its way to becoming two.
-pub(super) struct Halving {
+/// The state of a split that is being prepared.
+pub(super) struct SplitBuilder {
     split: Split,
     halves: [Half; 2],
     placements: Placements,
-    /// What the halves show.
-    seen: Reader,
-    /// Its rows from here on are still to come.
+    /// The view that the halves currently reflect.
+    seen: IndexReader,
+    /// The first row that has not been copied yet.
     next: Option<Suffix>,
-    /// A newer view, and what may be different there.
-    newer: Option<(Reader, BTreeSet<Suffix>)>,
+    /// A newer view, and the rows that may differ in it.
+    newer: Option<(IndexReader, BTreeSet<Suffix>)>,
     rows: u64,
-    /// Those that had come when the last view was taken.
+    /// The number of rows that had been copied when the last view was taken.
     renewed_at: u64,
-    /// More had changed by then than was copied from the view before.
+    /// Whether more rows had changed by then than were copied from the previous view.
     outrun: bool,
-    /// How much had changed when that was last looked at.
+    /// The number of changed rows when the last view was taken.
     behind: usize,
-    /// What the child names and may have no bytes of under its own name yet.
+    /// Blobs that the child references and that may not be stored under its own group yet.
     blobs: Vec<BlobId>,
-    /// A step has failed half way: nobody knows what the halves show.
+    /// A step has failed partway, so the contents of the halves are unknown.
     torn: bool,
 }
 
-/// One row as it was and as it is.
-struct Turn {
+/// The old and the new value of a row.
+struct RowChange {
     suffix: Suffix,
     old: Option<Bytes>,
     new: Option<Bytes>,
 }
 
-impl Halving {
+impl SplitBuilder {
     fn begin(index: &Index, split: Split) -> Result<Self, IndexError> {
         let inner = &*index.0;
         let (lower, upper) = index
@@ -80,11 +82,11 @@ impl Halving {
             .and_then(|range| range.cut(split.at))
             .ok_or(IndexError::Corrupt { table: Table::Split as u8 })?;
         let generation = inner.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        let known =
-            inner.engine.get(Space::Records, &key::pointer(split.child))?.is_some() && !Fault::BornTwice.is_planted();
+        let known = inner.engine.get(KeySpace::Records, &key::pointer(split.child))?.is_some()
+            && !PlantedBug::BornTwice.is_planted();
         let mut highest = 0;
         if !known {
-            // An earlier life may have left half of it.
+            // An earlier run of the process may have left a partial copy.
             let left;
             (left, highest) = Leftovers::find(&*inner.engine, split.child, 0)?;
             inner.leftovers.take_over(left);
@@ -107,12 +109,12 @@ impl Halving {
         })
     }
 
-    /// What the halves show from now on, but for these rows.
-    fn renew(&mut self, newer: Reader, mut touched: BTreeSet<Suffix>) {
+    /// Switches to a newer view, in which the `touched` rows may differ.
+    fn renew(&mut self, newer: IndexReader, mut touched: BTreeSet<Suffix>) {
         self.outrun = touched.len() as u64 > self.rows - self.renewed_at;
         (self.behind, self.renewed_at) = (touched.len(), self.rows);
         if let Some(next) = &self.next {
-            // Those are still to come, and come as they are then. A blob has its row as soon as something names it.
+            // Rows not yet copied are read from the new view later. But a blob needs its row once it is referenced.
             let later = touched.split_off(next);
             touched.extend(later.into_iter().filter(|suffix| Table::of(suffix) == Some(Table::Blobs)));
         }
@@ -127,20 +129,20 @@ impl Halving {
         self.next.is_none() && self.newer.is_none()
     }
 
-    /// Whether it is time for the next view, with so many rows changed since the last.
+    /// Whether a new view is due, given the number of rows that have changed since the last one.
     fn wants_view(&self, touched: usize) -> bool {
         self.newer.is_none() && (self.next.is_none() || touched >= FEW || self.rows - self.renewed_at >= PER_VIEW)
     }
 
     fn is_urgent(&self) -> bool {
         match self.next {
-            // Copying goes at least as fast as rows change, or it would never reach the end of a table that grows.
+            // Copying must keep up with changes, or it would never reach the end of a growing table.
             Some(_) => self.outrun,
             None => self.newer.is_some(),
         }
     }
 
-    /// Does a little. After an error the halves are worth nothing.
+    /// Performs one step. After an error, the halves must be discarded.
     fn step(&mut self, engine: &dyn Engine) -> Result<(), IndexError> {
         self.torn = true;
         match self.newer.take() {
@@ -154,16 +156,16 @@ impl Halving {
         Ok(())
     }
 
-    /// Brings over the next rows.
+    /// Copies the next batch of rows.
     fn copy(&mut self, engine: &dyn Engine) -> Result<(), IndexError> {
         let seen = self.seen.clone();
         if let Some(from) = self.next.take() {
             let mut turns = Vec::with_capacity(ROWS);
             let mut bytes = 0;
-            for row in seen.rows().range(Space::Records, &from, &[]) {
+            for row in seen.rows().range(KeySpace::Records, &from, &[]) {
                 let (suffix, value) = row?;
                 bytes += value.len();
-                turns.push(Turn { suffix: suffix.to_vec(), old: None, new: Some(value) });
+                turns.push(RowChange { suffix: suffix.to_vec(), old: None, new: Some(value) });
                 if turns.len() == ROWS || bytes >= BYTES {
                     self.next = Some([&suffix[..], &[0]].concat());
                     break;
@@ -175,11 +177,11 @@ impl Halving {
         Ok(())
     }
 
-    /// Looks at some of what has changed.
+    /// Processes one batch of changed rows.
     fn catch_up(
         &mut self,
         engine: &dyn Engine,
-        newer: Reader,
+        newer: IndexReader,
         mut touched: BTreeSet<Suffix>,
     ) -> Result<(), IndexError> {
         let seen = self.seen.clone();
@@ -188,7 +190,7 @@ impl Halving {
             && let Some(suffix) = touched.pop_first()
         {
             let (old, new) = (seen.rows().get(&suffix)?, newer.rows().get(&suffix)?);
-            turns.push(Turn { suffix, old, new });
+            turns.push(RowChange { suffix, old, new });
         }
         self.turn(engine, &seen, &newer, turns)?;
         match touched.is_empty() {
@@ -198,16 +200,16 @@ impl Halving {
         Ok(())
     }
 
-    /// Brings the halves from what some rows were to what they are.
+    /// Updates the halves from the old values of some rows to their new values.
     fn turn(
         &mut self,
         engine: &dyn Engine,
-        before: &Reader,
-        after: &Reader,
-        turns: Vec<Turn>,
+        before: &IndexReader,
+        after: &IndexReader,
+        turns: Vec<RowChange>,
     ) -> Result<(), IndexError> {
-        let mut halves = self.halves.each_mut().map(|half| (half, half::Changes::default()));
-        for Turn { suffix, old, new } in turns {
+        let mut halves = self.halves.each_mut().map(|half| (half, half::HalfChanges::default()));
+        for RowChange { suffix, old, new } in turns {
             if old == new {
                 continue;
             }
@@ -241,16 +243,16 @@ impl Halving {
     }
 }
 
-/// Whether the node has a state of that group.
+/// Whether the node has an active state for that group.
 pub fn is_in_force(engine: &dyn Engine, group: GroupId) -> Result<bool, IndexError> {
-    let Some(pointer) = engine.get(Space::Records, &key::pointer(group))? else { return Ok(false) };
+    let Some(pointer) = engine.get(KeySpace::Records, &key::pointer(group))? else { return Ok(false) };
     let generation: u32 = record::decode(&pointer).map_err(|_| IndexError::Corrupt { table: 0 })?;
-    let rows = Rows::new(engine, key::generation(group, generation));
+    let rows = GroupRows::new(engine, key::generation(group, generation));
     Ok(rows.get(&key::table(Table::Applied))?.is_some())
 }
 
 impl Index {
-    /// Does a little of what makes the split that is planned quick, if one is; how far that has come.
+    /// Performs one step of preparing the planned split, if there is one, and returns the progress.
     pub fn prepare(&self) -> Result<Option<Prepared>, IndexError> {
         let inner = &*self.0;
         {
@@ -260,7 +262,7 @@ impl Index {
             if halving.as_ref().map(|halving| (halving.split, halving.torn)) != planned.map(|split| (split, false)) {
                 self.give_up(&mut writer, halving.take());
                 if let Some(split) = planned {
-                    *halving = Some(Halving::begin(self, split)?);
+                    *halving = Some(SplitBuilder::begin(self, split)?);
                     writer.touched = Some(BTreeSet::new());
                 }
             } else if let Some(halving) = halving.as_mut()
@@ -277,51 +279,51 @@ impl Index {
         Ok(Some(Prepared { rows: halving.rows, ready, held: false }))
     }
 
-    /// Whether the next step of [`prepare`](Self::prepare) must not wait: writes would outrun it, and what is missing at the split
-    /// clients wait for.
+    /// Whether the next step of [`prepare`](Self::prepare) must run without a pause. Otherwise writes would outpace it,
+    /// and clients would wait for the remaining work at the split.
     pub fn is_catching_up(&self) -> bool {
-        self.0.halving.lock().as_ref().is_some_and(Halving::is_urgent)
+        self.0.halving.lock().as_ref().is_some_and(SplitBuilder::is_urgent)
     }
 
-    /// For a group that begins empty here, to be filled by its leader: a parent that comes to its split later, replaying its
-    /// log, leaves it alone.
+    /// Marks a group that starts empty on this node and will be filled by its leader. A parent that reaches its split
+    /// later, while replaying its log, then does not overwrite the group.
     pub fn claim(&self) -> Result<(), IndexError> {
         if self.applied().position.is_none() { self.clear() } else { Ok(()) }
     }
 
-    /// The last split of this shard that is in force here.
+    /// The last split of this shard that this node has applied.
     pub fn last_split(&self) -> Option<Split> {
         let resident = &self.0.state.read().resident;
         resident.lineage.last_split(self.0.group, resident.shard.map(|shard| shard.range))
     }
 
-    /// Of root: the id that the next new shard gets.
+    /// Root: the ID that the next new shard gets.
     pub fn next_shard(&self) -> GroupId {
         let splits = self.0.state.read().resident.splits;
         splits.next_child(&self.layout().map)
     }
 
-    /// Blobs that the new shard will name since this was last asked: it needs their bytes under its own name.
+    /// Returns the blobs that the new shard has gained since the last call. It needs them stored under its own group.
     pub fn to_be_shared(&self) -> Vec<BlobId> {
         self.0.halving.lock().as_mut().map(|halving| std::mem::take(&mut halving.blobs)).unwrap_or_default()
     }
 
-    /// Does a little of what an entry needs before it is applied; whether there is more.
-    pub fn get_ready_for(&self, entry: &super::Entry<'_>) -> Result<bool, IndexError> {
-        let super::Entry::Command(bytes) = entry else { return Ok(false) };
+    /// Performs one step of the preparation that an entry needs before it is applied. Returns whether more is needed.
+    pub fn get_ready_for(&self, entry: &super::CommittedEntry<'_>) -> Result<bool, IndexError> {
+        let super::CommittedEntry::Command(bytes) = entry else { return Ok(false) };
         if !super::command::Envelope::splits(bytes) {
             return Ok(false);
         }
         Ok(self.prepare()?.is_some_and(|prepared| !prepared.ready))
     }
 
-    /// The shard that this one has become besides, if that has just happened.
+    /// Takes the index of the child shard, if this shard has just been split.
     pub fn newborn(&self) -> Option<Index> {
         self.0.newborn.lock().take()
     }
 
-    /// Lets go of halves that nobody wants any more.
-    pub(super) fn give_up(&self, writer: &mut Writer, halving: Option<Halving>) {
+    /// Discards the halves of a split that was abandoned.
+    pub(super) fn give_up(&self, writer: &mut IndexWriter, halving: Option<SplitBuilder>) {
         writer.touched = None;
         let Some(halving) = halving else { return };
         for half in halving.halves.iter().filter(|half| !half.known) {
@@ -329,21 +331,21 @@ impl Index {
         }
     }
 
-    /// Puts both halves in force, on disk when this returns. `changes` are those of the entry, `round` is the last of those in
-    /// which shares of quotas were handed out to the whole.
+    /// Durably activates both halves. `changes` are those of the entry, and `round` is the last quota round that
+    /// assigned shares to the unsplit shard.
     pub(super) fn fall_in_two(
         &self,
-        writer: &mut Writer,
+        writer: &mut IndexWriter,
         (split, round): (Split, u64),
-        changes: Changes,
-        progress: Progress,
+        changes: EntryChanges,
+        progress: ApplyProgress,
     ) -> Result<(), IndexError> {
         let inner = &*self.0;
         let mut halving = match inner.halving.lock().take() {
             Some(halving) if halving.split == split && !halving.torn => halving,
             other => {
                 self.give_up(writer, other);
-                Halving::begin(self, split)?
+                SplitBuilder::begin(self, split)?
             }
         };
         loop {
@@ -351,45 +353,46 @@ impl Index {
                 halving.step(&*inner.engine)?;
             }
             let touched = writer.touched.take().unwrap_or_default();
-            if touched.is_empty() || Fault::MirrorLags.is_planted() {
+            if touched.is_empty() || PlantedBug::MirrorLags.is_planted() {
                 break;
             }
             halving.renew(self.reader(), touched);
         }
-        let Halving { halves: [parent, child], .. } = halving;
+        let SplitBuilder { halves: [parent, child], .. } = halving;
         let state = inner.state.read().clone();
-        let rows = Rows::new(&*inner.engine, key::generation(inner.group, state.generation));
+        let rows = GroupRows::new(&*inner.engine, key::generation(inner.group, state.generation));
         let mut batch = Vec::new();
         for row in rows.under(&key::table(Table::Allowances)) {
             let (suffix, value) = row?;
-            let whole: Allowance = read(&suffix, record::decode(&value))?;
+            let whole: QuotaAllowance = read(&suffix, record::decode(&value))?;
             let bucket = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Allowances as u8 })?;
             let held = |half: &Half| half.usage.get(&bucket).copied().unwrap_or_default().weight();
             let shares = divide(whole.share, held(&parent), held(&child));
             for (half, share) in [&parent, &child].into_iter().zip(shares).filter(|(half, _)| !half.known) {
-                let allowance = Allowance { round: whole.round.max(round), share };
-                batch.push(half.mutation(Space::Records, &suffix, Some(record::encode(&allowance))));
+                let allowance = QuotaAllowance { round: whole.round.max(round), share };
+                batch.push(half.mutation(KeySpace::Records, &suffix, Some(record::encode(&allowance))));
             }
         }
         let mut newborn = None;
         if !child.known {
-            let shard = Shard { range: child.range, epoch: Epoch::default() };
+            let shard = ShardRecord { range: child.range, epoch: Epoch::default() };
             let lineage = Lineage { parent: progress.position.map(|at| (inner.group, at)), child: None };
             let resident = Resident { shard: Some(shard), lineage, split: None, ..state.resident.clone() };
-            let state = settle(&child, State { resident, progress, ..state.clone() }, &mut batch);
-            batch.push(child.mutation(Space::Records, &key::table(Table::Shard), Some(record::encode(&shard))));
-            batch.push(child.mutation(Space::Records, &key::table(Table::Lineage), Some(record::encode(&lineage))));
+            let state = settle(&child, IndexState { resident, progress, ..state.clone() }, &mut batch);
+            batch.push(child.mutation(KeySpace::Records, &key::table(Table::Shard), Some(record::encode(&shard))));
+            batch.push(child.mutation(KeySpace::Records, &key::table(Table::Lineage), Some(record::encode(&lineage))));
             batch.push(pointer(split.child, state.generation));
-            let requests = if Fault::IdsForgotten.is_planted() { Default::default() } else { writer.requests.clone() };
+            let requests =
+                if PlantedBug::IdsForgotten.is_planted() { Default::default() } else { writer.requests.clone() };
             let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
             newborn = Some(index);
         }
         for (suffix, value) in changes.records {
-            batch.push(parent.mutation(Space::Records, &suffix, value));
+            batch.push(parent.mutation(KeySpace::Records, &suffix, value));
         }
         let mut resident = state.resident.clone();
         resident.adopt(changes.resident);
-        let next = settle(&parent, State { resident, progress, ..state.clone() }, &mut batch);
+        let next = settle(&parent, IndexState { resident, progress, ..state.clone() }, &mut batch);
         batch.push(pointer(inner.group, next.generation));
         inner.engine.write(batch, Durability::Synced)?;
         *inner.state.write() = next;
@@ -399,10 +402,10 @@ impl Index {
     }
 }
 
-/// The state of a half, whose rows are all there but those that are about the whole of it.
-fn settle(half: &Half, state: State, batch: &mut Vec<Mutation>) -> State {
+/// Adds a half's summary rows to `batch` and returns its state. All of its other rows are already written.
+fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexState {
     let generation = key::generation_of(&half.prefix).unwrap_or_default();
-    let mut put = |suffix: &[u8], value| batch.push(half.mutation(Space::Records, suffix, Some(value)));
+    let mut put = |suffix: &[u8], value| batch.push(half.mutation(KeySpace::Records, suffix, Some(value)));
     put(&key::table(Table::Applied), record::encode(&state.progress));
     put(&key::table(Table::Membership), record::encode_opaque(&state.membership));
     let usage = half.usage.iter().filter(|(_, usage)| **usage != Usage::default());
@@ -410,21 +413,21 @@ fn settle(half: &Half, state: State, batch: &mut Vec<Mutation>) -> State {
     for (bucket, usage) in &usage {
         put(&key::bucket(Table::Usage, *bucket), record::encode(usage));
     }
-    if half.kept != Kept::default() {
+    if half.kept != RetainedUsage::default() {
         put(&key::table(Table::Kept), record::encode(&half.kept));
     }
     let mut resident = state.resident;
     (resident.usage, resident.kept) = (usage, half.kept);
-    State { generation, resident, ..state }
+    IndexState { generation, resident, ..state }
 }
 
 fn pointer(group: GroupId, generation: u32) -> Mutation {
-    Mutation::Put(Space::Records, key::pointer(group), record::encode(&generation))
+    Mutation::Put(KeySpace::Records, key::pointer(group), record::encode(&generation))
 }
 
-/// Divides a share of a quota between halves that hold so much: together they get no more than there was.
-fn divide(share: Share, lower: Share, upper: Share) -> [Share; 2] {
-    if Fault::ShareDoubled.is_planted() {
+/// Divides a quota share between halves with the given usage. The two parts never add up to more than `share`.
+fn divide(share: QuotaShare, lower: QuotaShare, upper: QuotaShare) -> [QuotaShare; 2] {
+    if PlantedBug::ShareDoubled.is_planted() {
         return [share; 2];
     }
     let spare = share.less(lower).less(upper);

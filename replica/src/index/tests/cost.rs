@@ -1,5 +1,5 @@
-//! What the index costs, measured rather than asserted: `cargo test --release -p holdfast-replica cost -- --ignored
-//! --nocapture`.
+//! Measures the cost of the index without asserting on it. Run it with `cargo test --release -p holdfast-replica cost
+//! -- --ignored --nocapture`.
 
 use tokio::time::Instant;
 
@@ -9,7 +9,7 @@ use crate::index::engine::{Lsm, LsmOptions};
 
 const OBJECTS: usize = 100_000;
 
-/// CPU time of the whole process, µs: background work of the engine counts.
+/// The CPU time of the whole process in µs, including the engine's background work.
 fn cpu_us() -> f64 {
     #[expect(clippy::disallowed_methods, reason = "the process's own accounting")]
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
@@ -64,7 +64,7 @@ fn cost() {
         for i in 0..OBJECTS {
             let reader = index.reader();
             let object = reader.object(BucketId(1), &key(&name(i * 31 % OBJECTS))).unwrap().unwrap();
-            let Source::Inline(number) = object.detail.pieces[0].source else { panic!("an inline body") };
+            let PieceSource::Inline(number) = object.detail.pieces[0].source else { panic!("an inline body") };
             reader.inline_body(number).unwrap().unwrap();
         }
     });

@@ -3,10 +3,10 @@
 use super::support::*;
 use super::*;
 use crate::index::engine::in_redis::{self, RedisServer};
-use crate::index::engine::{Lsm, LsmOptions, View};
+use crate::index::engine::{EngineView, Lsm, LsmOptions};
 use crate::index::requests::{KEEP, KEEP_MS};
 
-/// Applies a mixed bag of writes, `count` of them.
+/// Applies `count` writes of various kinds.
 fn work(index: &Index, log: &mut Log, count: u64) {
     for i in 0..count {
         let name = format!("{}/{}", i % 7, i % 31);
@@ -24,7 +24,7 @@ fn started(engine: Arc<dyn Engine>) -> (Index, Log) {
     let (index, mut log) = (shard(engine), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bucket(1)));
     let members = Bytes::from_static(b"members");
-    index.apply(log.position(), Entry::Membership(members)).unwrap();
+    index.apply(log.position(), CommittedEntry::Membership(members)).unwrap();
     (index, log)
 }
 
@@ -54,7 +54,7 @@ fn replaying_what_a_flushed_redis_took_gives_the_same_state() {
     work(&index, &mut log, 40);
     let (applied, all) = (index.applied(), rows(&index));
     drop(index);
-    // With all it had.
+    // Reopening restores the entire state.
     let index = shard(open(2));
     assert_eq!((index.applied(), rows(&index)), (applied.clone(), all.clone()));
     drop(index);
@@ -70,7 +70,7 @@ fn replaying_what_a_flushed_redis_took_gives_the_same_state() {
 #[test]
 fn replaying_what_a_power_cut_took_gives_the_same_state() {
     for surviving in [0, 1, 7, 39, 40] {
-        let engine = Memory::with_power_cuts();
+        let engine = MemoryEngine::with_power_cuts();
         let (index, mut log) = started(Arc::new(engine.clone()));
         work(&index, &mut log, 20);
         index.persist().unwrap();
@@ -97,15 +97,15 @@ fn a_snapshot_is_one_moment_and_installs_as_it_was() {
     let redis = |at: usize| Arc::new(in_redis::open(&servers[at], places[at].path(), 1).unwrap());
     for (from, to) in [
         (redis(0) as Arc<dyn Engine>, redis(1) as Arc<dyn Engine>),
-        (Arc::new(Memory::new()), lsm.clone()),
-        (Arc::new(Memory::new()), Arc::new(Memory::new())),
+        (Arc::new(MemoryEngine::new()), lsm.clone()),
+        (Arc::new(MemoryEngine::new()), Arc::new(MemoryEngine::new())),
     ] {
         let (index, mut log) = started(from);
         work(&index, &mut log, 200);
         let (applied, all) = (index.applied(), rows(&index));
         let snapshot = index.snapshot();
         assert_eq!(*snapshot.applied(), applied);
-        // The receiver has a state of its own, and goes on with it until the snapshot is complete.
+        // The receiver keeps its own state until the snapshot is complete.
         let other = shard(to);
         let mut other_log = Log::default();
         other_log.apply(&other, 1, Command::InstallBucket(bucket(1)));
@@ -131,24 +131,24 @@ fn a_snapshot_is_one_moment_and_installs_as_it_was() {
         while other.sweep().unwrap() {}
         assert_eq!(generations(&*other.0.engine).len(), 1, "what was replaced or abandoned is gone");
         assert_eq!(rows(&reopened), rows(&other));
-        // Requests seen travel with it.
+        // The snapshot includes the table of applied requests.
         let mut repeat = Log { index: log.index, ..Log::default() };
         let first = repeat.request(&other, Some(50), 1, put("elsewhere", inline("x")));
         assert!(other.object(BucketId(1), &key("elsewhere")).unwrap().is_none(), "{first}");
     }
 }
 
-fn generations(engine: &dyn View) -> BTreeSet<u32> {
-    let rows = Space::ALL.into_iter().flat_map(|space| engine.range(space, &[], &[]));
+fn generations(engine: &dyn EngineView) -> BTreeSet<u32> {
+    let rows = KeySpace::ALL.into_iter().flat_map(|space| engine.range(space, &[], &[]));
     rows.filter_map(|row| key::generation_of(&row.unwrap().0)).filter(|generation| *generation > 0).collect()
 }
 
 #[test]
 fn a_snapshot_that_never_came_into_force_leaves_nothing_behind() {
-    let source = Memory::new();
+    let source = MemoryEngine::new();
     let (index, mut log) = started(Arc::new(source));
     (0..5).for_each(|i| drop(log.apply(&index, 5, put(&format!("{i}"), inline(&"x".repeat(600_000))))));
-    let target = Memory::with_power_cuts();
+    let target = MemoryEngine::with_power_cuts();
     let (other, _) = started(Arc::new(target.clone()));
     other.persist().unwrap();
     let applied = other.applied();
@@ -165,9 +165,9 @@ fn a_snapshot_that_never_came_into_force_leaves_nothing_behind() {
 
 #[test]
 fn an_installed_snapshot_survives_a_power_cut() {
-    let (index, mut log) = started(Arc::new(Memory::new()));
+    let (index, mut log) = started(Arc::new(MemoryEngine::new()));
     work(&index, &mut log, 50);
-    let target = Memory::with_power_cuts();
+    let target = MemoryEngine::with_power_cuts();
     let other = shard(Arc::new(target.clone()));
     let mut installer = other.install();
     index.snapshot().chunks().for_each(|chunk| installer.push(chunk.unwrap()).unwrap());
@@ -179,11 +179,11 @@ fn an_installed_snapshot_survives_a_power_cut() {
 
 #[test]
 fn broken_snapshots_are_refused() {
-    let (index, mut log) = started(Arc::new(Memory::new()));
+    let (index, mut log) = started(Arc::new(MemoryEngine::new()));
     work(&index, &mut log, 5);
     let chunk = index.snapshot().chunks().next().unwrap().unwrap();
     let refused = |chunks: &[Bytes]| {
-        let other = shard(Arc::new(Memory::new()));
+        let other = shard(Arc::new(MemoryEngine::new()));
         let mut installer = other.install();
         let pushed = chunks.iter().try_for_each(|chunk| installer.push(chunk.clone()));
         assert!(matches!(pushed.and_then(|()| installer.finish()), Err(IndexError::BrokenSnapshot)));
@@ -200,10 +200,10 @@ fn broken_snapshots_are_refused() {
 
 #[test]
 fn clear_forgets_a_group_and_no_other() {
-    let engine: Arc<dyn Engine> = Arc::new(Memory::new());
+    let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     let (index, mut log) = started(engine.clone());
     let root = Index::open(engine.clone(), GroupId::ROOT).unwrap();
-    root.apply(Position { term: 1, node: Default::default(), index: 4 }, Entry::Blank).unwrap();
+    root.apply(Position { term: 1, node: Default::default(), index: 4 }, CommittedEntry::Blank).unwrap();
     work(&index, &mut log, 20);
     index.clear().unwrap();
     for index in [index.clone(), shard(engine.clone())] {
@@ -217,8 +217,8 @@ fn clear_forgets_a_group_and_no_other() {
 
 #[test]
 fn requests_are_forgotten_alike_by_a_member_that_restarts() {
-    let (index, mut log) = started(Arc::new(Memory::new()));
-    let (mut other, mut other_log) = started(Arc::new(Memory::new()));
+    let (index, mut log) = started(Arc::new(MemoryEngine::new()));
+    let (mut other, mut other_log) = started(Arc::new(MemoryEngine::new()));
     let count = KEEP as u64 + 300;
     for i in 0..count {
         // The first ones are old by the time the table is full.
@@ -241,7 +241,7 @@ fn requests_are_forgotten_alike_by_a_member_that_restarts() {
 
 #[test]
 fn a_repeated_request_gets_the_first_outcome_also_of_a_refusal() {
-    let (index, mut log) = started(Arc::new(Memory::new()));
+    let (index, mut log) = started(Arc::new(MemoryEngine::new()));
     let refused = log.request(&index, Some(1), 5, copy(&index, "a", "b"));
     log.apply(&index, 6, put("a", inline("x")));
     assert_eq!(log.request(&index, Some(1), 7, copy(&index, "a", "b")), refused);
@@ -268,7 +268,7 @@ fn reads_of_one_reader_agree_while_entries_are_applied() {
         while !writer.is_finished() || reads == 0 {
             let reader = index.reader();
             let object = reader.object(BucketId(1), &key("a")).unwrap().unwrap();
-            let Source::Inline(number) = object.detail.pieces[0].source else { panic!("an inline body") };
+            let PieceSource::Inline(number) = object.detail.pieces[0].source else { panic!("an inline body") };
             assert_eq!(number, object.summary.seq.index);
             assert_eq!(reader.inline_body(number).unwrap().unwrap().len() as u64, object.summary.size);
             reads += 1;

@@ -1,17 +1,17 @@
-//! The bytes that stay: every record and envelope keeps its layout, and comes back as it went.
+//! Format stability: every record and envelope keeps its byte layout and survives a round trip.
 
 use holdfast_wire::bucket::BucketState;
-use holdfast_wire::elsewhere::{Remote, Setting};
+use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{Epoch, NodeId, RequestId, Seq, VersionId};
 use holdfast_wire::identity::{AccessKey, User};
 use holdfast_wire::lock::{LockMode, ObjectLock, Retention};
 use holdfast_wire::object::{
-    Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, Headers, ObjectPart, Piece, Summary,
+    Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, ObjectPart, Piece, Summary, SystemHeaders,
 };
-use holdfast_wire::placement::{GroupPlace, HashRange, Placement, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::request::{Refusal, WriteOutcome};
-use holdfast_wire::usage::Share;
+use holdfast_wire::usage::QuotaShare;
 use proptest::prelude::*;
 
 use super::support::*;
@@ -38,14 +38,14 @@ fn object() -> Object {
             owner: "o".into(),
         },
         detail: Detail {
-            headers: Headers { content_type: Some("t".into()), ..Headers::default() },
+            headers: SystemHeaders { content_type: Some("t".into()), ..SystemHeaders::default() },
             metadata: vec![("m".into(), "n".into())],
             tags: vec![("a".into(), "b".into())],
             checksum: Some("v".into()),
             parts: vec![ObjectPart { number: 1, size: 11, checksum: Some(checksum), salt: None }],
             pieces: vec![
-                Piece { source: Source::Blob(BlobId(0x80)), len: 10 },
-                Piece { source: Source::Inline(300), len: 1 },
+                Piece { source: PieceSource::Blob(BlobId(0x80)), len: 10 },
+                Piece { source: PieceSource::Inline(300), len: 1 },
             ],
             lock: ObjectLock {
                 retention: Some(Retention { mode: LockMode::Compliance, until_ms: 300 }),
@@ -77,7 +77,7 @@ fn remotes() -> Remotes {
         region: "r".to_owned(),
         access_key: "k".to_owned(),
         sealed: vec![7, 8],
-        settings: [(Setting::Ca, "c".to_owned())].into(),
+        settings: [(RemoteSetting::Ca, "c".to_owned())].into(),
     };
     Remotes { version: 9, stores: [("a".to_owned(), remote)].into() }
 }
@@ -92,7 +92,7 @@ fn records_are_these_bytes() {
         nodes: vec![NodeInfo { id: NodeId(1), name: "n".into(), address: "a".into(), version: "v".into() }],
         map: ShardMap {
             epoch: Epoch(2),
-            groups: vec![GroupPlace {
+            groups: vec![GroupPlacement {
                 group: GroupId(1),
                 range: Some(HashRange { first: 0, last: 255 }),
                 epoch: Epoch(4),
@@ -101,7 +101,7 @@ fn records_are_these_bytes() {
         },
         copies: 3,
     };
-    let root = Root {
+    let root = RootRecord {
         cluster: Some(ClusterId(5)),
         replicas: 3,
         next_node: NodeId(2),
@@ -109,7 +109,7 @@ fn records_are_these_bytes() {
         layout: layout.clone(),
     };
     let position = Position { term: 2, node: NodeId(1), index: 300 };
-    let finished = Finished {
+    let finished = FinishedUpload {
         bucket: BucketId(1),
         key: key("k"),
         seq,
@@ -125,7 +125,7 @@ fn records_are_these_bytes() {
         modified_ms: 5,
         etag: "e".into(),
         checksum: None,
-        pieces: vec![Piece { source: Source::Inline(300), len: 4 }],
+        pieces: vec![Piece { source: PieceSource::Inline(300), len: 4 }],
         salt: None,
     };
     let upload = Upload {
@@ -141,22 +141,26 @@ fn records_are_these_bytes() {
     let mut frozen = bucket(1);
     (frozen.state, frozen.placement) = (BucketState::Deleting, Placement::WholeKey);
     let golden: [(&str, Bytes, &str); 18] = [
-        ("Applied", encode(&Progress { position: Some(position), hash: 1 << 63 }), "01010201ac0280808080808080808001"),
+        (
+            "Applied",
+            encode(&ApplyProgress { position: Some(position), hash: 1 << 63 }),
+            "01010201ac0280808080808080808001",
+        ),
         ("Membership", encode_opaque(b"\x07"), "0107"),
-        ("Shard", encode(&Shard { range: HashRange { first: 1, last: 2 }, epoch: Epoch(3) }), "01010203"),
+        ("Shard", encode(&ShardRecord { range: HashRange { first: 1, last: 2 }, epoch: Epoch(3) }), "01010203"),
         ("Root", encode(&root), "010105030207090101016e01610176000201010100ff0104010103"),
         ("Bucket", encode(&frozen), "0101086275636b65742d31026d6501010201000000000000"),
         ("Usage", encode(&Usage { objects: 1, versions: 2, bytes: 300, uploads: 1, part_bytes: 5 }), "010102ac020105"),
         (
             "Allowance",
-            encode(&Allowance { round: 7, share: Share { bytes: 300, objects: u64::MAX } }),
+            encode(&QuotaAllowance { round: 7, share: QuotaShare { bytes: 300, objects: u64::MAX } }),
             "0107ac02ffffffffffffffffff01",
         ),
         ("Remotes", encode(&remotes()), "010901016101650172016b02070801000163"),
         ("Identities", encode(&identities()), "0109010175010101700000010170027b7d01016b01750107000105ac02"),
         (
             "Seen",
-            encode(&Seen { request: RequestId(6), at_ms: 1000, outcome: Outcome::Written(stored) }),
+            encode(&AppliedRequest { request: RequestId(6), at_ms: 1000, outcome: CommandOutcome::Written(stored) }),
             "0106e807010003ac020165e8070000",
         ),
         (
@@ -165,7 +169,7 @@ fn records_are_these_bytes() {
             "0103ac0201000be8070165010401010153016f01017400000000000001016d016e010161016201017601010b010401017600020180010a00ac02010101ac02010101050000",
         ),
         ("Upload", encode(&upload), "01016b0905016f0000000000000000000000000000010200"),
-        ("UploadPlace", encode(&UploadPlace { bucket: BucketId(1), key: key("k"), initiated_ms: 5 }), "0101016b05"),
+        ("UploadPlace", encode(&UploadPosition { bucket: BucketId(1), key: key("k"), initiated_ms: 5 }), "0101016b05"),
         ("Part", encode(&part), "01ac0203ac0204050165000100ac020400"),
         ("Finished", encode(&finished), "0101016b03ac020165e80700010103ac02"),
         ("Blob", encode(&BlobRow { references: 1, len: 300, trashed_ms: Some(5) }), "0101ac020105"),
@@ -204,8 +208,10 @@ fn checksums() -> impl Strategy<Value = Option<Checksum>> {
 }
 
 fn pieces() -> impl Strategy<Value = Vec<Piece>> {
-    let source =
-        prop_oneof![any::<u64>().prop_map(Source::Inline), any::<u128>().prop_map(|id| Source::Blob(BlobId(id)))];
+    let source = prop_oneof![
+        any::<u64>().prop_map(PieceSource::Inline),
+        any::<u128>().prop_map(|id| PieceSource::Blob(BlobId(id)))
+    ];
     proptest::collection::vec((source, any::<u64>()).prop_map(|(source, len)| Piece { source, len }), 0..4)
 }
 
@@ -231,10 +237,10 @@ fn objects() -> impl Strategy<Value = Object> {
                     owner,
                 },
                 detail: Detail {
-                    headers: Headers {
+                    headers: SystemHeaders {
                         content_type: storage_class.clone(),
                         expires: storage_class,
-                        ..Headers::default()
+                        ..SystemHeaders::default()
                     },
                     metadata,
                     tags,
@@ -268,19 +274,19 @@ proptest! {
         let usage = Usage { objects: a, versions: c, bytes: b, uploads: a, part_bytes: c };
         prop_assert_eq!(decode::<Usage>(&encode(&usage)).unwrap(), usage);
         let position = trashed_ms.map(|index| Position { term: a, node: NodeId(b), index });
-        let progress = Progress { position, hash: c };
-        prop_assert_eq!(decode::<Progress>(&encode(&progress)).unwrap(), progress);
-        let shard = Shard { range: HashRange { first: a, last: b }, epoch: Epoch(c) };
-        prop_assert_eq!(decode::<Shard>(&encode(&shard)).unwrap(), shard);
-        let outcome = Outcome::Written(WriteOutcome::Refused(Refusal::PartTooSmall { number: 1, size: a }));
-        let seen = Seen { request: RequestId(id), at_ms: a, outcome };
-        prop_assert_eq!(decode::<Seen>(&encode(&seen)).unwrap(), seen);
+        let progress = ApplyProgress { position, hash: c };
+        prop_assert_eq!(decode::<ApplyProgress>(&encode(&progress)).unwrap(), progress);
+        let shard = ShardRecord { range: HashRange { first: a, last: b }, epoch: Epoch(c) };
+        prop_assert_eq!(decode::<ShardRecord>(&encode(&shard)).unwrap(), shard);
+        let outcome = CommandOutcome::Written(WriteOutcome::Refused(Refusal::PartTooSmall { number: 1, size: a }));
+        let seen = AppliedRequest { request: RequestId(id), at_ms: a, outcome };
+        prop_assert_eq!(decode::<AppliedRequest>(&encode(&seen)).unwrap(), seen);
         let seq = Seq { group: SHARD, index: a };
         let part = Part { number: 9, seq, size: b, modified_ms: c, etag: "e".into(), checksum: checksum.clone(), pieces, salt: None };
         prop_assert_eq!(decode::<Part>(&encode(&part)).unwrap(), part);
         let version = Some(VersionId::Null);
-        let finished = Finished { bucket: BucketId(a), key: key("k"), seq, etag: "e".into(), modified_ms: c, checksum, version };
-        prop_assert_eq!(decode::<Finished>(&encode(&finished)).unwrap(), finished);
+        let finished = FinishedUpload { bucket: BucketId(a), key: key("k"), seq, etag: "e".into(), modified_ms: c, checksum, version };
+        prop_assert_eq!(decode::<FinishedUpload>(&encode(&finished)).unwrap(), finished);
         let envelope = Envelope { request: Some(RequestId(id)), now_ms: a, command: put("k", NewBody::Blob { id: BlobId(id), len: b }) };
         prop_assert_eq!(Envelope::decode(&envelope.encode()).unwrap(), envelope);
     }

@@ -1,5 +1,5 @@
-//! Rows and log entries of the directories in `tests/golden`: the present program reads each, and would write the very
-//! same bytes. A change of any record's form shows here.
+//! The current code must read every row and log entry in `tests/golden` and encode it to the same bytes. This detects
+//! any change to a record's format.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,21 +21,21 @@ fn again<T: DeserializeOwned + Serialize>(value: &Bytes) -> Option<Bytes> {
     decode::<T>(value).ok().map(|record| encode(&record))
 }
 
-/// What the present program writes for this row; `None`: it cannot read it.
+/// Decodes and re-encodes a row. Returns `None` if it cannot be decoded.
 fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
     let is = |known: Table| table == known as u8;
     if is(Table::Applied) {
-        again::<Progress>(value)
+        again::<ApplyProgress>(value)
     } else if is(Table::Shard) {
-        again::<Shard>(value)
+        again::<ShardRecord>(value)
     } else if is(Table::Root) {
-        again::<Root>(value)
+        again::<RootRecord>(value)
     } else if is(Table::Buckets) {
         again::<Bucket>(value)
     } else if is(Table::Usage) {
         again::<Usage>(value)
     } else if is(Table::Requests) {
-        again::<Seen>(value)
+        again::<AppliedRequest>(value)
     } else if is(Table::Identities) {
         again::<Identities>(value)
     } else if is(Table::Remotes) {
@@ -45,17 +45,17 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
     } else if is(Table::Uploads) {
         again::<Upload>(value)
     } else if is(Table::UploadIds) {
-        again::<UploadPlace>(value)
+        again::<UploadPosition>(value)
     } else if is(Table::Parts) {
         again::<Part>(value)
     } else if is(Table::Finished) {
-        again::<Finished>(value)
+        again::<FinishedUpload>(value)
     } else if is(Table::Blobs) {
         again::<BlobRow>(value)
     } else if is(Table::Reindex) {
         again::<Reindex>(value)
     } else {
-        // Marks, inline bodies, and what others encode.
+        // Marker rows, inline bodies and opaque records.
         Some(value.clone())
     }
 }
@@ -76,11 +76,11 @@ async fn rows_and_entries_of_released_directories_keep_their_bytes() {
         let (mut tables, mut entries) = (BTreeSet::new(), 0);
         for group in log.groups() {
             let prefix = key::group(group);
-            for row in engine.range(Space::Records, &prefix, &behind(&prefix)) {
+            for row in engine.range(KeySpace::Records, &prefix, &behind(&prefix)) {
                 let (key, value) = row.unwrap();
                 let table = key[PREFIX];
                 let what = format!("format {format}, group {group}, table {table:#04x}, key {key:?}");
-                // Table 0 is the generation in force.
+                // Table 0 holds the active generation.
                 let found = if table == 0 { again::<u32>(&value) } else { rewritten(table, &value) };
                 assert_eq!(found.as_ref(), Some(&value), "{what}: another form than when it was written");
                 tables.insert(table);

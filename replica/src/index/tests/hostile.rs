@@ -1,15 +1,15 @@
-//! Bytes that nobody meant: altered commands and snapshots. Stronger than "no panic": what can be read reads back the
-//! same, gives every replica the same state, and what cannot be taken in leaves the state as it was.
+//! Corrupted commands and snapshots. Beyond not panicking, input that decodes must survive a round trip and give every
+//! replica the same state, and rejected input must leave the state unchanged.
 
 use holdfast_wire::id::RequestId;
 use proptest::prelude::*;
 
 use super::support::*;
 use super::*;
-use crate::index::command::{Envelope, NotAnEnvelope};
-use crate::index::engine::Memory;
+use crate::index::command::{Envelope, EnvelopeDecodeError};
+use crate::index::engine::MemoryEngine;
 
-/// Changes of bytes, each at a place of the whole.
+/// Byte changes, each with its offset.
 type Edits = Vec<(prop::sample::Index, u8)>;
 
 fn edits(most: usize) -> impl Strategy<Value = Edits> {
@@ -46,7 +46,7 @@ fn commands(index: &Index) -> Vec<Command> {
 }
 
 fn begun() -> (Index, Log) {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bucket(1)));
     log.apply(&index, 2, put("seed", blob(6, 100)));
     (index, log)
@@ -60,7 +60,7 @@ fn rows(index: &Index) -> Vec<Bytes> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// Every command that can be read has an outcome, the same on every replica, and its bytes say it again.
+    /// Every command that decodes has the same outcome on every replica and survives a round trip.
     #[test]
     fn altered_commands_have_one_outcome_everywhere(
         steps in proptest::collection::vec((any::<prop::sample::Index>(), edits(4), any::<bool>()), 1..12),
@@ -77,14 +77,14 @@ proptest! {
                     let write = matches!(envelope.command, Command::Write(_));
                     prop_assert_eq!(Envelope::peek(&bytes), Some((envelope.request, write)));
                     prop_assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope.clone()));
-                    let first = one.apply(position, Entry::Command(&bytes));
-                    let second = two.apply(position, Entry::Command(&bytes));
+                    let first = one.apply(position, CommittedEntry::Command(&bytes));
+                    let second = two.apply(position, CommittedEntry::Command(&bytes));
                     prop_assert!(first.is_ok(), "{envelope:?}: {first:?}");
                     prop_assert_eq!(first.unwrap().0, second.unwrap().0);
                 }
-                Err(NotAnEnvelope) => {
+                Err(EnvelopeDecodeError) => {
                     let before = rows(&one);
-                    let refused = one.apply(position, Entry::Command(&bytes));
+                    let refused = one.apply(position, CommittedEntry::Command(&bytes));
                     prop_assert!(matches!(refused, Err(IndexError::Undecodable { .. })), "{refused:?}");
                     prop_assert_eq!(rows(&one), before, "what is refused changes nothing");
                     log.index -= 1;
@@ -93,8 +93,8 @@ proptest! {
         }
         prop_assert_eq!(one.applied().hash, two.applied().hash);
         prop_assert_eq!(rows(&one), rows(&two));
-        // What such commands leave can be read again by whoever opens it, or takes it in as a snapshot.
-        let copy = shard(Arc::new(Memory::new()));
+        // The resulting state can be reopened and installed as a snapshot.
+        let copy = shard(Arc::new(MemoryEngine::new()));
         let mut installer = copy.install();
         for chunk in rows(&one) {
             installer.push(chunk).unwrap();
@@ -103,7 +103,7 @@ proptest! {
         prop_assert_eq!(rows(&copy), rows(&one));
     }
 
-    /// A snapshot that was altered or cut is refused, or taken in as what it says; never half, and never with a panic.
+    /// An altered or truncated snapshot is either rejected or installed completely, and never causes a panic.
     #[test]
     fn an_altered_snapshot_is_taken_in_whole_or_not_at_all(
         edits in edits(3),
@@ -125,7 +125,7 @@ proptest! {
         }
     }
 
-    /// Rows of no snapshot at all.
+    /// Random bytes are not accepted as a snapshot.
     #[test]
     fn bytes_of_no_snapshot_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let (other, _) = begun();

@@ -1,9 +1,9 @@
-//! Lifecycle rules: what goes when its time has come, and what does not.
+//! Lifecycle rules: what expires when it is due, and what does not.
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::VersionId;
-use holdfast_wire::lifecycle::{Expiration, Filter, Lifecycle, Noncurrent, Rule};
+use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule, RuleFilter};
 use holdfast_wire::lock::{BucketLock, DAY_MS, LockMode, ObjectLock, Retention};
 use holdfast_wire::object::Attributes;
 use holdfast_wire::request::{Amend, Amendment, PutObject, Write};
@@ -21,7 +21,7 @@ struct Shard {
 }
 
 fn rule(prefix: &str) -> Rule {
-    let filter = Filter { prefix: Some(prefix.to_owned()), ..Filter::default() };
+    let filter = RuleFilter { prefix: Some(prefix.to_owned()), ..RuleFilter::default() };
     Rule { id: prefix.to_owned(), enabled: true, filter, ..Rule::default() }
 }
 
@@ -37,7 +37,7 @@ impl Shard {
     fn new(versioning: Versioning) -> Self {
         let mut home = bucket(1);
         home.configuration.versioning = versioning;
-        let mut shard = Self { index: shard(Arc::new(Memory::new())), log: Log::default(), home };
+        let mut shard = Self { index: shard(Arc::new(MemoryEngine::new())), log: Log::default(), home };
         shard.install(1);
         shard
     }
@@ -47,7 +47,7 @@ impl Shard {
         self.log.apply(&self.index, now_ms, Command::InstallBucket(self.home.clone()));
     }
 
-    /// Sets rules and lets them see what is there, three rows at a time.
+    /// Sets the rules and reindexes the bucket, three rows at a time.
     fn rules(&mut self, now_ms: u64, rules: Vec<Rule>) {
         self.home.configuration.lifecycle = Some(Lifecycle { rules, day_ms: DAY, size_varies: false });
         self.install(now_ms);
@@ -64,11 +64,11 @@ impl Shard {
         self.log.apply(&self.index, now_ms, delete(&[name]));
     }
 
-    /// All that is due by then, two rows at a time.
+    /// Expires everything that is due by `now_ms`, two rows at a time.
     fn expire(&mut self, now_ms: u64) -> (u32, u32, u32, u32) {
         let mut all = (0, 0, 0, 0);
         while self.index.reader().is_due(now_ms).unwrap() {
-            let Outcome::Expired(Expired { objects, versions, markers, uploads, .. }) =
+            let CommandOutcome::Expired(Expired { objects, versions, markers, uploads, .. }) =
                 self.log.apply(&self.index, now_ms, Command::Expire { limit: 2 })
             else {
                 panic!("expiry answers what expired")
@@ -104,14 +104,14 @@ fn objects_go_when_their_days_are_over_whether_rules_or_they_came_first() {
     assert_eq!(shard.expire(2999), (0, 0, 0, 0));
     assert_eq!(shard.expire(3000), (2, 0, 0, 0));
     assert_eq!(shard.held(), ["a/1+", "b+", "c/1+"], "what was written again has its time anew");
-    // Other rules: what is due by the old ones only stays.
+    // After the rules change, objects that were due only under the old rules are kept.
     shard.rules(3100, vec![after_days("c/", 8)]);
     assert_eq!(shard.expire(6000), (0, 0, 0, 0));
     assert_eq!(shard.expire(9000), (1, 0, 0, 0));
     assert_eq!(shard.held(), ["a/1+", "b+"]);
 }
 
-/// A page of rules seeing what is there is followed by the next, in every table.
+/// Reindexing continues across pages, in every table.
 #[test]
 fn rules_see_all_that_is_there_however_much_it_is() {
     for versioning in [Versioning::Off, Versioning::Enabled] {
@@ -138,7 +138,7 @@ fn an_expiry_tells_whether_more_is_due() {
         shard.put(10, name);
     }
     let mut expire = || match shard.log.apply(&shard.index, 2000, Command::Expire { limit: 2 }) {
-        Outcome::Expired(Expired { objects, more, .. }) => (objects, more),
+        CommandOutcome::Expired(Expired { objects, more, .. }) => (objects, more),
         other => panic!("{other}"),
     };
     assert_eq!((expire(), expire()), ((2, true), (1, false)));
@@ -156,7 +156,7 @@ fn a_marker_that_was_overtaken_is_a_version_that_is_not_current() {
     assert_eq!(shard.held(), ["k+"]);
 }
 
-/// What is found before its time is looked at again, not forgotten and not let go of.
+/// An entry that is checked before it is due is rescheduled, and neither forgotten nor deleted.
 #[test]
 fn rules_that_give_more_time_are_waited_for() {
     let mut shard = Shard::new(Versioning::Enabled);
@@ -198,7 +198,7 @@ fn a_bucket_that_is_being_deleted_is_looked_at_again_a_minute_later() {
 fn tags_decide_when_it_comes_to_it() {
     let mut shard = Shard::new(Versioning::Off);
     let tag = || ("fate".to_owned(), "gone".to_owned());
-    let filter = Filter { tags: vec![tag()], ..Filter::default() };
+    let filter = RuleFilter { tags: vec![tag()], ..RuleFilter::default() };
     shard.rules(1, vec![Rule { filter, ..after_days("", 1) }]);
     for name in ["a", "b"] {
         shard.put(10, name);
@@ -311,7 +311,7 @@ fn no_rows_are_left_of_what_went_otherwise() {
     let all = Write::Delete { bucket: BucketId(1), keys, bypass_governance: false };
     shard.log.apply(&shard.index, 40, Command::Write(all));
     assert!(shard.held().is_empty());
-    // Nothing but the marker's, which was due when it was made.
+    // Only the marker's row is left, which was due when it was created.
     assert_eq!(shard.expire(41), (0, 0, 0, 0));
     assert!(!shard.index.reader().is_due(u64::MAX - 1).unwrap());
 }

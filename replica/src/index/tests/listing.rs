@@ -1,4 +1,4 @@
-//! Listings where the model does not reach: many rows, uploads, markers.
+//! Listing cases that the model does not cover: many rows, uploads and markers.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -6,37 +6,37 @@ use holdfast_wire::request::ListUploads;
 
 use super::support::*;
 use super::*;
-use crate::index::engine::{EngineStats, Row, View};
+use crate::index::engine::{EngineRow, EngineStats, EngineView};
 
-/// An engine that counts the rows it gives.
-struct Counting(Memory, Arc<AtomicUsize>);
+/// An engine that counts the rows that it returns.
+struct Counting(MemoryEngine, Arc<AtomicUsize>);
 
-struct CountingView(Box<dyn View>, Arc<AtomicUsize>);
+struct CountingView(Box<dyn EngineView>, Arc<AtomicUsize>);
 
 fn counted<'a>(
-    rows: Box<dyn Iterator<Item = Row> + Send + 'a>,
+    rows: Box<dyn Iterator<Item = EngineRow> + Send + 'a>,
     counter: &Arc<AtomicUsize>,
-) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
     let counter = counter.clone();
     Box::new(rows.inspect(move |_| {
         counter.fetch_add(1, Ordering::Relaxed);
     }))
 }
 
-impl View for Counting {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for Counting {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.0.get(space, key)
     }
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         counted(self.0.range(space, from, to), &self.1)
     }
 }
 
-impl View for CountingView {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for CountingView {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.0.get(space, key)
     }
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         counted(self.0.range(space, from, to), &self.1)
     }
 }
@@ -45,14 +45,14 @@ impl Engine for Counting {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         Box::new(CountingView(self.0.snapshot(), self.1.clone()))
     }
     fn stats(&self) -> EngineStats {
         self.0.stats()
     }
 
-    fn stored(&self) -> Vec<engine::Stored> {
+    fn stored(&self) -> Vec<engine::EngineFile> {
         self.0.stored()
     }
 }
@@ -66,7 +66,7 @@ fn ready(engine: Arc<dyn Engine>) -> (Index, Log) {
 #[test]
 fn a_common_prefix_costs_the_same_whatever_it_holds() {
     let counter = Arc::new(AtomicUsize::new(0));
-    let (index, mut log) = ready(Arc::new(Counting(Memory::new(), counter.clone())));
+    let (index, mut log) = ready(Arc::new(Counting(MemoryEngine::new(), counter.clone())));
     for directory in 0..4 {
         for file in 0..500 {
             log.apply(&index, 2, put(&format!("{directory}/{file}"), inline("")));
@@ -84,7 +84,7 @@ fn a_common_prefix_costs_the_same_whatever_it_holds() {
 
 #[test]
 fn markers_need_not_exist_and_other_buckets_do_not_show() {
-    let (index, mut log) = ready(Arc::new(Memory::new()));
+    let (index, mut log) = ready(Arc::new(MemoryEngine::new()));
     log.apply(&index, 1, Command::InstallBucket(bucket(2)));
     let mut elsewhere = put_object("b", inline(""));
     elsewhere.bucket = BucketId(2);
@@ -112,7 +112,7 @@ fn markers_need_not_exist_and_other_buckets_do_not_show() {
 
 #[test]
 fn uploads_are_listed_by_key_then_time_then_id() {
-    let (index, mut log) = ready(Arc::new(Memory::new()));
+    let (index, mut log) = ready(Arc::new(MemoryEngine::new()));
     for (at, name, id) in [(9, "a", 1), (3, "a", 2), (3, "a", 5), (3, "a/b", 3), (1, "b", 4), (2, "a/c", 6)] {
         log.apply(&index, at, create_upload(name, id));
     }

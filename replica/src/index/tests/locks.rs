@@ -1,4 +1,4 @@
-//! Object Lock: what the state machine refuses, whoever asks.
+//! Object Lock: what the state machine rejects, regardless of the caller.
 
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::VersionId;
@@ -21,7 +21,7 @@ struct Locked {
 
 impl Locked {
     fn new(default: Option<DefaultRetention>) -> Self {
-        let mut locked = Self { index: shard(Arc::new(Memory::new())), log: Log::default() };
+        let mut locked = Self { index: shard(Arc::new(MemoryEngine::new())), log: Log::default() };
         let mut home = bucket(1);
         home.configuration.versioning = Versioning::Enabled;
         home.configuration.lock = Some(BucketLock { default });
@@ -31,7 +31,7 @@ impl Locked {
 
     fn write(&mut self, now_ms: u64, write: Write) -> WriteOutcome {
         match self.log.apply(&self.index, now_ms, Command::Write(write)) {
-            Outcome::Written(outcome) => outcome,
+            CommandOutcome::Written(outcome) => outcome,
             other => panic!("{other}"),
         }
     }
@@ -82,10 +82,10 @@ fn retained_versions_stay_until_their_time() {
         assert_eq!(bucket.delete(now_ms, compliant, false), Err(Refusal::Locked));
         assert_eq!(bucket.delete(now_ms, compliant, true), Err(Refusal::Locked), "nobody bypasses compliance");
     }
-    // Covering it with a marker takes nothing away.
+    // Adding a delete marker removes no data.
     let covered = bucket.log.apply(&bucket.index, 13, delete(&["k"]));
     assert!(
-        matches!(covered, Outcome::Written(WriteOutcome::Deleted { keys, .. }) if keys[0].as_ref().unwrap().marker)
+        matches!(covered, CommandOutcome::Written(WriteOutcome::Deleted { keys, .. }) if keys[0].as_ref().unwrap().marker)
     );
     assert!(bucket.delete(14, governed, true).is_ok());
     assert!(bucket.delete(100, compliant, false).is_ok());
@@ -129,7 +129,7 @@ fn retentions_are_made_longer_not_shorter() {
 
 #[test]
 fn without_object_lock_nothing_can_be_locked() {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bucket(1)));
     let mut bucket = Locked { index, log };
     assert_eq!(bucket.put(10, until(GOVERNANCE, 100)), Err(Refusal::NoLock));
@@ -141,7 +141,7 @@ fn without_object_lock_nothing_can_be_locked() {
     assert_eq!(locked.put(10, until(GOVERNANCE, 10)), Err(Refusal::RetentionPast));
 }
 
-/// What protects a version is its own: neither its copies nor what it is renamed to inherit it.
+/// Object Lock settings belong to one version. Neither a copy nor a rename inherits them.
 #[test]
 fn copies_and_renames_are_as_free_as_new_versions() {
     let mut locked = Locked::new(None);

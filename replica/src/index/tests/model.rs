@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::deleted::{Kept, ListDeleted};
+use holdfast_wire::deleted::{ListDeleted, RetainedUsage};
 use holdfast_wire::id::Seq;
 use holdfast_wire::request::{ListFrom, ListObjects, Write, WriteOutcome};
 use proptest::prelude::*;
@@ -23,9 +23,9 @@ enum Step {
     /// Apply the last command again, under the same request id.
     Repeat,
     Collect,
-    /// Bring back the newest that is kept of a key, perhaps in the stead of what is there.
+    /// Restore the newest retained object of a key, optionally replacing the current one.
     Undelete(String, bool),
-    /// Let go of what has been kept since before so many steps ago.
+    /// Purge the objects that were deleted more than this many steps ago.
     Forget(u64),
     Reopen,
     /// Move to another engine by snapshot.
@@ -78,13 +78,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..60)
 }
 
-/// What should be there, in the plainest form.
+/// The expected state, in its simplest form.
 #[derive(Clone, Debug, Default)]
 struct Model {
     objects: BTreeMap<String, (u64, Vec<Body>)>,
     uploads: BTreeMap<u128, (String, BTreeMap<u16, Body>)>,
     finished: BTreeSet<(u128, String)>,
-    /// What is gone and kept: by key and number, since when and what.
+    /// Retained objects by key and sequence number, with their deletion time and data.
     kept: BTreeMap<(String, u64), (u64, Vec<Body>)>,
 }
 
@@ -129,7 +129,7 @@ impl Model {
         self.kept.keys().rfind(|(key, _)| key == name).cloned()
     }
 
-    /// Follows a step that was applied as entry `index`; says whether it should have succeeded.
+    /// Applies a step to the model as entry `index`. Returns whether the step should have succeeded.
     fn follow(&mut self, step: &Step, index: u64, now_ms: u64) -> bool {
         match step {
             Step::Put(name, body) => {
@@ -264,8 +264,8 @@ impl Model {
             .chain(self.uploads.values().flat_map(|(_, parts)| parts.values()))
             .collect();
         let inline = all.iter().filter(|body| matches!(body, Body::Inline(text) if !text.is_empty())).count();
-        assert_eq!(index.reader().rows().range(Space::Bodies, &[], &[]).count(), inline, "no body is left behind");
-        let kept = Kept {
+        assert_eq!(index.reader().rows().range(KeySpace::Bodies, &[], &[]).count(), inline, "no body is left behind");
+        let kept = RetainedUsage {
             objects: self.kept.len() as u64,
             bytes: self.kept.values().map(|(_, bodies)| Self::bytes(bodies)).sum(),
         };
@@ -332,9 +332,9 @@ fn pages(index: &Index, prefix: &str, delimiter: Option<&str>, limit: u32) -> Ve
 fn run(steps: Vec<Step>, engine: &dyn Fn(Option<Arc<dyn Engine>>) -> Arc<dyn Engine>) {
     let mut model = Model::default();
     let (mut index, mut log) = (shard(engine(None)), Log::default());
-    let twin = shard(Arc::new(Memory::new()));
+    let twin = shard(Arc::new(MemoryEngine::new()));
     let mut twin_log = Log::default();
-    let mut last: Option<(u128, Command, Outcome)> = None;
+    let mut last: Option<(u128, Command, CommandOutcome)> = None;
     for (indexes, logs) in [(&index, &mut log), (&twin, &mut twin_log)] {
         logs.apply(indexes, 1, Command::InstallBucket(bucket(1)));
     }
@@ -364,7 +364,7 @@ fn run(steps: Vec<Step>, engine: &dyn Fn(Option<Arc<dyn Engine>>) -> Arc<dyn Eng
                 let outcome = log.request(&index, Some(request), now_ms, command.clone());
                 assert_eq!(twin_log.request(&twin, Some(request), now_ms, command.clone()), outcome);
                 assert_eq!(twin_log.effects, log.effects);
-                let refused = matches!(outcome, Outcome::Written(WriteOutcome::Refused(_)));
+                let refused = matches!(outcome, CommandOutcome::Written(WriteOutcome::Refused(_)));
                 assert_eq!(!refused, model.follow(&step, log.index, now_ms), "{step:?}: {outcome}");
                 last = Some((request, command, outcome));
             }
@@ -380,7 +380,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn the_index_behaves_as_maps_in_memory(steps in steps()) {
-        run(steps, &|same| same.unwrap_or_else(|| Arc::new(Memory::new())));
+        run(steps, &|same| same.unwrap_or_else(|| Arc::new(MemoryEngine::new())));
     }
 }
 

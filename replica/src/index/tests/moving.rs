@@ -1,10 +1,13 @@
-//! A moving bucket in a shard. Its model is a shard that had all versions from the beginning, and gets the same writes.
+//! A bucket that is being migrated. The model is a shard that had all versions from the start and gets the same writes.
 
 use holdfast_wire::configuration::{Document, Versioning};
-use holdfast_wire::elsewhere::Elsewhere;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::Epoch;
 use holdfast_wire::lifecycle::Lifecycle;
-use holdfast_wire::moving::{Bring, Content, Cursor, KeyState, Keys, Move, MoveChange, Origin, Rank, Stage, seq_of};
+use holdfast_wire::moving::{
+    IngestContent, IngestVersion, KeySelection, KeyState, Migration, MigrationChange, MigrationCursor, MigrationOrigin,
+    MigrationStage, VersionRank, seq_of,
+};
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
@@ -23,12 +26,12 @@ struct Side {
 
 impl Side {
     fn new() -> Self {
-        let mut side = Self { index: shard(Arc::new(Memory::new())), log: Log::default(), bucket: bucket(1) };
+        let mut side = Self { index: shard(Arc::new(MemoryEngine::new())), log: Log::default(), bucket: bucket(1) };
         side.install();
         side
     }
 
-    fn apply(&mut self, command: Command) -> Outcome {
+    fn apply(&mut self, command: Command) -> CommandOutcome {
         self.log.apply(&self.index, 5, command)
     }
 
@@ -37,13 +40,18 @@ impl Side {
         self.apply(Command::InstallBucket(self.bucket.clone()));
     }
 
-    fn enter(&mut self, stage: Stage, id: u64) {
-        let origin = Origin { stage, id, versioned: true, at: Elsewhere { remote: "old".into(), bucket: "b".into() } };
+    fn enter(&mut self, stage: MigrationStage, id: u64) {
+        let origin = MigrationOrigin {
+            stage,
+            id,
+            versioned: true,
+            at: RemoteBucket { remote: "old".into(), bucket: "b".into() },
+        };
         let away = stage.is_elsewhere().then(|| (Document::Elsewhere, origin.at.to_string()));
         self.bucket.configuration.documents =
             away.into_iter().chain([(Document::Origin, origin.to_string())]).collect();
         self.install();
-        assert_eq!(Origin::of(&self.bucket), Some(origin));
+        assert_eq!(MigrationOrigin::of(&self.bucket), Some(origin));
     }
 
     fn versions(&self, name: &str) -> Vec<Summary> {
@@ -74,14 +82,14 @@ impl Side {
         }
     }
 
-    fn bring(&mut self, name: &str, history: &[Summary], place: usize) -> Outcome {
+    fn bring(&mut self, name: &str, history: &[Summary], place: usize) -> CommandOutcome {
         let version = history.get(place).map(|summary| {
             let summary = Summary { seq: seq_of(place as u32, "id"), ..summary.clone() };
             let body = inline(&"x".repeat(summary.size as usize));
-            (Object { summary, ..Object::default() }, Content::Body(body))
+            (Object { summary, ..Object::default() }, IngestContent::Body(body))
         });
-        let rank = Rank::Behind { place: place as u32, of: history.len() as u32 };
-        let bring = Bring { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
+        let rank = VersionRank::Behind { place: place as u32, of: history.len() as u32 };
+        let bring = IngestVersion { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
         self.apply(Command::Write(Write::Bring(Box::new(bring))))
     }
 
@@ -98,7 +106,13 @@ impl Side {
 }
 
 fn state(index: &Index, name: &str) -> Option<KeyState> {
-    index.reader().key_states(BucketId(1), &Keys::These(vec![key(name)])).unwrap().states.pop().map(|(_, state)| state)
+    index
+        .reader()
+        .key_states(BucketId(1), &KeySelection::These(vec![key(name)]))
+        .unwrap()
+        .states
+        .pop()
+        .map(|(_, state)| state)
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +121,7 @@ enum Step {
     Delete,
     DeleteVersion(usize),
     Set(Versioning),
-    /// By somebody who may be late, early, or the second.
+    /// Ingests a version, possibly too late, too early or a second time.
     Bring(usize),
 }
 
@@ -131,7 +145,7 @@ proptest! {
         before.into_iter().zip(1..).for_each(|(step, size)| model.take(step, size));
         let histories = NAMES.map(|name| model.versions(name));
         moving.bucket = model.bucket.clone();
-        moving.enter(Stage::Copying, 1);
+        moving.enter(MigrationStage::Copying, 1);
         for (step, size) in during.into_iter().zip(100..) {
             let (name, history) = (NAMES[step.1], &histories[step.1]);
             match step.0 {
@@ -153,9 +167,9 @@ proptest! {
             let all = |side: &Side| (side.current(name), Vec::from_iter(side.versions(name).into_iter().map(facts)));
             prop_assert_eq!(all(&moving), all(&model));
         }
-        moving.enter(if aborted { Stage::Closing } else { Stage::Finished }, 1);
+        moving.enter(if aborted { MigrationStage::Closing } else { MigrationStage::Finished }, 1);
         moving.clear();
-        // Whoever comes now is too late.
+        // Any ingest is too late now.
         moving.bring_all(NAMES[0], &histories[0]);
         let left = if aborted { Usage::default() } else { model.index.usage(BucketId(1)) };
         prop_assert_eq!(moving.index.usage(BucketId(1)), left);
@@ -165,17 +179,17 @@ proptest! {
 
 #[test]
 fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
-    let (mut side, refused) = (Side::new(), |refusal| Outcome::Written(WriteOutcome::Refused(refusal)));
-    side.enter(Stage::Copying, 1);
+    let (mut side, refused) = (Side::new(), |refusal| CommandOutcome::Written(WriteOutcome::Refused(refusal)));
+    side.enter(MigrationStage::Copying, 1);
     side.apply(create_upload("a", 1));
     side.apply(put_part("a", 1, 1, blob(1, 9)));
-    for stage in [Stage::Frozen, Stage::Closing] {
+    for stage in [MigrationStage::Frozen, MigrationStage::Closing] {
         side.enter(stage, 1);
         assert_eq!(side.apply(put("a", inline("lost"))), refused(Refusal::Elsewhere));
     }
     side.clear();
     assert_eq!(side.index.usage(BucketId(1)), Usage::default());
-    side.enter(Stage::Copying, 2);
+    side.enter(MigrationStage::Copying, 2);
     assert_eq!(side.bring("a", &[Summary::default()], 0), refused(Refusal::NotAwaited));
 }
 
@@ -183,7 +197,7 @@ fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
 fn a_state_goes_with_its_key_when_the_shard_splits() {
     let (mut side, child) = (Side::new(), GroupId(9));
     side.apply(Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
-    side.enter(Stage::Copying, 1);
+    side.enter(MigrationStage::Copying, 1);
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
     side.apply(delete(&names));
     side.apply(Command::PlanSplit(Split { parent: SHARD, child, at: 1 << 63 }));
@@ -199,7 +213,7 @@ fn a_state_goes_with_its_key_when_the_shard_splits() {
 fn lifecycle_rules_rest_until_the_move_is_finished() {
     let mut side = Side::new();
     side.bucket.configuration.lifecycle = Some(Lifecycle { rules: Vec::new(), day_ms: 1, size_varies: false });
-    for (stage, looks) in [(Stage::Copying, false), (Stage::Finished, true)] {
+    for (stage, looks) in [(MigrationStage::Copying, false), (MigrationStage::Finished, true)] {
         side.enter(stage, 1);
         assert_eq!(side.index.reader().indexing(BucketId(1)).unwrap(), looks);
     }
@@ -208,31 +222,31 @@ fn lifecycle_rules_rest_until_the_move_is_finished() {
 #[test]
 fn of_two_workers_one_saves_and_a_salvage_forgets_how_far_it_was() {
     let mut side = Side::new();
-    let mut first = Move::new(&side.bucket, Elsewhere { remote: "old".into(), bucket: "b".into() }, 1);
-    (first.revision, first.origin.stage, first.copied) = (1, Stage::Compared, Cursor::End);
-    let save = |worker| MoveChange::Save(Box::new(Move { worker: Some(worker), ..first.clone() }));
+    let mut first = Migration::new(&side.bucket, RemoteBucket { remote: "old".into(), bucket: "b".into() }, 1);
+    (first.revision, first.origin.stage, first.copied) = (1, MigrationStage::Compared, MigrationCursor::End);
+    let save = |worker| MigrationChange::Save(Box::new(Migration { worker: Some(worker), ..first.clone() }));
     for (change, refused) in
-        [(save(1), false), (save(2), true), (save(1), false), (MoveChange::BeginWrite(BucketId(1), 9), true)]
+        [(save(1), false), (save(2), true), (save(1), false), (MigrationChange::BeginWrite(BucketId(1), 9), true)]
     {
         let outcome = side.apply(Command::Root(RootCommand::ChangeMove(change)));
-        assert_eq!(outcome == Outcome::RootRefused(RootRefusal::Changed), refused);
+        assert_eq!(outcome == CommandOutcome::RootRefused(RootRefusal::Changed), refused);
     }
     side.index.take_over(side.index.applied().position.unwrap(), &[], |_| ()).unwrap();
     let after = side.index.reader().moves(None).unwrap().remove(0);
-    assert_eq!((after.origin.stage, after.copied), (Stage::Copying, Cursor::Start));
+    assert_eq!((after.origin.stage, after.copied), (MigrationStage::Copying, MigrationCursor::Start));
 }
 
 #[test]
 fn an_upload_that_was_completed_there_covers_no_later_write() {
     for (meanwhile, left) in [(Step::Bring(0), Some(1)), (Step::Put, Some(5)), (Step::Delete, None)] {
         let mut side = Side::new();
-        side.enter(Stage::Copying, 1);
+        side.enter(MigrationStage::Copying, 1);
         side.bring_all("a", &[]);
         side.take((meanwhile, 0), 5);
         let object = Object { summary: Summary { size: 1, ..Summary::default() }, ..Object::default() };
-        let version = Some((object, Content::Body(inline("x"))));
-        let rank = Rank::Newest { condition: Default::default(), writes: 0 };
-        let bring = Bring { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
+        let version = Some((object, IngestContent::Body(inline("x"))));
+        let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
+        let bring = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
         side.apply(Command::Write(Write::Bring(Box::new(bring))));
         assert_eq!(side.current("a"), left, "{meanwhile:?}");
     }
@@ -241,10 +255,10 @@ fn an_upload_that_was_completed_there_covers_no_later_write() {
 #[test]
 fn what_a_salvage_loses_is_not_taken_for_a_clients_delete() {
     let mut side = Side::new();
-    side.enter(Stage::Copying, 1);
+    side.enter(MigrationStage::Copying, 1);
     side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
     // Shards refuse every write in this stage.
-    side.enter(Stage::Frozen, 1);
+    side.enter(MigrationStage::Frozen, 1);
     side.index.remove_where(0, |_, _| true, drop).unwrap();
     assert!(state(&side.index, "a").unwrap().lost && side.index.usage(BucketId(1)).is_empty());
 }

@@ -1,14 +1,14 @@
-//! What objects, versions and markers hold, by whatever write they came about.
+//! The contents of objects, versions and delete markers, for every kind of write that creates them.
 
 use std::collections::BTreeSet;
 
 use holdfast_wire::acl::Acl;
-use holdfast_wire::condition::{ETags, ReadCondition, Unmet};
+use holdfast_wire::condition::{ETags, ReadCondition, UnmetCondition};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{
-    Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, Headers, Object, Summary, Upload,
+    Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, Object, Summary, SystemHeaders, Upload,
 };
 use holdfast_wire::request::{
     CompleteUpload, CopyObject, CopyPart, DeleteKey, Deleted, PutObject, Refusal, RenameObject, Write, WriteOutcome,
@@ -40,11 +40,11 @@ fn a_copy_is_as_old_as_its_own_write_and_of_the_class_it_was_given() {
     assert_eq!((copied.etag, copied.size), (source.etag, source.size));
 }
 
-/// Attributes of which nothing is left out.
+/// Attributes with every field set.
 fn attributes(mark: &str) -> Attributes {
     let text = |what: &str| Some(format!("{what}-{mark}"));
     Attributes {
-        headers: Headers {
+        headers: SystemHeaders {
             content_type: text("type"),
             content_encoding: text("encoding"),
             content_language: text("language"),
@@ -111,7 +111,7 @@ fn objects_have_all_that_their_writes_say_of_them() {
         (seq, "whole-1", 9, Some(checksum.clone()))
     );
     let stored = WriteOutcome::Stored { seq, etag, modified_ms, checksum: Some(checksum), version: None };
-    assert_eq!(outcome, Outcome::Written(stored));
+    assert_eq!(outcome, CommandOutcome::Written(stored));
 }
 
 #[test]
@@ -129,8 +129,8 @@ fn a_copy_of_several_inline_pieces_has_bodies_of_its_own() {
         .iter()
         .flat_map(|object| &object.detail.pieces)
         .map(|piece| match piece.source {
-            Source::Inline(number) => number,
-            Source::Blob(blob) => panic!("{blob}"),
+            PieceSource::Inline(number) => number,
+            PieceSource::Blob(blob) => panic!("{blob}"),
         })
         .collect();
     assert_eq!(numbers.len(), 4, "{numbers:?}");
@@ -155,7 +155,7 @@ fn a_rename_asks_both_of_its_conditions() {
             from_condition: ReadCondition { if_match: from_match, ..Default::default() },
         }))
     };
-    let unmet = refused(Refusal::Condition(Unmet::Different));
+    let unmet = refused(Refusal::Condition(UnmetCondition::Different));
     assert_eq!(log.apply(&index, 3, rename(tag("other"), "c", None, None)), unmet);
     assert_eq!(log.apply(&index, 3, rename(None, "b", tag("other"), None)), unmet);
     assert_eq!(log.apply(&index, 3, rename(None, "b", None, Some(ETags::Any))), unmet);
@@ -199,7 +199,7 @@ fn parts_are_copied_of_the_version_that_was_seen() {
     }
     let current = index.object(BucketId(1), &key("a")).unwrap().unwrap().summary.seq;
     for (number, from) in [(1, first), (2, second), (3, current)] {
-        assert!(!matches!(part(number, from), Outcome::Written(WriteOutcome::Refused(_))), "{from}");
+        assert!(!matches!(part(number, from), CommandOutcome::Written(WriteOutcome::Refused(_))), "{from}");
     }
     let (_, parts, _) = index.list_parts(BucketId(1), &key("u"), UploadId(7), 0, 9).unwrap().unwrap();
     let found: Vec<_> = parts.iter().map(|part| (part.size, part.checksum.is_some(), &part.etag[..])).collect();
@@ -222,7 +222,7 @@ fn a_version_goes_only_if_it_is_the_one_that_was_meant() {
         let key = DeleteKey { key: key("a"), version: Some(version), condition: only_if(Some(tag), None) };
         let delete = Write::Delete { bucket: BucketId(1), keys: vec![key], bypass_governance: false };
         match log.apply(&index, 4, Command::Write(delete)) {
-            Outcome::Written(WriteOutcome::Deleted { mut keys, .. }) => keys.remove(0),
+            CommandOutcome::Written(WriteOutcome::Deleted { mut keys, .. }) => keys.remove(0),
             other => panic!("{other}"),
         }
     };
@@ -244,13 +244,13 @@ fn a_marker_is_as_old_as_its_delete_and_the_buckets_owners() {
     assert_eq!(shown, [(true, 30, "me"), (false, 2, "ann")]);
 }
 
-/// The row that finds the version `null` is there exactly while others are newer than it.
+/// The row that locates the `null` version exists exactly as long as there are newer versions.
 #[test]
 fn no_row_names_a_null_version_that_went() {
     let (index, mut log) = ready();
     let nulls = |index: &Index| {
         let (table, reader) = (key::table(Table::Nulls), index.reader());
-        let rows = reader.rows().range(Space::Records, &table, &[]).map(|row| row.unwrap().0);
+        let rows = reader.rows().range(KeySpace::Records, &table, &[]).map(|row| row.unwrap().0);
         rows.take_while(|suffix| suffix.starts_with(&table)).count()
     };
     log.apply(&index, 2, put("a", inline("null")));

@@ -1,9 +1,9 @@
-//! Quotas: shards grow up to their shares, and shares together never exceed the quota, though rounds overtake one
-//! another and their steps come late, twice, or never.
+//! Quotas: shards grow up to their shares, and the shares never add up to more than the quota, even if rounds overlap
+//! and their steps are delayed, duplicated or lost.
 
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
-use holdfast_wire::usage::{Quota, Share};
+use holdfast_wire::usage::{Quota, QuotaShare};
 use proptest::prelude::*;
 
 use super::support::*;
@@ -17,26 +17,26 @@ fn bounded(bytes: u64, objects: Option<u64>) -> Bucket {
 }
 
 fn give_back(round: u64, bytes: u64, objects: u64) -> Command {
-    let step = QuotaStep::Return { spare: Share { bytes, objects } };
+    let step = QuotaStep::Return { spare: QuotaShare { bytes, objects } };
     Command::Quota { bucket: BucketId(1), round, step }
 }
 
 fn take(round: u64, bytes: u64, objects: u64) -> Command {
-    let step = QuotaStep::Take { share: Share { bytes, objects } };
+    let step = QuotaStep::Take { share: QuotaShare { bytes, objects } };
     Command::Quota { bucket: BucketId(1), round, step }
 }
 
-fn used_up(bytes: u64, objects: u64) -> Outcome {
-    Outcome::Written(WriteOutcome::Refused(Refusal::ShareUsedUp { need: Share { bytes, objects } }))
+fn used_up(bytes: u64, objects: u64) -> CommandOutcome {
+    CommandOutcome::Written(WriteOutcome::Refused(Refusal::ShareUsedUp { need: QuotaShare { bytes, objects } }))
 }
 
-fn stored(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Written(WriteOutcome::Stored { .. }))
+fn stored(outcome: &CommandOutcome) -> bool {
+    matches!(outcome, CommandOutcome::Written(WriteOutcome::Stored { .. }))
 }
 
 #[test]
 fn a_shard_grows_up_to_its_share_and_no_further() {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bounded(100, Some(2))));
     assert_eq!(log.apply(&index, 2, put("a", inline("12345"))), used_up(5, 1), "nothing has been shared out yet");
     log.apply(&index, 3, give_back(7, 0, 0));
@@ -49,20 +49,24 @@ fn a_shard_grows_up_to_its_share_and_no_further() {
     assert!(stored(&log.apply(&index, 10, put("b", inline("1")))), "what shrinks may always");
     let copied = copy(&index, "a", "c");
     assert_eq!(log.apply(&index, 11, copied), used_up(6, 1));
-    // A share that has become too small bounds only what grows.
+    // A share that has become too small limits only the dimension that grows.
     log.apply(&index, 12, give_back(8, 0, 0));
     log.apply(&index, 13, take(8, 5, 3));
     assert!(stored(&log.apply(&index, 14, put("c", inline("")))), "an object more, no byte more");
     log.apply(&index, 15, give_back(9, 0, 0));
     log.apply(&index, 16, take(9, 100, 2));
     assert!(stored(&log.apply(&index, 17, put("a", inline("1234567")))), "bytes more, no object more");
-    assert_eq!(log.apply(&index, 18, take(10, 100, 100)), Outcome::None, "of a round that it gave nothing back for");
+    assert_eq!(
+        log.apply(&index, 18, take(10, 100, 100)),
+        CommandOutcome::None,
+        "of a round that it gave nothing back for"
+    );
     assert_eq!(log.apply(&index, 19, put("d", inline(""))), used_up(0, 1));
 }
 
 #[test]
 fn parts_count_and_completing_them_costs_no_bytes() {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bounded(100, None)));
     log.apply(&index, 2, give_back(7, 0, 0));
     log.apply(&index, 3, take(7, 10, u64::MAX));
@@ -77,8 +81,8 @@ fn parts_count_and_completing_them_costs_no_bytes() {
 
 #[test]
 fn a_refused_write_leaves_no_trace_but_its_blob_in_the_trash() {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
-    let (twin, mut twin_log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
+    let (twin, mut twin_log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     for (index, log) in [(&index, &mut log), (&twin, &mut twin_log)] {
         log.apply(index, 1, Command::InstallBucket(bounded(10, None)));
         assert_eq!(log.apply(index, 2, put("a", blob(9, 11))), used_up(11, 1));
@@ -92,7 +96,7 @@ fn a_refused_write_leaves_no_trace_but_its_blob_in_the_trash() {
 
 #[test]
 fn deletes_pass_though_they_leave_markers_and_quotas_that_go_leave_nothing() {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     let mut versioned = bounded(10, Some(1));
     versioned.configuration.versioning = holdfast_wire::configuration::Versioning::Enabled;
     log.apply(&index, 1, Command::InstallBucket(versioned.clone()));
@@ -105,17 +109,17 @@ fn deletes_pass_though_they_leave_markers_and_quotas_that_go_leave_nothing() {
     versioned.configuration.quota = None;
     versioned.revision += 1;
     log.apply(&index, 7, Command::InstallBucket(versioned.clone()));
-    assert_eq!(index.reader().share(BucketId(1)).unwrap(), Share::default());
+    assert_eq!(index.reader().share(BucketId(1)).unwrap(), QuotaShare::default());
     assert!(stored(&log.apply(&index, 8, put("a", inline("1")))));
-    assert_eq!(log.apply(&index, 9, take(3, 100, 100)), Outcome::None, "there is nothing to share");
+    assert_eq!(log.apply(&index, 9, take(3, 100, 100)), CommandOutcome::None, "there is nothing to share");
 }
 
 #[test]
 fn root_numbers_rounds_by_its_log_and_keeps_quotas() {
-    let (root, mut log) = (Index::open(Arc::new(Memory::new()), GroupId::ROOT).unwrap(), Log::default());
+    let (root, mut log) = (Index::open(Arc::new(MemoryEngine::new()), GroupId::ROOT).unwrap(), Log::default());
     let first = log.apply(&root, 1, Command::Root(RootCommand::BeginRound));
     let second = log.apply(&root, 1, Command::Root(RootCommand::BeginRound));
-    assert_eq!((first, second), (Outcome::Round(1), Outcome::Round(2)));
+    assert_eq!((first, second), (CommandOutcome::Round(1), CommandOutcome::Round(2)));
     let name: BucketName = "abc".parse().unwrap();
     let create = RootCommand::CreateBucket {
         name: name.clone(),
@@ -125,12 +129,12 @@ fn root_numbers_rounds_by_its_log_and_keeps_quotas() {
         documents: vec![],
         lock: false,
     };
-    let Outcome::Bucket(made) = log.apply(&root, 1, Command::Root(create)) else { panic!("made") };
+    let CommandOutcome::Bucket(made) = log.apply(&root, 1, Command::Root(create)) else { panic!("made") };
     log.apply(&root, 1, Command::Root(RootCommand::ActivateBucket { bucket: made.id }));
     let mut change = |quota| {
         let change = RootCommand::ChangeBucket { name: name.clone(), change: BucketChange::Quota(quota) };
         match log.apply(&root, 1, Command::Root(change)) {
-            Outcome::Bucket(bucket) => bucket.configuration.quota,
+            CommandOutcome::Bucket(bucket) => bucket.configuration.quota,
             other => panic!("{other}"),
         }
     };
@@ -148,15 +152,15 @@ enum Event {
     Delete(usize, u8),
     /// A coordinator begins a round.
     Begin(usize),
-    /// A coordinator sends one of the steps that it still has to send; perhaps it hears no answer and sends it again.
+    /// A coordinator sends one of its remaining steps, and may resend it if the response is lost.
     Step(usize, usize, bool),
 }
 
-/// Who believes to lead root, with a round under way.
+/// A node that considers itself the root leader and has a round in progress.
 #[derive(Default)]
 struct Coordinator {
     round: u64,
-    answers: Vec<Option<Share>>,
+    answers: Vec<Option<QuotaShare>>,
     sent: Vec<bool>,
 }
 
@@ -175,7 +179,7 @@ proptest! {
     #[test]
     fn no_interleaving_of_rounds_and_writes_exceeds_the_quota(events in events()) {
         let mut shards: Vec<(Index, Log)> =
-            (0..SHARDS).map(|_| (shard(Arc::new(Memory::new())), Log::default())).collect();
+            (0..SHARDS).map(|_| (shard(Arc::new(MemoryEngine::new())), Log::default())).collect();
         for (index, log) in &mut shards {
             log.apply(index, 1, Command::InstallBucket(bounded(QUOTA, None)));
         }
@@ -212,7 +216,7 @@ proptest! {
                         }
                     } else if coordinator.answers[at].is_none() {
                         let outcome = log.apply(index, 3, give_back(coordinator.round, 2, 0));
-                        if let (Outcome::Shared { share, .. }, false) = (outcome, again) {
+                        if let (CommandOutcome::Shared { share, .. }, false) = (outcome, again) {
                             coordinator.answers[at] = Some(share);
                         }
                     }
@@ -227,8 +231,8 @@ proptest! {
 
 #[test]
 fn completing_does_not_hide_what_replaces_something() {
-    // An upload over an object that is there: the object's bytes go, the parts' become its own.
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    // An upload over an existing object replaces that object's bytes with those of the parts.
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bounded(100, Some(1))));
     log.apply(&index, 2, give_back(7, 0, 0));
     log.apply(&index, 3, take(7, 12, 1));

@@ -1,5 +1,5 @@
-//! A shard that becomes two: however its members have got ready, both halves are the same on all of them, sound, and together what
-//! the shard was.
+//! Shard splits. However far each member has prepared, both halves are consistent, identical on all members, and
+//! together equal to the original shard.
 
 use std::sync::atomic::AtomicBool;
 
@@ -9,13 +9,13 @@ use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::placement::{self, HashRange, Placement};
 use holdfast_wire::request::{PutObject, Refusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
-use holdfast_wire::usage::{Quota, Share};
+use holdfast_wire::usage::{Quota, QuotaShare};
 use proptest::prelude::*;
 
 use super::support::*;
 use super::*;
 use crate::index::command::QuotaStep;
-use crate::index::engine::View;
+use crate::index::engine::EngineView;
 
 const CHILD: GroupId = GroupId(9);
 const AT: u64 = 1 << 63;
@@ -32,9 +32,9 @@ enum Step {
     Undelete(String),
     Forget,
     Collect,
-    /// The bucket is emptied and removed, with what is kept of it.
+    /// The bucket is emptied and removed, leaving only its retained objects.
     Remove,
-    /// The member that gets ready does a little of that.
+    /// The preparing member performs one step.
     Prepare,
 }
 
@@ -116,7 +116,7 @@ struct Member {
 
 impl Member {
     fn new() -> Self {
-        Self::on(Arc::new(Memory::new()))
+        Self::on(Arc::new(MemoryEngine::new()))
     }
 
     fn on(engine: Arc<dyn Engine>) -> Self {
@@ -127,7 +127,7 @@ impl Member {
         member
     }
 
-    fn apply(&mut self, command: Command) -> Outcome {
+    fn apply(&mut self, command: Command) -> CommandOutcome {
         let request = matches!(command, Command::Write(_)).then_some(u128::from(self.log.index) + 1);
         let now_ms = self.log.index;
         self.log.request(&self.index, request, now_ms, command)
@@ -135,12 +135,12 @@ impl Member {
 
     fn split(&mut self) -> Index {
         let outcome = self.apply(Command::Split { child: CHILD, round: 40 });
-        assert_eq!((outcome, self.log.effects.born), (Outcome::Done, Some(CHILD)));
+        assert_eq!((outcome, self.log.effects.born), (CommandOutcome::Done, Some(CHILD)));
         self.index.newborn().unwrap()
     }
 }
 
-/// Both apply the same; one gets ready meanwhile.
+/// Both members apply the same commands while one of them prepares the split.
 fn follow(ready: &mut Member, late: &mut Member, steps: &[Step]) {
     for step in steps {
         let commands = step.command(ready.log.index, &ready.index);
@@ -170,7 +170,7 @@ proptest! {
         let (mut ready, mut late) = (Member::new(), Member::new());
         follow(&mut ready, &mut late, &before);
         for member in [&mut ready, &mut late] {
-            prop_assert_eq!(member.apply(Command::PlanSplit(PLAN)), Outcome::Done);
+            prop_assert_eq!(member.apply(Command::PlanSplit(PLAN)), CommandOutcome::Done);
         }
         follow(&mut ready, &mut late, &after);
         let all = keys(&ready.index);
@@ -189,7 +189,7 @@ proptest! {
         prop_assert!(lower.iter().all(|(bucket, name, _)| point(*bucket, name) < AT));
         prop_assert!(upper.iter().all(|(bucket, name, _)| point(*bucket, name) >= AT));
         prop_assert_eq!(lower.union(&upper).cloned().collect::<BTreeSet<_>>(), all);
-        // What an earlier life has left goes.
+        // Remove what the previous run left behind.
         while ready.index.sweep().unwrap() {}
         prop_assert_eq!(ready.index.reader().unsound().unwrap(), Vec::<String>::new());
     }
@@ -213,12 +213,19 @@ fn each_half_takes_its_own_and_knows_what_was_asked_before() {
     let child = member.split();
     let mut log = Log { index: member.log.index, ..Log::default() };
     assert_eq!(log.request(&child, Some(77), 9, put(&high, inline("1"))), stored, "once, wherever it is repeated");
-    let refused = Outcome::Written(WriteOutcome::Refused(Refusal::WrongShard));
+    let refused = CommandOutcome::Written(WriteOutcome::Refused(Refusal::WrongShard));
     assert_eq!(member.apply(put(&high, inline("2"))), refused);
     assert_eq!(log.apply(&child, 9, put(&low, inline("2"))), refused);
-    assert!(matches!(member.apply(put(&low, inline("2"))), Outcome::Written(WriteOutcome::Stored { .. })));
-    assert!(matches!(log.apply(&child, 9, put(&high, inline("2"))), Outcome::Written(WriteOutcome::Stored { .. })));
-    assert_eq!(member.apply(Command::Split { child: CHILD, round: 41 }), Outcome::Done, "a repetition changes nothing");
+    assert!(matches!(member.apply(put(&low, inline("2"))), CommandOutcome::Written(WriteOutcome::Stored { .. })));
+    assert!(matches!(
+        log.apply(&child, 9, put(&high, inline("2"))),
+        CommandOutcome::Written(WriteOutcome::Stored { .. })
+    ));
+    assert_eq!(
+        member.apply(Command::Split { child: CHILD, round: 41 }),
+        CommandOutcome::Done,
+        "a repetition changes nothing"
+    );
     assert_eq!(member.log.effects, Effects::default());
 }
 
@@ -275,7 +282,7 @@ fn a_late_split_leaves_a_new_shard_alone_that_is_here_already() {
     child.claim().unwrap();
     let before = rows(&child);
     member.apply(Command::PlanSplit(PLAN));
-    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::Done);
+    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), CommandOutcome::Done);
     assert!(member.index.newborn().is_none());
     assert_eq!(rows(&Index::open(engine, CHILD).unwrap()), before);
 }
@@ -283,33 +290,38 @@ fn a_late_split_leaves_a_new_shard_alone_that_is_here_already() {
 #[test]
 fn a_split_needs_a_plan_that_fits() {
     let mut member = Member::new();
-    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::None);
-    assert_eq!(member.apply(Command::PlanSplit(Split { at: 0, ..PLAN })), Outcome::None, "all would go");
-    assert_eq!(member.apply(Command::PlanSplit(PLAN)), Outcome::Done);
+    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), CommandOutcome::None);
+    assert_eq!(member.apply(Command::PlanSplit(Split { at: 0, ..PLAN })), CommandOutcome::None, "all would go");
+    assert_eq!(member.apply(Command::PlanSplit(PLAN)), CommandOutcome::Done);
     assert_eq!(
         member.apply(Command::PlanSplit(Split { child: GroupId(8), ..PLAN })),
-        Outcome::None,
+        CommandOutcome::None,
         "one that came late"
     );
     member.index.prepare().unwrap();
-    assert_eq!(member.apply(Command::DropSplit { child: CHILD }), Outcome::Done);
+    assert_eq!(member.apply(Command::DropSplit { child: CHILD }), CommandOutcome::Done);
     assert_eq!(member.index.prepare().unwrap(), None);
-    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), Outcome::None);
+    assert_eq!(member.apply(Command::Split { child: CHILD, round: 1 }), CommandOutcome::None);
     while member.index.sweep().unwrap() {}
     let left =
-        member.index.0.engine.range(Space::Records, &key::group(CHILD), &engine::behind(&key::group(CHILD))).count();
+        member.index.0.engine.range(KeySpace::Records, &key::group(CHILD), &engine::behind(&key::group(CHILD))).count();
     assert_eq!(left, 0);
 }
 
-/// An engine that refuses one write when it is told to.
-struct Flaky(Memory, AtomicBool);
+/// An engine that fails one write on request.
+struct Flaky(MemoryEngine, AtomicBool);
 
-impl View for Flaky {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for Flaky {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.0.get(space, key)
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = engine::Row> + Send + 'a> {
+    fn range<'a>(
+        &'a self,
+        space: KeySpace,
+        from: &[u8],
+        to: &[u8],
+    ) -> Box<dyn Iterator<Item = engine::EngineRow> + Send + 'a> {
         self.0.range(space, from, to)
     }
 }
@@ -322,7 +334,7 @@ impl Engine for Flaky {
         }
     }
 
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         self.0.snapshot()
     }
 
@@ -330,14 +342,14 @@ impl Engine for Flaky {
         self.0.stats()
     }
 
-    fn stored(&self) -> Vec<engine::Stored> {
+    fn stored(&self) -> Vec<engine::EngineFile> {
         self.0.stored()
     }
 }
 
 #[test]
 fn an_engine_that_fails_for_a_moment_costs_no_row() {
-    let flaky = Arc::new(Flaky(Memory::new(), AtomicBool::new(false)));
+    let flaky = Arc::new(Flaky(MemoryEngine::new(), AtomicBool::new(false)));
     let (mut ready, mut late) = (Member::on(flaky.clone()), Member::new());
     for member in [&mut ready, &mut late] {
         (0..12).for_each(|number| drop(member.apply(put(&format!("key-{number}"), inline("1")))));
@@ -358,8 +370,8 @@ fn halves_share_what_a_quota_left() {
     bounded.revision = 2;
     bounded.configuration.quota = Some(Quota { bytes: Some(1000), objects: None });
     member.apply(Command::InstallBucket(bounded));
-    let share = |objects| Share { bytes: 100, objects };
-    for step in [QuotaStep::Return { spare: Share::default() }, QuotaStep::Take { share: share(u64::MAX) }] {
+    let share = |objects| QuotaShare { bytes: 100, objects };
+    for step in [QuotaStep::Return { spare: QuotaShare::default() }, QuotaStep::Take { share: share(u64::MAX) }] {
         member.apply(Command::Quota { bucket: BucketId(1), round: 7, step });
     }
     let [low, high] = two_names();
@@ -368,7 +380,7 @@ fn halves_share_what_a_quota_left() {
     member.apply(Command::PlanSplit(PLAN));
     let child = member.split();
     let shares = [&member.index, &child].map(|half| half.reader().share(BucketId(1)).unwrap());
-    assert_eq!(shares, [Share { bytes: 40, objects: u64::MAX }, Share { bytes: 60, objects: u64::MAX }]);
+    assert_eq!(shares, [QuotaShare { bytes: 40, objects: u64::MAX }, QuotaShare { bytes: 60, objects: u64::MAX }]);
     let late = Command::Quota { bucket: BucketId(1), round: 39, step: QuotaStep::Return { spare: share(0) } };
-    assert_eq!(member.apply(late), Outcome::None, "a round that knew one shard");
+    assert_eq!(member.apply(late), CommandOutcome::None, "a round that knew one shard");
 }

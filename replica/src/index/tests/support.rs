@@ -1,4 +1,4 @@
-//! Short ways to say commands.
+//! Helpers that build commands.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::deleted::Undelete;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, ObjectKey, RequestId, Seq, UploadId};
-use holdfast_wire::object::{Attributes, NewBody, Object, Source, Upload};
+use holdfast_wire::object::{Attributes, NewBody, Object, PieceSource, Upload};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{
     CompleteUpload, CopyObject, DeleteKey, ListFrom, ListObjects, ListUploads, ListVersions, PutObject, PutPart, Write,
 };
 
-use crate::index::command::{Command, Envelope, Outcome};
-use crate::index::engine::{Engine, Space};
-use crate::index::{Effects, Entry, Index};
+use crate::index::command::{Command, CommandOutcome, Envelope};
+use crate::index::engine::{Engine, KeySpace};
+use crate::index::{CommittedEntry, Effects, Index};
 use crate::position::Position;
 
 pub const SHARD: GroupId = GroupId(3);
@@ -36,17 +36,17 @@ impl Log {
     }
 
     /// Applies a command without request id.
-    pub fn apply(&mut self, index: &Index, now_ms: u64, command: Command) -> Outcome {
+    pub fn apply(&mut self, index: &Index, now_ms: u64, command: Command) -> CommandOutcome {
         self.request(index, None, now_ms, command)
     }
 
-    pub fn request(&mut self, index: &Index, request: Option<u128>, now_ms: u64, command: Command) -> Outcome {
+    pub fn request(&mut self, index: &Index, request: Option<u128>, now_ms: u64, command: Command) -> CommandOutcome {
         let envelope = Envelope { request: request.map(RequestId), now_ms, command };
         let position = self.position();
         if position.index <= self.skip_to {
-            return Outcome::None;
+            return CommandOutcome::None;
         }
-        let (outcome, effects) = index.apply(position, Entry::Command(&envelope.encode())).unwrap();
+        let (outcome, effects) = index.apply(position, CommittedEntry::Command(&envelope.encode())).unwrap();
         self.effects = effects;
         outcome
     }
@@ -154,7 +154,7 @@ pub fn undelete(name: &str, seq: Option<Seq>, replace: bool) -> Command {
     Command::Write(Write::Undelete(Undelete { bucket: BucketId(1), key: key(name), seq, replace }))
 }
 
-/// Lets go of all that is kept.
+/// Purges all retained objects.
 pub fn forget() -> Command {
     Command::Forget { before_ms: u64::MAX }
 }
@@ -167,12 +167,12 @@ pub fn abort(name: &str, id: u128) -> Command {
 pub fn bytes_of(index: &Index, object: &Object) -> String {
     let reader = index.reader();
     let pieces = object.detail.pieces.iter().map(|piece| match piece.source {
-        Source::Inline(number) => {
+        PieceSource::Inline(number) => {
             let body = reader.inline_body(number).unwrap().expect("the body of a live object");
             assert_eq!(body.len() as u64, piece.len);
             String::from_utf8(body.to_vec()).unwrap()
         }
-        Source::Blob(blob) => format!("<{blob}>"),
+        PieceSource::Blob(blob) => format!("<{blob}>"),
     });
     pieces.collect()
 }
@@ -224,9 +224,9 @@ pub fn copy_of(from: &str, from_seq: Seq, to: &str) -> CopyObject {
 }
 
 /// All rows of a group, without group and generation.
-pub fn rows(index: &Index) -> Vec<(Space, Bytes, Bytes)> {
+pub fn rows(index: &Index) -> Vec<(KeySpace, Bytes, Bytes)> {
     let reader = index.reader();
-    let rows = Space::ALL.into_iter().flat_map(|space| {
+    let rows = KeySpace::ALL.into_iter().flat_map(|space| {
         reader.rows().range(space, &[], &[]).map(move |row| row.map(|(key, value)| (space, key, value)))
     });
     rows.collect::<Result<_, _>>().unwrap()

@@ -1,7 +1,7 @@
-//! Objects that are gone: kept, shown, brought back, let go of.
+//! Deleted objects: retention, listing, undelete and purging.
 
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::{DeletedObject, Kept, ListDeleted, Why};
+use holdfast_wire::deleted::{DeletedObject, DeletionCause, ListDeleted, RetainedUsage};
 use holdfast_wire::id::Seq;
 use holdfast_wire::request::{Refusal, WriteOutcome};
 use holdfast_wire::usage::Quota;
@@ -10,7 +10,7 @@ use super::support::*;
 use super::*;
 
 fn begun() -> (Index, Log) {
-    let (index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     log.apply(&index, 1, Command::InstallBucket(bucket(1)));
     (index, log)
 }
@@ -19,7 +19,7 @@ fn gone(index: &Index, prefix: &str) -> Vec<DeletedObject> {
     let list = |after, limit| ListDeleted { bucket: BucketId(1), prefix: prefix.to_owned(), after, limit };
     let all = index.reader().deleted(&list(None, 1000)).unwrap();
     assert!(!all.more);
-    // Page by page it is the same.
+    // A paginated listing returns the same objects.
     let (mut after, mut paged) = (None, Vec::new());
     loop {
         let page = index.reader().deleted(&list(after, 1)).unwrap();
@@ -37,8 +37,8 @@ fn text(index: &Index, name: &str) -> Option<String> {
     index.object(BucketId(1), &key(name)).unwrap().map(|object| bytes_of(index, &object))
 }
 
-fn refused(refusal: Refusal) -> Outcome {
-    Outcome::Written(WriteOutcome::Refused(refusal))
+fn refused(refusal: Refusal) -> CommandOutcome {
+    CommandOutcome::Written(WriteOutcome::Refused(refusal))
 }
 
 fn sound(index: &Index) {
@@ -54,24 +54,30 @@ fn what_was_deleted_or_overwritten_comes_back_with_its_bytes() {
     log.apply(&index, 5, delete(&["a", "b", "c"]));
     let shown: Vec<_> = gone(&index, "").into_iter().map(|gone| (gone.key, gone.since_ms, gone.why)).collect();
     let row = |key: &str, at, why| (key.to_owned(), at, why);
-    let all = [row("a", 5, Why::Deleted), row("a", 3, Why::Overwritten), row("b", 5, Why::Deleted)];
+    let all = [
+        row("a", 5, DeletionCause::Deleted),
+        row("a", 3, DeletionCause::Overwritten),
+        row("b", 5, DeletionCause::Deleted),
+    ];
     assert_eq!(shown, all);
     assert_eq!(gone(&index, "b").len(), 1);
-    assert_eq!(index.kept(), Kept { objects: 3, bytes: 106 });
+    assert_eq!(index.kept(), RetainedUsage { objects: 3, bytes: 106 });
     assert_eq!(index.usage(BucketId(1)), Usage::default(), "what is gone counts for nothing");
     assert_eq!(index.references(BlobId(7)).unwrap(), 1, "its bytes are kept");
     sound(&index);
 
     let back = log.apply(&index, 9, undelete("a", None, false));
     let seq = Seq { group: SHARD, index: log.index };
-    assert!(matches!(&back, Outcome::Written(WriteOutcome::Stored { seq: at, modified_ms: 9, .. }) if *at == seq));
+    assert!(
+        matches!(&back, CommandOutcome::Written(WriteOutcome::Stored { seq: at, modified_ms: 9, .. }) if *at == seq)
+    );
     assert_eq!(text(&index, "a").unwrap(), format!("<{}>", BlobId(7)));
     assert_eq!(index.usage(BucketId(1)), Usage { objects: 1, bytes: 100, ..Usage::default() });
     assert_eq!(log.apply(&index, 10, undelete("a", None, false)), refused(Refusal::InTheWay));
     let older = gone(&index, "a")[0].seq;
     log.apply(&index, 11, undelete("a", Some(older), true));
     assert_eq!(text(&index, "a").unwrap(), "first");
-    assert_eq!(gone(&index, "a")[0].why, Why::Overwritten, "what it replaced can come back in turn");
+    assert_eq!(gone(&index, "a")[0].why, DeletionCause::Overwritten, "what it replaced can come back in turn");
     log.apply(&index, 12, undelete("a", None, true));
     assert_eq!(text(&index, "a").unwrap(), format!("<{}>", BlobId(7)));
     assert_eq!(log.apply(&index, 13, undelete("c", None, true)), refused(Refusal::NotKept));
@@ -94,8 +100,8 @@ fn what_was_kept_for_long_enough_is_let_go_of() {
     assert_eq!(gone(&index, "").len(), 1);
     sound(&index);
     log.apply(&index, 22, Command::Forget { before_ms: 22 });
-    assert_eq!(index.kept(), Kept::default());
-    assert_eq!(index.reader().rows().range(Space::Bodies, &[], &[]).count(), 0);
+    assert_eq!(index.kept(), RetainedUsage::default());
+    assert_eq!(index.reader().rows().range(KeySpace::Bodies, &[], &[]).count(), 0);
     sound(&index);
 }
 
@@ -109,7 +115,7 @@ fn a_bucket_that_is_removed_takes_nothing_with_it_that_could_not_be_let_go_of() 
     log.apply(&index, 4, Command::InstallBucket(frozen));
     assert_eq!(log.apply(&index, 5, undelete("a", None, false)), refused(Refusal::BucketFrozen));
     let removed = log.apply(&index, 6, Command::RemoveBucket { bucket: BucketId(1) });
-    assert_eq!(removed, Outcome::BucketInstalled { empty: true }, "what is gone does not stand in the way");
+    assert_eq!(removed, CommandOutcome::BucketInstalled { empty: true }, "what is gone does not stand in the way");
     assert_eq!(log.apply(&index, 7, undelete("a", None, false)), refused(Refusal::NoSuchBucket));
     sound(&index);
     log.apply(&index, 8, Command::Forget { before_ms: 8 });
@@ -127,7 +133,10 @@ fn what_comes_back_must_fit_into_the_quota() {
     bounded.configuration.quota = Some(Quota { bytes: Some(4), objects: None });
     log.apply(&index, 4, Command::InstallBucket(bounded));
     let outcome = log.apply(&index, 5, undelete("a", None, false));
-    assert!(matches!(outcome, Outcome::Written(WriteOutcome::Refused(Refusal::ShareUsedUp { .. }))), "{outcome}");
+    assert!(
+        matches!(outcome, CommandOutcome::Written(WriteOutcome::Refused(Refusal::ShareUsedUp { .. }))),
+        "{outcome}"
+    );
     assert_eq!(gone(&index, "").len(), 1, "it stays kept");
     sound(&index);
 }
@@ -148,18 +157,18 @@ fn versions_are_their_own_keepers() {
     log.apply(&index, 7, undelete("old", None, false));
     let object = index.object(BucketId(1), &key("old")).unwrap().unwrap();
     assert!(object.summary.versioned, "it comes back as the bucket has it now");
-    // A suspended bucket has one version `null`, which overwriting takes away.
+    // A suspended bucket has one `null` version, which an overwrite replaces.
     versioned.revision = 3;
     versioned.configuration.versioning = Versioning::Suspended;
     log.apply(&index, 8, Command::InstallBucket(versioned));
     log.apply(&index, 9, put("a", inline("null")));
     log.apply(&index, 10, delete(&["a"]));
-    assert_eq!(gone(&index, "").iter().map(|gone| gone.why).collect::<Vec<_>>(), [Why::Deleted]);
+    assert_eq!(gone(&index, "").iter().map(|gone| gone.why).collect::<Vec<_>>(), [DeletionCause::Deleted]);
     log.apply(&index, 11, undelete("a", None, false));
     assert_eq!(text(&index, "a").unwrap(), "null");
     sound(&index);
 
-    // One that others had overtaken before it went is the newest again.
+    // A version that was noncurrent when it was deleted is restored as the newest.
     let mut versioned = bucket(1);
     (versioned.revision, versioned.configuration.versioning) = (4, Versioning::Enabled);
     log.apply(&index, 12, Command::InstallBucket(versioned.clone()));
@@ -187,6 +196,6 @@ fn a_renamed_object_is_not_gone_and_what_it_replaced_is() {
     };
     log.apply(&index, 4, Command::Write(holdfast_wire::request::Write::Rename(rename)));
     let shown: Vec<_> = gone(&index, "").into_iter().map(|gone| (gone.key, gone.why)).collect();
-    assert_eq!(shown, [("b".to_owned(), Why::Overwritten)]);
+    assert_eq!(shown, [("b".to_owned(), DeletionCause::Overwritten)]);
     sound(&index);
 }

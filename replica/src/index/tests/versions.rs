@@ -1,5 +1,5 @@
-//! Versions against a plain model: puts, copies, renames, deletes with and without version ids, while versioning is off,
-//! enabled and suspended; blob references, counters, reads and listings.
+//! Versions against a plain model: puts, copies, renames, deletes with and without version ids, while versioning is
+//! off, enabled and suspended; blob references, counters, reads and listings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -132,7 +132,7 @@ impl Model {
             index.blobs(None, 100).unwrap().into_iter().map(|(id, _)| (id.0, index.references(id).unwrap())).collect();
         assert_eq!(counted, references);
         let inline = all().filter(|version| version.body == Some(Body::Inline)).count();
-        assert_eq!(index.reader().rows().range(Space::Bodies, &[], &[]).count(), inline);
+        assert_eq!(index.reader().rows().range(KeySpace::Bodies, &[], &[]).count(), inline);
         for (name, versions) in &self.keys {
             self.check_key(index, name, versions);
         }
@@ -257,13 +257,13 @@ fn put_command(name: &str, body: Option<u128>) -> (Command, Body) {
 
 fn run(steps: Vec<Step>) {
     let mut model = Model::default();
-    let (mut index, mut log) = (shard(Arc::new(Memory::new())), Log::default());
+    let (mut index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
     let mut home = bucket(1);
     log.apply(&index, 1, Command::InstallBucket(home.clone()));
     for (number, step) in steps.into_iter().enumerate() {
         let now_ms = 10 + number as u64;
         let mut write = |write| match log.apply(&index, now_ms, Command::Write(write)) {
-            Outcome::Written(outcome) => (outcome, log.index),
+            CommandOutcome::Written(outcome) => (outcome, log.index),
             other => panic!("{other}"),
         };
         match step {
@@ -370,14 +370,14 @@ fn run(steps: Vec<Step>) {
                 log.apply(&index, now_ms, Command::InstallBucket(home.clone()));
             }
             Step::Move => {
-                let moved = shard(Arc::new(Memory::new()));
+                let moved = shard(Arc::new(MemoryEngine::new()));
                 let mut installer = moved.install();
                 index.snapshot().chunks().for_each(|chunk| installer.push(chunk.unwrap()).unwrap());
                 assert_eq!(installer.finish().unwrap(), index.applied());
                 index = moved;
             }
         }
-        // What went for good is not kept any longer: the model knows nothing of it.
+        // Purge the retained objects, because the model does not track them.
         log.apply(&index, now_ms, forget());
         model.check(&index);
         assert_eq!(index.reader().unsound().unwrap(), Vec::<String>::new());
@@ -386,9 +386,9 @@ fn run(steps: Vec<Step>) {
     home.revision += 1;
     home.state = BucketState::Deleting;
     let empty = model.keys.values().all(Vec::is_empty);
-    assert_eq!(log.apply(&index, 1000, Command::InstallBucket(home)), Outcome::BucketInstalled { empty });
+    assert_eq!(log.apply(&index, 1000, Command::InstallBucket(home)), CommandOutcome::BucketInstalled { empty });
     let removed = log.apply(&index, 1001, Command::RemoveBucket { bucket: BucketId(1) });
-    assert_eq!(removed, Outcome::BucketInstalled { empty });
+    assert_eq!(removed, CommandOutcome::BucketInstalled { empty });
 }
 
 proptest! {

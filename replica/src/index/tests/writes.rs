@@ -1,7 +1,7 @@
-//! What a shard does with each write, and each of its refusals.
+//! The result of each kind of write in a shard, and each reason for rejecting it.
 
 use holdfast_wire::bucket::BucketState;
-use holdfast_wire::condition::{ETags, Unmet, WriteCondition};
+use holdfast_wire::condition::{ETags, UnmetCondition, WriteCondition};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use holdfast_wire::placement::{self, HashRange, Placement};
@@ -13,7 +13,7 @@ use crate::index::apply::PART_MIN;
 
 /// A shard with bucket 1.
 pub(super) fn ready() -> (Index, Log) {
-    let index = shard(Arc::new(Memory::new()));
+    let index = shard(Arc::new(MemoryEngine::new()));
     let mut log = Log::default();
     log.apply(&index, 1, Command::InstallBucket(bucket(1)));
     (index, log)
@@ -23,12 +23,12 @@ fn trash(index: &Index, before_ms: u64, limit: usize) -> Vec<BlobId> {
     index.trash(None, before_ms, limit).unwrap().into_iter().map(|(_, id)| id).collect()
 }
 
-pub(super) fn refused(refusal: Refusal) -> Outcome {
-    Outcome::Written(WriteOutcome::Refused(refusal))
+pub(super) fn refused(refusal: Refusal) -> CommandOutcome {
+    CommandOutcome::Written(WriteOutcome::Refused(refusal))
 }
 
-pub(super) fn is_stored(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Written(WriteOutcome::Stored { .. }))
+pub(super) fn is_stored(outcome: &CommandOutcome) -> bool {
+    matches!(outcome, CommandOutcome::Written(WriteOutcome::Stored { .. }))
 }
 
 pub(super) fn only_if(if_match: Option<&str>, if_none_match: Option<&str>) -> WriteCondition {
@@ -59,7 +59,7 @@ fn a_put_answers_with_what_is_stored() {
         checksum: Some(checksum.clone()),
         version: None,
     };
-    assert_eq!(outcome, Outcome::Written(stored));
+    assert_eq!(outcome, CommandOutcome::Written(stored));
     let object = index.object(BucketId(1), &key("a")).unwrap().unwrap();
     assert_eq!((object.summary.seq, object.checksum()), (seq, Some(checksum)));
     let outcome = log.apply(&index, 9, put("empty", inline("")));
@@ -71,7 +71,8 @@ fn a_put_answers_with_what_is_stored() {
 fn a_replaced_body_goes_and_the_counters_follow() {
     let (index, mut log) = ready();
     log.apply(&index, 5, put("a", inline("hello")));
-    let Source::Inline(first) = index.object(BucketId(1), &key("a")).unwrap().unwrap().detail.pieces[0].source else {
+    let PieceSource::Inline(first) = index.object(BucketId(1), &key("a")).unwrap().unwrap().detail.pieces[0].source
+    else {
         panic!("an inline body")
     };
     let before = index.reader();
@@ -111,12 +112,12 @@ fn every_write_asks_for_its_bucket() {
     ];
     let mut frozen = bucket(1);
     (frozen.state, frozen.revision) = (BucketState::Deleting, 2);
-    assert_eq!(log.apply(&index, 3, Command::InstallBucket(frozen)), Outcome::BucketInstalled { empty: false });
+    assert_eq!(log.apply(&index, 3, Command::InstallBucket(frozen)), CommandOutcome::BucketInstalled { empty: false });
     for write in &writes {
         assert_eq!(log.apply(&index, 4, write.clone()), refused(Refusal::BucketFrozen), "{write:?}");
     }
     assert!(index.object(BucketId(1), &key("a")).unwrap().is_some(), "reads go on");
-    let other = shard(Arc::new(Memory::new()));
+    let other = shard(Arc::new(MemoryEngine::new()));
     let mut log = Log::default();
     for write in &writes {
         assert_eq!(log.apply(&other, 4, write.clone()), refused(Refusal::NoSuchBucket), "{write:?}");
@@ -145,7 +146,8 @@ fn every_write_asks_whether_its_key_lives_here() {
     ] {
         assert_eq!(log.apply(&index, 4, write.clone()), refused(Refusal::WrongShard), "{write:?}");
     }
-    let Outcome::Written(WriteOutcome::Deleted { keys, .. }) = log.apply(&index, 4, delete(&["far/a", "here/a"]))
+    let CommandOutcome::Written(WriteOutcome::Deleted { keys, .. }) =
+        log.apply(&index, 4, delete(&["far/a", "here/a"]))
     else {
         panic!("deletes answer per key")
     };
@@ -157,7 +159,7 @@ fn every_write_asks_whether_its_key_lives_here() {
 
 #[test]
 fn conditions_are_judged_at_the_place_in_the_log() {
-    use Unmet::{Different, Missing};
+    use UnmetCondition::{Different, Missing};
     let cases = [
         (only_if(None, Some("*")), Ok(()), Err(Different)),
         (only_if(None, Some("etag-5")), Ok(()), Err(Different)),
@@ -200,7 +202,7 @@ fn conditions_are_judged_at_the_place_in_the_log() {
                 bypass_governance: false,
             };
             let outcome = log.apply(&index, 3, Command::Write(delete));
-            let Outcome::Written(WriteOutcome::Deleted { keys, .. }) = outcome else { panic!("{outcome}") };
+            let CommandOutcome::Written(WriteOutcome::Deleted { keys, .. }) = outcome else { panic!("{outcome}") };
             assert_eq!(keys, [expected.map(|()| Deleted::default()).map_err(Refusal::Condition)]);
         }
     }
@@ -208,7 +210,7 @@ fn conditions_are_judged_at_the_place_in_the_log() {
 
 /// The same state in another engine.
 fn fork(index: &Index) -> Index {
-    let copy = shard(Arc::new(Memory::new()));
+    let copy = shard(Arc::new(MemoryEngine::new()));
     let mut installer = copy.install();
     index.snapshot().chunks().for_each(|chunk| installer.push(chunk.unwrap()).unwrap());
     installer.finish().unwrap();
@@ -221,7 +223,7 @@ fn copies_share_blobs_and_own_their_inline_bodies() {
     log.apply(&index, 2, put("large", blob(9, 100)));
     assert_eq!(log.effects.referenced, [BlobId(9)]);
     let outcome = log.apply(&index, 2, copy(&index, "large", "copy"));
-    let Outcome::Written(WriteOutcome::Stored { etag, .. }) = outcome else { panic!("{outcome}") };
+    let CommandOutcome::Written(WriteOutcome::Stored { etag, .. }) = outcome else { panic!("{outcome}") };
     assert_eq!(etag, "etag-100");
     assert_eq!((log.effects.is_empty(), index.references(BlobId(9)).unwrap()), (true, 2));
     log.apply(&index, 3, copy(&index, "large", "large"));
@@ -355,11 +357,11 @@ fn an_aborted_upload_leaves_nothing() {
     log.apply(&index, 3, create_upload("u", 7));
     log.apply(&index, 4, put_part("u", 7, 1, blob(2, 9)));
     log.apply(&index, 4, put_part("u", 7, 2, inline("x")));
-    let rows = |index: &Index| index.reader().rows().range(Space::Bodies, &[], &[]).count();
+    let rows = |index: &Index| index.reader().rows().range(KeySpace::Bodies, &[], &[]).count();
     assert_eq!(rows(&index), 1);
     let outcome = log.apply(&index, 5, abort("u", 7));
     assert!(
-        matches!(outcome, Outcome::Written(WriteOutcome::Deleted { keys, .. }) if keys == [Ok(Deleted::default())])
+        matches!(outcome, CommandOutcome::Written(WriteOutcome::Deleted { keys, .. }) if keys == [Ok(Deleted::default())])
     );
     assert_eq!((&log.effects.released[..], rows(&index)), (&[BlobId(2)][..], 0));
     assert_eq!(index.usage(BucketId(1)), Usage::default());
@@ -374,7 +376,7 @@ fn buckets_are_installed_by_revision_and_removed_for_good() {
     let (index, mut log) = ready();
     let mut newer = bucket(1);
     (newer.revision, newer.tags) = (3, vec![("a".to_owned(), "b".to_owned())]);
-    assert_eq!(log.apply(&index, 2, Command::InstallBucket(newer)), Outcome::BucketInstalled { empty: true });
+    assert_eq!(log.apply(&index, 2, Command::InstallBucket(newer)), CommandOutcome::BucketInstalled { empty: true });
     log.apply(&index, 2, Command::InstallBucket(bucket(1)));
     assert_eq!(index.bucket(BucketId(1)).unwrap().revision, 3);
     assert_eq!(index.bucket_named(&bucket(1).name).unwrap().tag("a"), Some("b"));
@@ -382,18 +384,18 @@ fn buckets_are_installed_by_revision_and_removed_for_good() {
     log.apply(&index, 2, create_upload("u", 7));
     log.apply(&index, 2, put_part("u", 7, 1, blob(2, 9)));
     let remove = Command::RemoveBucket { bucket: BucketId(1) };
-    assert_eq!(log.apply(&index, 3, remove.clone()), Outcome::BucketInstalled { empty: false });
+    assert_eq!(log.apply(&index, 3, remove.clone()), CommandOutcome::BucketInstalled { empty: false });
     assert!(index.bucket(BucketId(1)).is_some());
     log.apply(&index, 3, delete(&["a"]));
     let unfrozen = log.apply(&index, 3, remove.clone());
-    assert_eq!(unfrozen, Outcome::BucketInstalled { empty: false }, "only a frozen copy is given up");
+    assert_eq!(unfrozen, CommandOutcome::BucketInstalled { empty: false }, "only a frozen copy is given up");
     let mut frozen = bucket(1);
     (frozen.revision, frozen.state) = (4, BucketState::Deleting);
-    assert_eq!(log.apply(&index, 3, Command::InstallBucket(frozen)), Outcome::BucketInstalled { empty: true });
-    assert_eq!(log.apply(&index, 3, remove.clone()), Outcome::BucketInstalled { empty: true });
+    assert_eq!(log.apply(&index, 3, Command::InstallBucket(frozen)), CommandOutcome::BucketInstalled { empty: true });
+    assert_eq!(log.apply(&index, 3, remove.clone()), CommandOutcome::BucketInstalled { empty: true });
     assert_eq!(log.effects.released, [BlobId(2)]);
     assert_eq!((index.bucket(BucketId(1)), index.buckets().len()), (None, 0));
-    assert_eq!(log.apply(&index, 3, remove), Outcome::BucketInstalled { empty: true });
+    assert_eq!(log.apply(&index, 3, remove), CommandOutcome::BucketInstalled { empty: true });
     let mut late = bucket(1);
     late.revision = 9;
     log.apply(&index, 4, Command::InstallBucket(late));
@@ -404,11 +406,14 @@ fn buckets_are_installed_by_revision_and_removed_for_good() {
 fn entries_out_of_order_and_unknown_commands_stop_the_node() {
     let (index, mut log) = ready();
     let position = log.position();
-    index.apply(position, Entry::Blank).unwrap();
-    assert!(matches!(index.apply(position, Entry::Blank), Err(IndexError::OutOfOrder { applied: 2, entry: 2 })));
+    index.apply(position, CommittedEntry::Blank).unwrap();
+    assert!(matches!(
+        index.apply(position, CommittedEntry::Blank),
+        Err(IndexError::OutOfOrder { applied: 2, entry: 2 })
+    ));
     let before = index.applied();
     for bytes in [&b""[..], b"\x01", b"\x02\0\0\0", b"\x01\0\0\xff"] {
-        let result = index.apply(log.position(), Entry::Command(bytes));
+        let result = index.apply(log.position(), CommittedEntry::Command(bytes));
         assert!(matches!(result, Err(IndexError::Undecodable { .. })));
     }
     assert_eq!(index.applied(), before);

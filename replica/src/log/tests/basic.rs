@@ -1,4 +1,4 @@
-//! The plain cases, on the operating system's files.
+//! Basic cases on real files.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! One history that uses everything, stopped at every single file operation.
+//! One history that uses every feature, crashed at every file operation.
 
 use super::model::{Harness, Step, run};
 use super::{DIR, append, entry, open, small};
-use crate::file::{Cut, Fault, Files, SimulatedFiles};
+use crate::file::{Files, IoFault, PowerCut, SimulatedFiles};
 use holdfast_wire::id::GroupId;
 use std::path::Path;
 
@@ -37,8 +37,8 @@ fn history() -> Vec<Step> {
 
 #[test]
 fn a_crash_after_every_file_operation_loses_nothing_that_was_done() {
-    for cut in [Cut::Clean, Cut::Torn] {
-        for seed in 0..if cut == Cut::Torn { 4 } else { 1 } {
+    for cut in [PowerCut::Clean, PowerCut::Torn] {
+        for seed in 0..if cut == PowerCut::Torn { 4 } else { 1 } {
             for count in 0.. {
                 let finished = run(async {
                     let files = SimulatedFiles::new(seed);
@@ -52,10 +52,10 @@ fn a_crash_after_every_file_operation_loses_nothing_that_was_done() {
                     }
                     let finished = !files.has_crashed();
                     harness.cut(cut).await;
-                    // And once more, behind the torn tail.
+                    // Crash again after the torn tail.
                     harness.step(Step::Append(1, 2, 1000)).await;
                     harness.step(Step::Flush(1)).await;
-                    harness.cut(Cut::Torn).await;
+                    harness.cut(PowerCut::Torn).await;
                     finished
                 });
                 if finished {
@@ -81,7 +81,7 @@ fn opening_can_be_stopped_anywhere() {
                 tokio::task::yield_now().await;
                 drop((group, log));
             }
-            files.power_cut(Cut::Torn);
+            files.power_cut(PowerCut::Torn);
         }
         let log = open(&files, small(0)).await.unwrap();
         assert!(log.group(GroupId(1)).state().last.is_some());
@@ -91,7 +91,7 @@ fn opening_can_be_stopped_anywhere() {
 
 #[test]
 fn the_first_failed_sync_ends_everything() {
-    for fault in [Fault::Sync, Fault::Write] {
+    for fault in [IoFault::Sync, IoFault::Write] {
         run(async {
             let files = SimulatedFiles::new(1);
             let log = open(&files, small(0)).await.unwrap();
@@ -110,13 +110,13 @@ fn the_first_failed_sync_ends_everything() {
                 assert!(result.is_err());
             }
             assert_eq!(log.failed().await.kind(), two.flushed().await.unwrap_err().kind());
-            // A disk that is well again changes nothing: what the kernel dropped is gone.
+            // It does not help that the disk has recovered, because the kernel has dropped the data.
             files.heal();
             let operations = files.operations();
             assert!(append(&two, vec![entry(1, 2, b"late")]).await.is_err());
             assert!(one.save_ballot(Default::default()).await.is_err());
             assert_eq!(files.operations(), operations);
-            files.power_cut(Cut::Torn);
+            files.power_cut(PowerCut::Torn);
             let log = open(&files, small(0)).await.unwrap();
             assert_eq!(log.group(GroupId(1)).read(1, 2, None).unwrap(), [entry(1, 1, b"done")]);
         });
@@ -127,7 +127,7 @@ fn the_first_failed_sync_ends_everything() {
 fn a_full_disk_is_told_before_entries_are_accepted() {
     run(async {
         let files = SimulatedFiles::new(1);
-        // Never so much that it is believed for a while.
+        // Keep the free space low enough that the result of the check is never cached.
         files.set_capacity(1 << 30);
         let mut options = small(0);
         options.reserve_bytes = 10 << 10;
@@ -142,7 +142,7 @@ fn a_full_disk_is_told_before_entries_are_accepted() {
             append(&group, vec![entry(1, index, &[2; 3000])]).await.unwrap();
         }
         group.save_ballot(Default::default()).await.unwrap();
-        // Then writing waits, without failing, until a purge or somebody else makes room.
+        // Then writes wait, without failing, until a purge or something else frees space.
         for index in 6..12 {
             group.append(vec![entry(1, index, &[2; 3000])], |result| result.unwrap());
         }

@@ -1,4 +1,5 @@
-//! Every damaged byte: refused where it was proven to be synced, cut only where it may be a torn tail, never served.
+//! Damage to any byte is never served. The log is rejected if the byte was proven to be synced, and truncated only if
+//! the damage may be a torn tail.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,8 +8,8 @@ use holdfast_wire::id::GroupId;
 
 use super::model::run;
 use super::{DIR, append, entry, open, small};
-use crate::file::{Cut, Files, SimulatedFiles};
-use crate::log::record::{BLOCK, HEADER, Header};
+use crate::file::{Files, PowerCut, SimulatedFiles};
+use crate::log::record::{BLOCK, HEADER, RecordHeader};
 use crate::log::{Corruption, LogEntry, LogError};
 
 const ENTRIES: u64 = 12;
@@ -29,7 +30,7 @@ async fn written(proven: bool) -> SimulatedFiles {
         drop(group);
         log.close().await;
     } else {
-        files.power_cut(Cut::Clean);
+        files.power_cut(PowerCut::Clean);
     }
     files
 }
@@ -41,11 +42,11 @@ fn batches(files: &SimulatedFiles) -> Vec<(PathBuf, u64, u64)> {
         let path = Path::new(DIR).join(name.name);
         let bytes = crate::file::read(files, &path).unwrap().unwrap();
         let mut offset = 0;
-        while let Some(mut header) = bytes.get(offset..).and_then(Header::peek) {
+        while let Some(mut header) = bytes.get(offset..).and_then(RecordHeader::peek) {
             let from = offset;
             while !header.last {
                 offset += HEADER + header.len;
-                header = Header::peek(&bytes[offset..]).unwrap();
+                header = RecordHeader::peek(&bytes[offset..]).unwrap();
             }
             offset += HEADER + header.len;
             found.push((path.clone(), from as u64, offset as u64));
@@ -55,7 +56,7 @@ fn batches(files: &SimulatedFiles) -> Vec<(PathBuf, u64, u64)> {
     found
 }
 
-/// What opening says after `change`.
+/// Opens the log after applying `change` to a segment.
 async fn after(files: &SimulatedFiles, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> Result<usize, LogError> {
     let files = files.fork();
     files.corrupt(path, change).unwrap();

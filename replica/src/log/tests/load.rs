@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_wire::id::GroupId;
 
 use super::{append, at};
-use crate::file::{Files, Open, RealFiles};
+use crate::file::{Files, OpenMode, RealFiles};
 use crate::log::{Log, LogEntry, LogOptions};
 
 /// `writers` over `groups` groups, `rounds` entries of 1 KiB each; every entry of a group is appended under its lock.
@@ -70,11 +70,11 @@ async fn listeners_hear_of_durable_entries_before_the_callback() {
     log.close().await;
 }
 
-/// What was written past the page cache is read through it, while more is written behind it and the segments are used
-/// again, and after a restart.
+/// Data that was written with direct I/O is read through the page cache, both while further entries are written and
+/// segments are recycled, and after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn entries_are_read_while_others_are_written() {
-    // Beside the sources: a temporary directory may be in memory, where nothing goes past anything.
+    // Use the source directory, because the temporary directory may be in memory, where there is no direct I/O.
     let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
     let options = LogOptions { segment_bytes: 256 << 10, cache_bytes: 0, reserve_bytes: 0, salt: 7 };
     let payload = |index: u64| Bytes::from(vec![index as u8; (index as usize * 977) % 9000]);
@@ -126,7 +126,7 @@ async fn cost_of_an_entry() {
     let log = Log::open(Arc::new(RealFiles), dir.path().to_owned(), LogOptions::default()).await.unwrap();
     // Microseconds of CPU of this process, in steps of a hundredth of a second: proc(5), utime and stime.
     let ticks = || {
-        let stat = RealFiles.open(Path::new("/proc/self/stat"), Open::Read).unwrap();
+        let stat = RealFiles.open(Path::new("/proc/self/stat"), OpenMode::Read).unwrap();
         let mut bytes = [0; 1024];
         let count = stat.read_at(&mut bytes, 0).unwrap();
         let text = std::str::from_utf8(&bytes[..count]).unwrap();

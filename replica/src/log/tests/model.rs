@@ -1,5 +1,5 @@
-//! Any list of calls, crashes and reopenings against a model: what was done is there, what was not done may be, and what
-//! is found is what the log was told up to some moment.
+//! Checks random sequences of calls, crashes and restarts against a model. Completed calls survive, others may survive,
+//! and the recovered state is always that of a prefix of the calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use proptest::prelude::*;
 
 use super::{open, small};
-use crate::file::{Cut, SimulatedFiles};
+use crate::file::{PowerCut, SimulatedFiles};
 use crate::log::{GroupLog, GroupLogState, Log, LogEntry};
 use crate::position::{Ballot, Position};
 
@@ -19,9 +19,9 @@ use crate::position::{Ballot, Position};
 pub enum Step {
     /// Entries: how many, of how many bytes.
     Append(u32, u64, usize),
-    /// Cuts so many entries off the end.
+    /// Truncates this many entries.
     Truncate(u32, u64),
-    /// Purges all but so many entries; below zero: beyond the end.
+    /// Purges all but this many entries. A negative number purges beyond the end.
     Purge(u32, i64),
     Ballot(u32),
     Committed(u32, u64),
@@ -32,9 +32,9 @@ pub enum Step {
     /// A quiet time.
     Idle,
     Reopen,
-    /// After so many file operations the machine stops.
+    /// The machine crashes after this many file operations.
     CrashAfter(u64),
-    Cut(Cut),
+    Cut(PowerCut),
 }
 
 /// What one group has.
@@ -88,7 +88,7 @@ impl Harness {
         self.log.as_ref().unwrap().group(GroupId(id))
     }
 
-    /// Notes a call and returns what to call when it is durable.
+    /// Records a call and returns the callback to run when it is durable.
     fn told(&mut self, id: u32, change: impl FnOnce(&mut Model)) -> Box<dyn FnOnce() + Send> {
         let mut models = self.now().clone();
         change(models.entry(id).or_default());
@@ -185,7 +185,7 @@ impl Harness {
             Step::Reopen => {
                 self.log.take().unwrap().close().await;
                 if self.files.has_crashed() {
-                    self.cut(Cut::Clean).await;
+                    self.cut(PowerCut::Clean).await;
                 } else {
                     self.done.fetch_max(self.past.len() - 1, Ordering::SeqCst);
                     self.reopen().await;
@@ -197,7 +197,7 @@ impl Harness {
         self.check();
     }
 
-    /// What the log says now must be what it was told, however much of it is durable.
+    /// The log's readable state must reflect all calls, whether or not they are durable.
     fn check(&self) {
         if self.files.has_crashed() {
             return;
@@ -214,8 +214,8 @@ impl Harness {
         Model { ballot: group.ballot(), state: group.state(), entries, term: 0 }
     }
 
-    pub async fn cut(&mut self, cut: Cut) {
-        // The writer's task may still be there; its files are dead.
+    pub async fn cut(&mut self, cut: PowerCut) {
+        // The writer's task may still exist, but its files no longer work.
         drop(self.log.take());
         self.files.power_cut(cut);
         self.reopen().await;
@@ -225,7 +225,7 @@ impl Harness {
         let log = loop {
             match open(&self.files, small(self.cache)).await {
                 Ok(log) => break log,
-                Err(_) if self.files.has_crashed() => self.files.power_cut(Cut::Torn),
+                Err(_) if self.files.has_crashed() => self.files.power_cut(PowerCut::Torn),
                 Err(error) => panic!("{error}"),
             }
         };
@@ -242,7 +242,7 @@ impl Harness {
         let Some(moment) = moment else {
             panic!("found {found:?}, which is at no moment since call {floor}: {:?}", &self.past[floor..]);
         };
-        // What was cut may come again in a later term only.
+        // Truncated indexes may be reused only in a later term.
         let mut moment = moment.clone();
         let terms = self.now().iter().map(|(id, model)| (*id, model.term)).collect::<Vec<_>>();
         for (id, term) in terms {
@@ -255,7 +255,7 @@ impl Harness {
     }
 }
 
-/// Runs `work` in a simulated second hand: time stands still unless everybody waits.
+/// Runs `work` in simulated time, which advances only while all tasks are waiting.
 pub fn run<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(work)
@@ -263,7 +263,7 @@ pub fn run<T>(work: impl Future<Output = T>) -> T {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let group = || 1..4u32;
-    let cut = || prop_oneof![Just(Cut::Clean), Just(Cut::Torn), Just(Cut::Torn)];
+    let cut = || prop_oneof![Just(PowerCut::Clean), Just(PowerCut::Torn), Just(PowerCut::Torn)];
     let step = prop_oneof![
         8 => (group(), 1..5u64, 0..3000usize).prop_map(|(id, count, len)| Step::Append(id, count, len)),
         1 => (group(), 1..3u64, 3000..20_000usize).prop_map(|(id, count, len)| Step::Append(id, count, len)),
@@ -292,7 +292,7 @@ proptest! {
             for step in steps {
                 harness.step(step).await;
             }
-            harness.cut(Cut::Torn).await;
+            harness.cut(PowerCut::Torn).await;
         });
     }
 }

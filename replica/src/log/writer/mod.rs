@@ -1,4 +1,5 @@
-//! The one task that writes: takes what waits, writes it as one batch, syncs once, and tells everybody in order.
+//! The only task that writes to the log. It takes the pending operations, writes them as one batch, syncs once, and
+//! completes them in order.
 
 mod segments;
 
@@ -9,52 +10,51 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::{Instant, sleep};
 
 use self::segments::{chore, until};
-use super::group::Group;
-use super::queue::{Op, What};
-use super::record::{BLOCK, Body, Encoder, SMALL_RECORD, Start, VERSION};
+use super::group::LogGroup;
+use super::queue::{Op, OpKind};
+use super::record::{BLOCK, Encoder, RecordBody, SMALL_RECORD, SegmentStart, VERSION};
 use super::segment::Segment;
-use super::{Failure, Held, Place, Shared};
+use super::{LiveSegment, LogFailure, LogShared, RecordLocation};
 use crate::file::Lane;
 
-/// A batch ends at this many bytes, unless one thing alone is larger.
+/// The maximum size of a batch in bytes, unless a single operation is larger.
 const BATCH_BYTES: u64 = 4 << 20;
-/// The first segment of a log; each next one is twice as large until `segment_bytes`.
+/// The size of a log's first segment. Each further segment is twice as large, up to `segment_bytes`.
 const FIRST_SEGMENT: u64 = 1 << 20;
-/// Segments that wait for their use; more are removed.
+/// The maximum number of spare segments. Any others are deleted.
 const SPARES: usize = 3;
-/// After this long without a batch, a mark proves that the last one was synced: from then on damage in it is told from
-/// a torn tail.
-const QUIET: Duration = Duration::from_secs(1);
-/// How long a full disk is left alone.
+/// After this long without a batch, a mark is written to prove that the last batch was synced. From then on, damage to
+/// that batch can be distinguished from a torn tail.
+const IDLE_MARK_DELAY: Duration = Duration::from_secs(1);
+/// The retry delay when the disk is full.
 const FULL: Duration = Duration::from_millis(200);
 
-/// What recovery found beside the groups.
-pub struct Found {
+/// The recovered state that the writer needs.
+pub struct RecoveredFiles {
     pub spares: VecDeque<Segment>,
     pub end: u64,
     pub batch: u64,
 }
 
-/// Work on files that are not being written to; at most one at a time, so that generations are prepared in order.
-type Chore = BoxFuture<'static, io::Result<Option<Segment>>>;
+/// Background work on inactive segments. Only one runs at a time, so that generations are prepared in order.
+type SegmentJob = BoxFuture<'static, io::Result<Option<Segment>>>;
 
-/// The writer's state.
-pub struct Writer {
-    shared: Arc<Shared>,
-    /// Groups that the log has told of, in its order; each new segment names them all.
-    known: BTreeMap<GroupId, Arc<Group>>,
+pub struct LogWriter {
+    shared: Arc<LogShared>,
+    /// The groups that exist as of the last written batch. Each new segment lists all of them.
+    known: BTreeMap<GroupId, Arc<LogGroup>>,
     current: Arc<Segment>,
     /// Set until the current segment has its first batch.
-    start: Option<Start>,
+    start: Option<SegmentStart>,
     /// Bytes used in the current segment.
     end: u64,
     /// The last durable batch.
     batch: u64,
-    /// The number of the next one.
+    /// The number of the next batch.
     next: u64,
     /// The batch that started the current segment.
     started: u64,
@@ -64,24 +64,24 @@ pub struct Writer {
     generation: u64,
     lane: Lane,
     files_lane: Lane,
-    chore: Option<Chore>,
+    chore: Option<SegmentJob>,
     retry: Option<Instant>,
     buffer: Vec<u8>,
-    /// What was written lately and is still in memory: group, last index, bytes.
-    recent: VecDeque<(Arc<Group>, u64, u64)>,
+    /// Recent appends that are still cached: group, last index and size in bytes.
+    recent: VecDeque<(Arc<LogGroup>, u64, u64)>,
     recent_bytes: u64,
 }
 
-impl Writer {
-    /// Takes up the log where recovery found its end, and proves that end with a batch of its own.
-    pub async fn start(shared: Arc<Shared>, lane: Lane, found: Found) -> io::Result<Self> {
+impl LogWriter {
+    /// Resumes the log at the end that recovery found, and writes a batch to confirm that end.
+    pub async fn start(shared: Arc<LogShared>, lane: Lane, found: RecoveredFiles) -> io::Result<Self> {
         let files_lane = shared.files.lane("log-files");
         let known = shared.groups.lock().clone();
         let last = shared.segments.lock().last_key_value().map(|(_, held)| held.segment.clone());
         let (mut spares, short): (VecDeque<_>, VecDeque<_>) =
             found.spares.into_iter().partition(|spare| spare.len >= FIRST_SEGMENT.min(shared.options.segment_bytes));
         if !short.is_empty() {
-            // Half-made. Their removal must be durable before a later generation is started.
+            // These segments are incomplete. Their removal must be durable before a later generation is started.
             for half in short {
                 shared.files.remove_file(&half.path)?;
             }
@@ -108,7 +108,7 @@ impl Writer {
                 Arc::new(segment)
             }
         };
-        let start = (!resumes).then(|| Start {
+        let start = (!resumes).then(|| SegmentStart {
             version: VERSION,
             previous,
             previous_end: found.end,
@@ -121,7 +121,7 @@ impl Writer {
             start,
             end: if resumes { found.end } else { 0 },
             batch: found.batch,
-            // The number behind the last intact batch may stand on a torn one.
+            // A torn batch may have used the number after the last intact batch.
             next: found.batch + 2,
             started: found.batch,
             marked: true,
@@ -138,7 +138,7 @@ impl Writer {
             shared,
         };
         let encoder = writer.encoder(SMALL_RECORD);
-        writer.write(encoder, if resumes { Body::Resume } else { Body::Mark }).await?;
+        writer.write(encoder, if resumes { RecordBody::Resume } else { RecordBody::Mark }).await?;
         writer.reclaim();
         Ok(writer)
     }
@@ -146,8 +146,8 @@ impl Writer {
     /// Writes until the log is closed or fails.
     pub async fn run(mut self) {
         if let Err(error) = self.serve().await {
-            tracing::error!(%error, dir = %self.shared.dir.display(), "the log has failed");
-            let failure = Failure::new(&error);
+            tracing::error!(%error, dir = %self.shared.dir.display(), "write-ahead log failed; the node will stop");
+            let failure = LogFailure::new(&error);
             self.shared.queue.fail(&failure);
             self.shared.failed.send_replace(Some(failure));
         }
@@ -166,7 +166,7 @@ impl Writer {
                 },
                 done = chore(&mut self.chore) => self.end_chore(done)?,
                 () = until(retry) => self.retry = None,
-                () = sleep(QUIET), if !self.marked => self.mark().await?,
+                () = sleep(IDLE_MARK_DELAY), if !self.marked => self.mark().await?,
             }
         }
     }
@@ -176,7 +176,7 @@ impl Writer {
             self.mark().await?;
         }
         if let Some(running) = self.chore.take() {
-            // Half-made segments are no harm, but a file must not change behind the back of whoever opens next.
+            // Incomplete segments are harmless, but no file may change once the log can be opened again.
             running.await?;
         }
         Ok(())
@@ -185,13 +185,13 @@ impl Writer {
     async fn mark(&mut self) -> io::Result<()> {
         self.make_room(SMALL_RECORD).await?;
         let encoder = self.encoder(SMALL_RECORD);
-        self.write(encoder, Body::Mark).await?;
+        self.write(encoder, RecordBody::Mark).await?;
         self.marked = true;
         self.reclaim();
         Ok(())
     }
 
-    /// Writes `ops` and tells everybody.
+    /// Writes `ops` as one batch and completes them.
     async fn round(&mut self, ops: Vec<Op>) -> io::Result<()> {
         let bytes = ops.iter().map(Op::bytes).sum::<u64>();
         let mut places = Vec::new();
@@ -201,8 +201,9 @@ impl Writer {
         }
         if bytes > 0 && result.is_ok() {
             let encoder = self.encode(&ops, bytes, &mut places);
-            let skip = Fault::VoteUnsynced.is_planted() && ops.iter().any(|op| matches!(op.what, What::Ballot(_)))
-                || Fault::EntriesUnsynced.is_planted();
+            let skip = PlantedBug::VoteUnsynced.is_planted()
+                && ops.iter().any(|op| matches!(op.what, OpKind::Ballot(_)))
+                || PlantedBug::EntriesUnsynced.is_planted();
             result = self.sync_or_not(encoder, !skip).await;
         }
         match result {
@@ -213,70 +214,70 @@ impl Writer {
                 Ok(())
             }
             Err(error) => {
-                let failure = Failure::new(&error);
+                let failure = LogFailure::new(&error);
                 ops.into_iter().for_each(|op| op.complete(Err(failure.error())));
                 Err(error)
             }
         }
     }
 
-    /// The batch that says `ops`, of `bytes` at most; `places` gets where their entries will be, in order.
-    fn encode(&mut self, ops: &[Op], bytes: u64, places: &mut Vec<Place>) -> Encoder {
+    /// Encodes `ops` into a batch of at most `bytes`, and appends the locations of their entries to `places`.
+    fn encode(&mut self, ops: &[Op], bytes: u64, places: &mut Vec<RecordLocation>) -> Encoder {
         let mut encoder = self.encoder(bytes);
         for op in ops {
             let id = op.group.id;
             match &op.what {
-                What::Entries(entries) => {
+                OpKind::Entries(entries) => {
                     places.reserve(entries.len());
                     for entry in entries {
                         let offset = self.end as u32 + encoder.put_entry(id, entry) as u32;
                         let (generation, len) = (self.current.generation, entry.payload.len() as u32);
-                        places.push(Place { generation, offset, len });
+                        places.push(RecordLocation { generation, offset, len });
                     }
                 }
-                What::Ballot(ballot) => encoder.put(id, Body::Ballot(*ballot)),
-                What::Truncate(keep) => encoder.put(id, Body::Truncate(*keep)),
-                What::Purge(_) if Fault::PurgeUnmarked.is_planted() => {}
-                What::Purge(upto) => encoder.put(id, Body::Purge(*upto)),
-                What::Committed(committed) => encoder.put(id, Body::Committed(*committed)),
-                What::Forget => encoder.put(id, Body::Forget),
-                What::Flush => {}
+                OpKind::Ballot(ballot) => encoder.put(id, RecordBody::Ballot(*ballot)),
+                OpKind::Truncate(keep) => encoder.put(id, RecordBody::Truncate(*keep)),
+                OpKind::Purge(_) if PlantedBug::PurgeUnmarked.is_planted() => {}
+                OpKind::Purge(upto) => encoder.put(id, RecordBody::Purge(*upto)),
+                OpKind::Committed(committed) => encoder.put(id, RecordBody::Committed(*committed)),
+                OpKind::Forget => encoder.put(id, RecordBody::Forget),
+                OpKind::Flush => {}
             }
         }
         encoder
     }
 
-    /// A batch for the current segment with room for `bytes`, begun with what a new segment has to say.
+    /// Starts a batch with room for `bytes`. The first batch of a segment begins with the state of all groups.
     fn encoder(&mut self, bytes: u64) -> Encoder {
         let restated = if self.start.is_some() { SMALL_RECORD * (self.known.len() as u64 + 1) } else { 0 };
         let buffer = std::mem::take(&mut self.buffer);
         let mut encoder = Encoder::new(buffer, bytes + restated, self.current.mask, self.next);
         if let Some(start) = self.start {
-            encoder.put(GroupId(0), Body::Start(start));
+            encoder.put(GroupId(0), RecordBody::Start(start));
             for (id, group) in &self.known {
                 let mut state = group.memory.lock().written.restated();
-                if Fault::PurgeUnmarked.is_planted() {
+                if PlantedBug::PurgeUnmarked.is_planted() {
                     state.purged = None;
                 }
-                encoder.put(*id, Body::Restated(state));
+                encoder.put(*id, RecordBody::Restated(state));
             }
         }
         encoder
     }
 
-    async fn write(&mut self, mut encoder: Encoder, body: Body) -> io::Result<()> {
+    async fn write(&mut self, mut encoder: Encoder, body: RecordBody) -> io::Result<()> {
         encoder.put(GroupId(0), body);
         self.sync(encoder).await
     }
 
-    /// One write, one fdatasync.
+    /// Writes a batch with one write and one fdatasync.
     async fn sync(&mut self, encoder: Encoder) -> io::Result<()> {
         self.sync_or_not(encoder, true).await
     }
 
-    /// As [`sync`](Self::sync); only planted bugs leave the fdatasync out.
+    /// Like [`sync`](Self::sync). Only planted bugs skip the fdatasync.
     async fn sync_or_not(&mut self, encoder: Encoder, durably: bool) -> io::Result<()> {
-        let retried = Fault::SyncRetried.is_planted();
+        let retried = PlantedBug::SyncRetried.is_planted();
         let (file, end) = (self.current.direct.clone(), self.end);
         let began = Instant::now();
         let work = move || {
@@ -296,10 +297,10 @@ impl Writer {
         self.next += 1;
         if self.start.take().is_some() {
             self.started = self.batch;
-            let held = Held { segment: self.current.clone(), live: 0 };
+            let held = LiveSegment { segment: self.current.clone(), live: 0 };
             self.shared.segments.lock().insert(self.current.generation, held);
         }
-        // A rare huge batch does not keep its memory.
+        // Do not keep the buffer of an unusually large batch.
         let buffer = bytes.into_buffer();
         self.buffer = if buffer.capacity() as u64 > 2 * BATCH_BYTES { Vec::new() } else { buffer };
         let took = began.elapsed();
@@ -312,15 +313,15 @@ impl Writer {
         Ok(())
     }
 
-    /// Moves the durable view on, then tells everybody, in order.
-    fn complete(&mut self, ops: Vec<Op>, mut places: impl Iterator<Item = Place>) {
+    /// Advances the durable view and then completes the operations in order.
+    fn complete(&mut self, ops: Vec<Op>, mut places: impl Iterator<Item = RecordLocation>) {
         let mut lived: BTreeMap<u64, i64> = BTreeMap::new();
         let mut entries_written = 0;
         for op in &ops {
             let mut memory = op.group.memory.lock();
             let written = &mut memory.written;
             let gone = match &op.what {
-                What::Entries(entries) => {
+                OpKind::Entries(entries) => {
                     for (entry, place) in entries.iter().zip(&mut places) {
                         written.append(entry.position, place);
                     }
@@ -328,18 +329,18 @@ impl Writer {
                     entries_written += entries.len() as u64;
                     Vec::new()
                 }
-                What::Ballot(ballot) => {
+                OpKind::Ballot(ballot) => {
                     written.ballot = Some(*ballot);
                     Vec::new()
                 }
-                What::Truncate(keep) => written.truncate_after(*keep),
-                What::Purge(upto) => written.purge(*upto),
-                What::Committed(committed) => {
+                OpKind::Truncate(keep) => written.truncate_after(*keep),
+                OpKind::Purge(upto) => written.purge(*upto),
+                OpKind::Committed(committed) => {
                     written.committed = *committed;
                     Vec::new()
                 }
-                What::Forget => written.forget(),
-                What::Flush => Vec::new(),
+                OpKind::Forget => written.forget(),
+                OpKind::Flush => Vec::new(),
             };
             memory.settle();
             drop(memory);
@@ -347,11 +348,11 @@ impl Writer {
                 *lived.entry(place.generation).or_default() -= 1;
             }
             match &op.what {
-                What::Forget => drop(self.known.remove(&op.group.id)),
-                What::Flush => {}
+                OpKind::Forget => drop(self.known.remove(&op.group.id)),
+                OpKind::Flush => {}
                 _ => drop(self.known.insert(op.group.id, op.group.clone())),
             }
-            if let What::Entries(entries) = &op.what
+            if let OpKind::Entries(entries) = &op.what
                 && let Some(last) = entries.last()
             {
                 self.recent.push_back((op.group.clone(), last.position.index, op.bytes()));
@@ -373,7 +374,7 @@ impl Writer {
             group.memory.lock().evict(upto);
         }
         for op in ops {
-            if let What::Entries(entries) = &op.what {
+            if let OpKind::Entries(entries) = &op.what {
                 let listener = op.group.listener.lock().clone();
                 if let Some(listener) = listener {
                     listener(entries);

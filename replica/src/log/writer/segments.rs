@@ -1,4 +1,4 @@
-//! Room for the next batch: segments that are prepared, taken into use, freed and recycled.
+//! Provides space for the next batch by preparing, activating, releasing and recycling segments.
 
 use std::io;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Chore, FULL, SPARES, Writer};
+use super::{FULL, LogWriter, SPARES, SegmentJob};
 use crate::file::is_full;
-use crate::log::record::{SMALL_RECORD, Start, VERSION, padded};
+use crate::log::record::{SMALL_RECORD, SegmentStart, VERSION, padded};
 use crate::log::segment::Segment;
-use crate::log::{Held, Room};
+use crate::log::{LiveSegment, LogSpace};
 
-impl Writer {
-    /// Sees to it that the current segment, or a new one, has room for a batch of `bytes`. Waits while the disk is full.
+impl LogWriter {
+    /// Ensures that the current segment, or a new one, has room for a batch of `bytes`. Waits while the disk is full.
     pub(super) async fn make_room(&mut self, bytes: u64) -> io::Result<()> {
         if self.end + padded(bytes) <= self.current.len {
             return Ok(());
@@ -31,7 +31,7 @@ impl Writer {
             segment = grown;
             wait_if_full(result).await?;
         }
-        self.start = Some(Start {
+        self.start = Some(SegmentStart {
             version: VERSION,
             previous: self.current.generation,
             previous_end: self.end,
@@ -59,13 +59,13 @@ impl Writer {
         }
     }
 
-    /// Gives up segments without live entries. The batch that restated all groups must itself be proven first: it is
-    /// all that is left of votes and marks in them.
+    /// Releases segments without live entries. A later batch must first confirm the batch that restated all groups,
+    /// because that batch becomes the only record of the votes and positions in those segments.
     pub(super) fn reclaim(&mut self) {
         if self.batch > self.started {
             let mut segments = self.shared.segments.lock();
             let current = self.current.generation;
-            let dead = |held: &Held| held.live == 0 && held.segment.generation < current;
+            let dead = |held: &LiveSegment| held.live == 0 && held.segment.generation < current;
             let generations = segments.values().filter(|held| dead(held)).map(|held| held.segment.generation);
             for generation in generations.collect::<Vec<_>>() {
                 self.freed.extend(segments.remove(&generation).map(|held| held.segment));
@@ -76,14 +76,14 @@ impl Writer {
 
     fn say_room(&mut self) {
         let left = self.current.len.saturating_sub(self.end);
-        *self.shared.room.lock() = Room { left, spare: !self.spares.is_empty() };
+        *self.shared.room.lock() = LogSpace { left, spare: !self.spares.is_empty() };
         let mut stats = self.shared.stats.lock();
         stats.segments = (self.spares.len() + self.freed.len()) as u64;
         stats.retained_bytes = self.spares.iter().map(|spare| spare.len).sum::<u64>()
             + self.freed.iter().map(|freed| freed.len).sum::<u64>();
     }
 
-    /// Keeps the work on files going while batches keep this task busy.
+    /// Keeps background work on segments progressing while this task is busy with batches.
     pub(super) fn poll_chore(&mut self) -> io::Result<()> {
         loop {
             self.begin_chore();
@@ -100,7 +100,7 @@ impl Writer {
         let salt = shared.options.salt;
         let wanted = (2 * self.current.len).min(shared.options.segment_bytes);
         let lane = self.files_lane.clone();
-        let chore: Chore = if let Some(freed) = self.freed.pop_front() {
+        let chore: SegmentJob = if let Some(freed) = self.freed.pop_front() {
             if self.spares.len() < SPARES && freed.len >= wanted {
                 self.generation += 1;
                 let generation = self.generation;
@@ -129,7 +129,7 @@ impl Writer {
         match done {
             Ok(spare) => self.spares.extend(spare),
             Err(error) if is_full(error.kind()) => {
-                tracing::warn!(%error, "no room for another log segment");
+                tracing::warn!(%error, "failed to create a log segment because the disk is full; will retry");
                 self.retry = Some(Instant::now() + FULL);
             }
             Err(error) => return Err(error),
@@ -149,7 +149,7 @@ async fn wait_if_full(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-pub(super) async fn chore(chore: &mut Option<Chore>) -> io::Result<Option<Segment>> {
+pub(super) async fn chore(chore: &mut Option<SegmentJob>) -> io::Result<Option<Segment>> {
     match chore {
         Some(chore) => chore.await,
         None => std::future::pending().await,

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{DIVERGED, Heartbeat, Role};
+use holdfast_wire::heartbeat::{DIVERGED, Heartbeat, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::service::Service;
-use holdfast_wire::transport::Remote;
+use holdfast_wire::transport::RemoteReplica;
 use parking_lot::RwLock;
 use tokio::time::{sleep, timeout};
 
 use super::Host;
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::position::{Ballot, Position};
 
 /// Between looks at the leaders' heartbeats, and the timeout for a fresh one.
@@ -41,7 +41,7 @@ impl Divergence {
     /// Compares positions in the log of `leader` with what is applied here, then does the same as [`check`](Self::check).
     pub fn compare(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         leader: Ballot,
         positions: impl IntoIterator<Item = Position>,
     ) -> Result<(), CallError> {
@@ -78,7 +78,9 @@ impl Host {
                 let Some(ballot) = self.group(group).ok().and_then(|group| group.log().ballot()) else { continue };
                 let is_short = |leader: &Heartbeat| {
                     let status = leader.groups.iter().find(|status| status.group == group);
-                    status.is_some_and(|it| it.role == Role::Leader && it.term >= ballot.term && it.last_log < applied)
+                    status.is_some_and(|it| {
+                        it.role == RaftRole::Leader && it.term >= ballot.term && it.last_log < applied
+                    })
                 };
                 if self.divergence.check(group).is_ok()
                     && self.peer(ballot.node).is_some_and(|heartbeat| is_short(&heartbeat))
@@ -92,7 +94,7 @@ impl Host {
     }
 
     async fn fresh_heartbeat(&self, node: NodeId) -> Option<Heartbeat> {
-        let remote = Remote::new(self.client.clone(), self.peers.target(node)?);
+        let remote = RemoteReplica::new(self.client.clone(), self.peers.target(node)?);
         timeout(LOOK_INTERVAL, remote.heartbeats().next()).await.ok()?
     }
 }

@@ -10,11 +10,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Host;
-use crate::group::{Group, Parts};
+use crate::group::{GroupParts, RaftGroup};
 use crate::index::{Effects, Index};
 
 /// How long a voter waits for each one before it to begin a new group.
-const BEGIN_INSTEAD: Duration = Duration::from_secs(5);
+const INITIALIZE_STAGGER: Duration = Duration::from_secs(5);
 
 impl Host {
     /// The indexes of the log's groups, read while the node has to be silent anyway. Left to the start of its group is one that
@@ -75,7 +75,7 @@ impl Host {
         });
         let identity = self.stamp.identity().unwrap_or_else(|| self.identity.clone());
         let past = identity.left.get(&id).copied();
-        let group = Group::start(Parts {
+        let group = RaftGroup::start(GroupParts {
             id,
             past,
             own: self.id(),
@@ -140,7 +140,7 @@ impl Host {
             // does no harm when two do: the log of one gives way like any that was not committed.
             let (host, voters) = (self.clone(), place.voters.clone());
             tasks.spawn(token.run_until_cancelled_owned(async move {
-                sleep(BEGIN_INSTEAD * turn).await;
+                sleep(INITIALIZE_STAGGER * turn).await;
                 if let Err(reason) = group.initialize(&voters).await {
                     host.fail(reason);
                 }

@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::heartbeat::{Layout, Role};
+use holdfast_wire::heartbeat::{Layout, RaftRole};
 use holdfast_wire::id::GroupId;
-use holdfast_wire::planted::Fault;
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Host;
-use crate::custody::Proof;
-use crate::group::Group;
+use crate::custody::DeletionProof;
+use crate::group::RaftGroup;
 use crate::index::Index;
-use crate::node::Past;
+use crate::node::FormerGroup;
 use crate::position::{Ballot, Position};
-use crate::task::each::each_group;
+use crate::task::per_group::each_group;
 use crate::task::sweep;
 
 /// Between two checks of a group.
@@ -28,7 +28,7 @@ const DIRECTORY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Groups on their way out.
 #[derive(Default)]
-pub(in crate::node) struct Leaving {
+pub(in crate::node) struct LeavingGroups {
     /// Forgotten, and what is left of them is being removed: they do not start again before that has ended.
     pub swept: BTreeSet<GroupId>,
 }
@@ -46,7 +46,7 @@ impl Host {
         loop {
             sleep(DIRECTORY_INTERVAL).await;
             for shard in self.blobs.directories().into_iter().filter(|shard| self.is_elsewhere(*shard)) {
-                let Ok(proof) = Proof::handed_over(self, shard).await else { continue };
+                let Ok(proof) = DeletionProof::handed_over(self, shard).await else { continue };
                 let mut leaving = self.changing.lock().await;
                 if !(self.is_elsewhere(shard) && leaving.swept.insert(shard)) {
                     continue;
@@ -72,23 +72,23 @@ impl Host {
         })
     }
 
-    async fn try_to_leave(self: &Arc<Self>, group: Arc<Group>, tasks: &TaskTracker, stop: &CancellationToken) {
+    async fn try_to_leave(self: &Arc<Self>, group: Arc<RaftGroup>, tasks: &TaskTracker, stop: &CancellationToken) {
         let Some(at) = self.dismissed_at(&group) else { return };
         let last = group.log().state().last;
-        let proof = match Proof::handed_over(self, group.id()).await {
+        let proof = match DeletionProof::handed_over(self, group.id()).await {
             Ok(proof) => proof,
             Err(reason) => return tracing::debug!(group = %group.id(), %reason, "keeping the group's data for now"),
         };
         let mut leaving = self.changing.lock().await;
         // To vote again it would have to pass a barrier, and that is a new entry.
         let rejoined = group.log().state().last != last || self.dismissed_at(&group).is_none();
-        if (!rejoined || Fault::ReturnUnnoticed.is_planted()) && self.remove_group(&group, at).await {
+        if (!rejoined || PlantedBug::ReturnUnnoticed.is_planted()) && self.remove_group(&group, at).await {
             self.sweep(proof, group.index().clone(), &mut leaving, tasks, stop);
         }
     }
 
     /// As [`left_at`](Self::left_at), if the map does not give the group to this node either.
-    pub(super) fn dismissed_at(&self, group: &Group) -> Option<Position> {
+    pub(super) fn dismissed_at(&self, group: &RaftGroup) -> Option<Position> {
         let layout = self.layout.borrow().clone();
         let given = layout.map.group(group.id()).is_none_or(|place| place.voters.contains(&self.id()));
         if given || layout.version == 0 { None } else { self.left_at(group, &layout) }
@@ -96,7 +96,7 @@ impl Host {
 
     /// A place that the group has committed since it goes on without this node, if it does: by its own committed
     /// membership, or by the leader's word (which a member that was removed no longer gets through the log).
-    fn left_at(&self, group: &Group, layout: &Layout) -> Option<Position> {
+    fn left_at(&self, group: &RaftGroup, layout: &Layout) -> Option<Position> {
         if !group.is_abandoned() {
             return None;
         }
@@ -107,7 +107,7 @@ impl Host {
         let leader = self.leading_peer(group.id())?;
         let status = leader.groups.iter().find(|status| {
             status.group == group.id()
-                && status.role == Role::Leader
+                && status.role == RaftRole::Leader
                 && status.voters == place.voters
                 && status.term >= group.status().term
         })?;
@@ -121,7 +121,7 @@ impl Host {
         let left = self.stamp.identity().map(|identity| identity.left).unwrap_or_default();
         for group in left.into_keys().filter(|group| self.group(*group).is_err()) {
             match Index::open(self.engine.clone(), group).and_then(|index| index.clear().map(|()| index)) {
-                Ok(index) => self.sweep(Proof::left_earlier(group), index, &mut leaving, tasks, stop),
+                Ok(index) => self.sweep(DeletionProof::left_earlier(group), index, &mut leaving, tasks, stop),
                 Err(error) => return self.fail(format!("group {group}: the index cannot forget it: {error}")),
             }
         }
@@ -130,9 +130,9 @@ impl Host {
     /// Removes rows and blobs of a group that is forgotten, bit by bit, while others come and go.
     fn sweep(
         self: &Arc<Self>,
-        proof: Proof,
+        proof: DeletionProof,
         index: Index,
-        leaving: &mut Leaving,
+        leaving: &mut LeavingGroups,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
@@ -150,7 +150,7 @@ impl Host {
     }
 
     /// Leaves a group: nothing of it counts any more when this returns. Whether that went well.
-    async fn remove_group(&self, group: &Arc<Group>, at: Position) -> bool {
+    async fn remove_group(&self, group: &Arc<RaftGroup>, at: Position) -> bool {
         tracing::info!(group = %group.id(), "this node has left the group");
         if let Some(token) = self.group_tasks.lock().remove(&group.id()) {
             token.cancel();
@@ -164,7 +164,7 @@ impl Host {
             let led = Ballot { term: reached.term, node: reached.node, committed: false };
             let voted = Ballot { committed: false, ..group.log().ballot().unwrap_or_default() };
             let ballot = if (voted.term, voted.node) > (led.term, led.node) { voted } else { led };
-            let past = Past { ballot, reached };
+            let past = FormerGroup { ballot, reached };
             self.stamp.leave(group.id(), past).map_err(|error| format!("it cannot be left: {error}"))?;
             let forgotten = self.log.forget_group(group.id()).await;
             forgotten.map_err(|error| format!("the log cannot forget it: {error}"))?;

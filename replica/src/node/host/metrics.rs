@@ -1,9 +1,9 @@
 //! What a node counts.
 
-use holdfast_wire::deleted::Kept;
+use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::heartbeat::Heartbeat;
-use holdfast_wire::scrub::{ScrubOrder, ScrubState};
+use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 
 use super::Host;
 use crate::blob::BlobStats;
@@ -27,7 +27,7 @@ pub struct NodeMetrics {
     /// Blobs fetched from other nodes since the start.
     pub repaired_blobs: u64,
     /// What the node keeps of objects that are gone.
-    pub kept: Kept,
+    pub kept: RetainedUsage,
     /// Objects let go of since the start that could have been brought back, in the groups that this node led.
     pub forgotten: u64,
     /// Blobs reclaimed since the start that nothing named any more.
@@ -47,10 +47,9 @@ pub struct NodeMetrics {
 }
 
 impl Host {
-    fn kept(&self) -> Kept {
-        self.groups().iter().map(|group| group.index().kept()).fold(Kept::default(), |sum, kept| Kept {
-            objects: sum.objects + kept.objects,
-            bytes: sum.bytes + kept.bytes,
+    fn kept(&self) -> RetainedUsage {
+        self.groups().iter().map(|group| group.index().kept()).fold(RetainedUsage::default(), |sum, kept| {
+            RetainedUsage { objects: sum.objects + kept.objects, bytes: sum.bytes + kept.bytes }
         })
     }
 
@@ -69,7 +68,7 @@ impl Host {
             collected_orphans: self.tasks.collected.orphans(),
             slow_disk_us: self.tasks.slow_disk.p99_us(),
             handed_over: self.tasks.slow_disk.handed_over(),
-            scrub: self.tasks.scrub.obey(ScrubOrder::Status, 0),
+            scrub: self.tasks.scrub.obey(ScrubCommand::Status, 0),
             lifecycle: self.tasks.lifecycle.report(),
             buckets: self.bucket_metrics(),
         }

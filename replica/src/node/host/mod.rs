@@ -1,12 +1,12 @@
 //! A node that knows who it is: its groups, what it shares among them, and its tasks.
 
-mod birth;
 mod divergence;
 mod groups;
 mod leaving;
 mod metrics;
 mod peers;
 mod report;
+mod split_child;
 pub(crate) mod witness;
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::router::Router;
-use holdfast_wire::audit::Recent;
+use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -29,14 +29,14 @@ use tokio_util::task::TaskTracker;
 
 use super::clock::ClusterClock;
 use super::format::Format;
-use super::lives::Lives;
+use super::host_factory::HostFactory;
 use super::load::LoadMeter;
-use super::stamp::Stamp;
-use super::{Identity, NodeConfig, stray};
+use super::stamp::IdentityStamp;
+use super::{NodeConfig, NodeIdentity, cluster_mismatch};
 use crate::blob::BlobStore;
 use crate::custody::Custody;
 use crate::file::{Files, Lane};
-use crate::group::{Group, Rounds};
+use crate::group::{RaftGroup, ReadRounds};
 use crate::index::engine::Engine;
 use crate::index::{Effects, Index};
 use crate::log::Log;
@@ -46,14 +46,14 @@ use crate::task::repair::Repair;
 use crate::task::{self, Tasks};
 
 use divergence::Divergence;
-use leaving::Leaving;
+use leaving::LeavingGroups;
 pub use metrics::NodeMetrics;
 use witness::Witness;
 
 /// A node with an identity.
 pub struct Host {
-    identity: Identity,
-    stamp: Arc<Stamp>,
+    identity: NodeIdentity,
+    stamp: Arc<IdentityStamp>,
     config: NodeConfig,
     seams: Seams,
     files: Arc<dyn Files>,
@@ -67,13 +67,13 @@ pub struct Host {
     blobs: BlobStore,
     client: Client,
     peers: Peers,
-    rounds: Rounds,
-    groups: RwLock<BTreeMap<GroupId, Arc<Group>>>,
+    rounds: ReadRounds,
+    groups: RwLock<BTreeMap<GroupId, Arc<RaftGroup>>>,
     /// Shards that were split off others here and are about to start.
     newborn: Mutex<BTreeMap<GroupId, Index>>,
     born: Notify,
     /// Groups are started and left one after the other.
-    pub(super) changing: tokio::sync::Mutex<Leaving>,
+    pub(super) changing: tokio::sync::Mutex<LeavingGroups>,
     layout: watch::Sender<Arc<Layout>>,
     router: Router,
     clock: Arc<ClusterClock>,
@@ -81,7 +81,7 @@ pub struct Host {
     root_locks: RootLocks,
     tasks: Tasks,
     /// The audit records that gateways have told.
-    activity: Mutex<Recent>,
+    activity: Mutex<RecentAuditEntries>,
     load: LoadMeter,
     witness: Witness,
     divergence: Divergence,
@@ -99,13 +99,13 @@ pub struct Host {
 }
 
 impl Host {
-    pub(super) fn new(lives: &Lives, identity: Identity, log: Log, blobs: BlobStore) -> Arc<Self> {
-        let Lives { inner, config, seams, files, format, engine, client, router, .. } = lives.clone();
+    pub(super) fn new(lives: &HostFactory, identity: NodeIdentity, log: Log, blobs: BlobStore) -> Arc<Self> {
+        let HostFactory { inner, config, seams, files, format, engine, client, router, .. } = lives.clone();
         let first = identity.founding.as_ref().map(|founding| founding.layout.clone()).unwrap_or_default();
         let peers = Peers::new(identity.cluster, first.nodes.iter().cloned());
         peers.configure(&config.peers);
         let (layout, _) = watch::channel(Arc::new(first));
-        let rounds = Rounds::new(identity.node, client.clone(), peers.clone(), 2 * config.timings.silence());
+        let rounds = ReadRounds::new(identity.node, client.clone(), peers.clone(), 2 * config.timings.silence());
         let clock = ClusterClock { own: seams.clock.clone(), membership: router.membership().clone() };
         let tasks = Tasks::new(&*files, &config.data);
         Arc::new(Self {
@@ -152,7 +152,7 @@ impl Host {
         self.identity.node
     }
 
-    pub(crate) fn identity(&self) -> &Identity {
+    pub(crate) fn identity(&self) -> &NodeIdentity {
         &self.identity
     }
 
@@ -217,7 +217,7 @@ impl Host {
         &self.tasks.repair
     }
 
-    pub(crate) fn activity(&self) -> &Mutex<Recent> {
+    pub(crate) fn activity(&self) -> &Mutex<RecentAuditEntries> {
         &self.activity
     }
 
@@ -243,12 +243,12 @@ impl Host {
     }
 
     /// A group of this node.
-    pub fn group(&self, group: GroupId) -> Result<Arc<Group>, CallError> {
+    pub fn group(&self, group: GroupId) -> Result<Arc<RaftGroup>, CallError> {
         self.groups.read().get(&group).cloned().ok_or(CallError::NotHosted)
     }
 
     /// All groups of this node.
-    pub fn groups(&self) -> Vec<Arc<Group>> {
+    pub fn groups(&self) -> Vec<Arc<RaftGroup>> {
         self.groups.read().values().cloned().collect()
     }
 
@@ -326,7 +326,7 @@ impl Host {
         let host = self.clone();
         spawn(Box::pin(async move {
             let met = || host.heard().peers().next().is_some() || host.stamp.was_called_by(host.identity.cluster);
-            let stray = stray::watch(&host.identity, &host.config, &host.seams, met).await;
+            let stray = cluster_mismatch::watch(&host.identity, &host.config, &host.seams, met).await;
             host.fail(stray.to_string());
         }));
         self.follow_layout(opened, &tasks, &stop).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::membership::View;
+use holdfast_cluster::membership::MembershipView;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -15,7 +15,7 @@ use super::Host;
 
 impl Host {
     /// The cluster as its heartbeats tell it. This node's own come a moment late: it asks itself directly.
-    pub(crate) fn heard(&self) -> Arc<View> {
+    pub(crate) fn heard(&self) -> Arc<MembershipView> {
         self.router.membership().view()
     }
 

@@ -6,27 +6,27 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_wire::balance::{Figures, GroupFigures, Pause};
+use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
-use holdfast_wire::request::AtEnd;
+use holdfast_wire::request::TrailingField;
 use holdfast_wire::usage::Usage;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Host;
 use super::witness::durable_mark;
-use crate::group::Group;
-use crate::index::engine::Trouble;
+use crate::group::RaftGroup;
+use crate::index::engine::EngineOutage;
 use crate::node::Bootstrap;
 use crate::task;
 
 /// Between heartbeats, unless something changes.
-const HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// Changes closer together than this share a heartbeat.
 const HEARTBEAT_GAP: Duration = Duration::from_millis(5);
 
 impl Host {
     /// What keeps the index engine from answering.
-    pub(crate) fn trouble(&self) -> Option<Trouble> {
+    pub(crate) fn trouble(&self) -> Option<EngineOutage> {
         self.engine.trouble()
     }
 
@@ -41,8 +41,8 @@ impl Host {
         if !*self.started.borrow() {
             return Some("starting: waiting out leases that may have been granted before the restart".to_owned());
         }
-        if let Some(Trouble::Silent { since, reason }) = self.trouble()
-            && since >= task::engine::BORNE
+        if let Some(EngineOutage::Silent { since, reason }) = self.trouble()
+            && since >= task::engine::TOLERATED_OUTAGE
         {
             return Some(format!("the index cannot be read: {reason}"));
         }
@@ -96,7 +96,7 @@ impl Host {
     }
 
     /// What this node has, and what its groups hold.
-    pub(crate) fn figures(&self, pause: Pause) -> Figures {
+    pub(crate) fn figures(&self, pause: Pause) -> NodeFigures {
         let groups = self.groups();
         let held = groups.iter().map(|group| {
             let kept = group.index().kept();
@@ -109,19 +109,19 @@ impl Host {
                 reads: group.reads(),
             }
         });
-        Figures {
+        NodeFigures {
             pause,
             zone: self.config.zone.clone(),
             weight: self.config.weight,
             cpu_millis: self.config.cpu_millis,
             memory: crate::node::load::memory(&*self.files).unwrap_or(0),
             groups: held.collect(),
-            index_bytes: AtEnd(Some(self.engine.stats().disk_bytes)),
+            index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
         }
     }
 
     /// Up to `applied`, no blob but the missing ones is missing: `applied` is read first.
-    pub(crate) fn group_status(&self, group: &Group) -> GroupStatus {
+    pub(crate) fn group_status(&self, group: &RaftGroup) -> GroupStatus {
         let status = group.status();
         let report = self.tasks.repair.report(group.id(), status.applied);
         GroupStatus { missing_blobs: report.missing, whole_to: report.whole_to, ..status }
@@ -140,7 +140,7 @@ impl Host {
                 }
             }
             let heartbeat = host.upgrade()?.heartbeat();
-            Some((heartbeat, (host, news, Instant::now() + HEARTBEAT_EVERY)))
+            Some((heartbeat, (host, news, Instant::now() + HEARTBEAT_INTERVAL)))
         })
         .take_until(self.ended.clone().cancelled_owned())
         .boxed()

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Host;
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::index::Index;
 use crate::node::rollback;
 use crate::raft::types;
@@ -27,7 +27,7 @@ use crate::raft::types;
 /// The path of a node's request for the marks that a peer has seen of it. The head is its [`NodeId`].
 pub const MARKS: &str = "/marks";
 /// Timeout of that request.
-const ASK_WITHIN: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// Between looks for peers that have not answered yet.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
 /// Marks are collected whenever a peer is lost, and at least this often.
@@ -42,7 +42,7 @@ pub(super) struct Witness {
 }
 
 /// What a replica has synced. Only committed entries count, because a new leader may truncate the others.
-pub(super) fn durable_mark(group: &Group) -> Option<DurableMark> {
+pub(super) fn durable_mark(group: &RaftGroup) -> Option<DurableMark> {
     let committed = committed(group);
     let synced = group.raft().watch_log_progress().get()?;
     let last = synced.last_log_id.as_ref().map(types::position);
@@ -51,7 +51,7 @@ pub(super) fn durable_mark(group: &Group) -> Option<DurableMark> {
     Some(DurableMark { group: group.id(), term: types::ballot(&synced.vote).term, index: index.min(committed) })
 }
 
-fn committed(group: &Group) -> u64 {
+fn committed(group: &RaftGroup) -> u64 {
     group.log().state().committed.map_or(0, |committed| committed.index)
 }
 
@@ -111,7 +111,7 @@ impl Host {
             .collect();
         let own = self.id();
         let asked =
-            targets.iter().map(|(_, to)| self.client.question::<_, Vec<DurableMark>>(to, MARKS, &own, ASK_WITHIN));
+            targets.iter().map(|(_, to)| self.client.question::<_, Vec<DurableMark>>(to, MARKS, &own, REQUEST_TIMEOUT));
         for ((peer, _), answer) in targets.iter().zip(join_all(asked).await) {
             let marks = match answer {
                 Ok(marks) => marks,

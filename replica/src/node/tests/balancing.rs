@@ -29,7 +29,7 @@ async fn a_node_joins_although_the_first_of_its_peers_has_given_root_away() {
     propose(&host, None, command, Instant::now() + Duration::from_secs(5)).await.unwrap();
     cluster.until("n1 has left root", || cluster.host(0).group(GroupId::ROOT).is_err()).await;
     cluster.cut_power(4);
-    (cluster.disks[4], cluster.engines[4]) = (SimulatedFiles::new(9), Arc::new(Memory::with_power_cuts()));
+    (cluster.disks[4], cluster.engines[4]) = (SimulatedFiles::new(9), Arc::new(MemoryEngine::with_power_cuts()));
     cluster.start_node(4).await;
     cluster.wait_ready().await;
     assert_eq!(cluster.host(4).id(), NodeId(6));

@@ -4,8 +4,8 @@ use holdfast_wire::id::ClusterId;
 
 use super::*;
 use crate::file::Files as _;
-use crate::node::founding;
-use crate::node::identity::Identity;
+use crate::node::bootstrap;
+use crate::node::identity::NodeIdentity;
 
 #[tokio::test(start_paused = true)]
 async fn three_nodes_found_a_cluster_and_every_replica_reads_what_was_acknowledged() {
@@ -78,7 +78,7 @@ async fn a_wiped_node_comes_back_as_another_and_replaces_itself() {
     cluster.stop_node(2).await;
     cluster.put(bucket.id, "a/c", b"while away").await;
     cluster.disks[2] = SimulatedFiles::new(9);
-    cluster.engines[2] = Arc::new(Memory::with_power_cuts());
+    cluster.engines[2] = Arc::new(MemoryEngine::with_power_cuts());
     cluster.start_node(2).await;
     cluster.wait_ready().await;
     let id = cluster.nodes[2].as_ref().unwrap().inner.host().unwrap().id();
@@ -106,12 +106,12 @@ async fn a_wiped_node_comes_back_as_another_and_replaces_itself() {
 async fn groups_begin_although_whoever_should_begin_them_lost_its_disk_after_it_was_stamped() {
     let mut cluster = Cluster::prepare(3, NodeConfig::default());
     let founder = NodeConfig { name: name(0), address: format!("{}:1", name(0)), ..cluster.config.clone() };
-    let mut first = founding::draw(&founder, ClusterId(7));
+    let mut first = bootstrap::draw(&founder, ClusterId(7));
     first.founding.as_mut().unwrap().begun = true;
     let nodes = first.founding.as_ref().unwrap().layout.nodes.clone();
     // n1 should begin one of the groups: its disk is empty again.
     for at in [1, 2] {
-        let identity = Identity { node: nodes[at].id, name: name(at), ..first.clone() };
+        let identity = NodeIdentity { node: nodes[at].id, name: name(at), ..first.clone() };
         let disk = cluster.disks[at].process();
         disk.create_dir_all("/data".as_ref()).unwrap();
         identity.save(&disk, "/data".as_ref()).unwrap();
@@ -135,7 +135,7 @@ async fn a_removed_node_that_is_started_again_is_a_member_of_nothing() {
     cluster.config.peers.push((name(3), format!("{}:1", name(3))));
     cluster.nodes.push(None);
     cluster.disks.push(SimulatedFiles::new(3));
-    cluster.engines.push(Arc::new(Memory::with_power_cuts()));
+    cluster.engines.push(Arc::new(MemoryEngine::with_power_cuts()));
     cluster.over.push(Arc::default());
     cluster.start_node(3).await;
     cluster.until("the fourth node has joined", || cluster.nodes[3].as_ref().unwrap().inner.host().is_ok()).await;

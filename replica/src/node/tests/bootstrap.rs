@@ -35,14 +35,14 @@ async fn wiped_founders_join_the_cluster_that_has_outgrown_them() {
 /// Members of an older release call but send no invitation.
 #[tokio::test(start_paused = true)]
 async fn one_authenticated_call_to_any_peer_prevents_a_bootstrap() {
-    use holdfast_wire::handshake::{ClusterSecret, Identity, connect};
+    use holdfast_wire::handshake::{ClusterSecret, PeerIdentity, connect};
     for (called, secret, bootstraps) in [(0, "", false), (1, "", false), (0, "wrong", true)] {
         let mut cluster = Cluster::prepare(2, NodeConfig::default());
         cluster.start_node(0).await;
         cluster.start_node(1).await;
         sleep(Duration::from_millis(2500)).await;
         let mut stream = cluster.net.host("member").connect(&format!("{}:1", name(called))).await.unwrap();
-        let own = Identity { cluster: Some(holdfast_wire::id::ClusterId(7)), node: None };
+        let own = PeerIdentity { cluster: Some(holdfast_wire::id::ClusterId(7)), node: None };
         let _ = connect(&mut *stream, &ClusterSecret::new(secret), &OsRandom, own).await;
         drop(stream);
         sleep(Duration::from_secs(10)).await;

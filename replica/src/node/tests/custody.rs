@@ -8,7 +8,7 @@ use holdfast_wire::split::Split;
 
 use super::*;
 use crate::blob::BlobWriter;
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::index::command::{Command, RootCommand};
 use crate::service::root::{propose, push};
 
@@ -60,7 +60,7 @@ impl Stand {
     }
 
     /// The leader of [`SHARD`] in the highest term.
-    pub fn leader(&self) -> Option<Arc<Group>> {
+    pub fn leader(&self) -> Option<Arc<RaftGroup>> {
         let members = (0..self.cluster.nodes.len()).filter_map(|at| self.cluster.group(at));
         members.filter(|group| group.leads()).max_by_key(|group| group.status().term)
     }

@@ -4,7 +4,7 @@ use futures::StreamExt;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::service::Service;
-use holdfast_wire::transport::{Client, Remote, Target};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 
 use super::*;
 use crate::file;
@@ -20,8 +20,8 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     );
     let mut listening = Vec::new();
     for at in 0..3 {
-        let target = Target { address: format!("{}:1", name(at)), cluster: None, node: None };
-        let mut heartbeats = Remote::new(older.clone(), target).heartbeats();
+        let target = PeerTarget { address: format!("{}:1", name(at)), cluster: None, node: None };
+        let mut heartbeats = RemoteReplica::new(older.clone(), target).heartbeats();
         heartbeats.next().await.expect("neighbouring versions understand each other");
         listening.push(heartbeats);
     }

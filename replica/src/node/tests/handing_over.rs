@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::node::NodeConfig;
-use crate::task::heir::HandOver;
+use crate::task::leader_transfer::LeadershipHandoff;
 
 use super::*;
 
@@ -15,9 +15,9 @@ async fn a_group_for_which_nobody_was_fit_is_looked_at_again_at_once_and_one_tha
     let at = (0..3).find(|at| leads(*at)).expect("it was found above");
     let host = cluster.nodes[at].as_ref().and_then(|node| node.inner.host().ok()).expect("it runs");
     let heir = cluster.nodes[(at + 1) % 3].as_ref().and_then(|node| node.inner.host().ok()).expect("it runs").id();
-    let mut leaderships = HandOver::new("of a test", Duration::from_secs(60));
+    let mut leaderships = LeadershipHandoff::new("of a test", Duration::from_secs(60));
     assert_eq!(leaderships.try_all(&host, |_| None).await, 0);
-    let first_shard = |group: &crate::group::Group| (group.id() == GroupId(1)).then_some(heir);
+    let first_shard = |group: &crate::group::RaftGroup| (group.id() == GroupId(1)).then_some(heir);
     assert_eq!(leaderships.try_all(&host, first_shard).await, 1, "it waits for nothing");
     cluster.until("it follows", || !leads(at)).await;
     // Back again, it was tried within the minute.
@@ -45,7 +45,7 @@ async fn a_leadership_that_does_not_move_holds_up_no_other() {
     // The second node hears nothing of what is offered to it.
     cluster.net.cut(&name(0), &name(1));
     let (began, first) = (Instant::now(), GroupId(1));
-    let mut leaderships = HandOver::new("of a test", Duration::from_secs(60));
+    let mut leaderships = LeadershipHandoff::new("of a test", Duration::from_secs(60));
     let moving = leaderships.try_all(&hosts[0], |group| {
         (group.id() != GroupId::ROOT).then(|| hosts[if group.id() == first { 1 } else { 2 }].id())
     });

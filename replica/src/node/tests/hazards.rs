@@ -4,7 +4,7 @@
 use openraft::ReadPolicy;
 
 use super::*;
-use crate::group::{Group, Guards};
+use crate::group::{Guards, RaftGroup};
 use crate::index::command::Command;
 use holdfast_wire::bucket::AckMode;
 
@@ -14,7 +14,7 @@ async fn cluster(guards: Guards) -> Cluster {
     Cluster::start(3, NodeConfig { guards, ..NodeConfig::default() }).await
 }
 
-fn leader(cluster: &Cluster) -> Option<(usize, Arc<Group>)> {
+fn leader(cluster: &Cluster) -> Option<(usize, Arc<RaftGroup>)> {
     let leaders = cluster.nodes.iter().enumerate().filter_map(|(at, node)| {
         let group = node.as_ref()?.inner.host().ok()?.group(SHARD).ok()?;
         group.leads().then(|| (group.status().term, at, group))
@@ -23,7 +23,7 @@ fn leader(cluster: &Cluster) -> Option<(usize, Arc<Group>)> {
 }
 
 /// Commits one entry; its index, if it was acknowledged.
-async fn commit(group: &Group) -> Option<u64> {
+async fn commit(group: &RaftGroup) -> Option<u64> {
     let deadline = Instant::now() + Duration::from_millis(500);
     let proposed = group.propose(None, Command::Collect { before_ms: 0 }, AckMode::Majority, deadline).await;
     proposed.ok().map(|proposed| proposed.index)

@@ -5,17 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use crate::index::engine::{Durability, Engine, EngineError, EngineStats, Memory, Mutation, Row, Space, View};
+use crate::index::engine::{
+    Durability, Engine, EngineError, EngineRow, EngineStats, EngineView, KeySpace, MemoryEngine, Mutation,
+};
 
 /// One life's hold on an engine.
 pub struct Life {
-    engine: Arc<Memory>,
+    engine: Arc<MemoryEngine>,
     over: Arc<AtomicBool>,
 }
 
 impl Life {
     /// A hold that ends when `over` is set.
-    pub fn new(engine: Arc<Memory>, over: Arc<AtomicBool>) -> Self {
+    pub fn new(engine: Arc<MemoryEngine>, over: Arc<AtomicBool>) -> Self {
         Self { engine, over }
     }
 
@@ -27,13 +29,13 @@ impl Life {
     }
 }
 
-impl View for Life {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for Life {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.check()?;
         self.engine.get(space, key)
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         match self.check() {
             Ok(()) => self.engine.range(space, from, to),
             Err(error) => Box::new(std::iter::once(Err(error))),
@@ -47,7 +49,7 @@ impl Engine for Life {
         self.engine.write(batch, durability)
     }
 
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         self.engine.snapshot()
     }
 
@@ -55,7 +57,7 @@ impl Engine for Life {
         self.engine.stats()
     }
 
-    fn stored(&self) -> Vec<crate::index::engine::Stored> {
+    fn stored(&self) -> Vec<crate::index::engine::EngineFile> {
         self.engine.stored()
     }
 }

@@ -42,13 +42,13 @@ use holdfast_wire::request::{
     WriteRequest,
 };
 use holdfast_wire::seam::{MemoryNet, OsRandom, Random, Seams, SystemClock};
-use holdfast_wire::service::{Answer, Body};
+use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::{Instant, sleep};
 
 use super::{Node, NodeConfig};
-use crate::file::{Cut, SimulatedFiles};
+use crate::file::{PowerCut, SimulatedFiles};
 use crate::group::Timings;
-use crate::index::engine::Memory;
+use crate::index::engine::MemoryEngine;
 use life::Life;
 
 /// Nodes n1, n2, … of one cluster.
@@ -57,7 +57,7 @@ struct Cluster {
     config: NodeConfig,
     nodes: Vec<Option<Node>>,
     disks: Vec<SimulatedFiles>,
-    engines: Vec<Arc<Memory>>,
+    engines: Vec<Arc<MemoryEngine>>,
     /// Set when the life of a node is over.
     over: Vec<Arc<AtomicBool>>,
 }
@@ -91,7 +91,7 @@ impl Cluster {
         for at in 0..count {
             cluster.nodes.push(None);
             cluster.disks.push(SimulatedFiles::new(at as u64));
-            cluster.engines.push(Arc::new(Memory::with_power_cuts()));
+            cluster.engines.push(Arc::new(MemoryEngine::with_power_cuts()));
             cluster.over.push(Arc::default());
         }
         cluster
@@ -125,7 +125,7 @@ impl Cluster {
         drop(self.nodes[at].take().expect("it runs"));
         self.over[at].store(true, Ordering::Relaxed);
         self.net.kill(&name(at));
-        self.disks[at].power_cut(Cut::Clean);
+        self.disks[at].power_cut(PowerCut::Clean);
     }
 
     /// The node dies and loses what it had not synced.
@@ -135,7 +135,7 @@ impl Cluster {
     }
 
     /// The first shard's member on a node, once it runs.
-    fn group(&self, at: usize) -> Option<Arc<crate::group::Group>> {
+    fn group(&self, at: usize) -> Option<Arc<crate::group::RaftGroup>> {
         self.nodes[at].as_ref()?.inner.host().ok()?.group(GroupId(1)).ok()
     }
 
@@ -305,7 +305,7 @@ impl Cluster {
             }),
             range: Default::default(),
         };
-        let answer: Answer =
+        let answer: ServiceResponse =
             self.nodes[at].as_ref().expect("it runs").service().call(Request::Read(read), Body::empty()).await;
         match answer? {
             (Response::Object { .. }, body) => body.collect(1 << 30).await.map(Some),

@@ -1,8 +1,8 @@
 //! Acknowledgement and read modes, repetitions, and life without a majority.
 
 use super::*;
-use crate::group::{Group, LEAD_MAX, Proposed};
-use crate::index::command::{Command, Outcome};
+use crate::group::{LEAD_MAX, Proposed, RaftGroup};
+use crate::index::command::{Command, CommandOutcome};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::condition::{ETags, WriteCondition};
 use holdfast_wire::configuration::{BucketChange, Versioning};
@@ -78,7 +78,7 @@ async fn without_a_majority_only_eventual_reads_are_answered() {
 }
 
 /// Where the shard of `a/k` is led, and its member there.
-fn leader(cluster: &Cluster, bucket: BucketId) -> (usize, Arc<Group>) {
+fn leader(cluster: &Cluster, bucket: BucketId) -> (usize, Arc<RaftGroup>) {
     let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
     let members = cluster.nodes.iter().map(|node| node.as_ref().unwrap().inner.host().unwrap().group(shard).unwrap());
     members.enumerate().find(|(_, group)| group.leads()).expect("a leader")
@@ -88,7 +88,7 @@ fn cut_off(cluster: &Cluster, at: usize) {
     (0..3).filter(|other| *other != at).for_each(|other| cluster.net.cut(&name(at), &name(other)));
 }
 
-async fn propose(group: &Group, request: u128, ack: AckMode, write: Write) -> Result<Proposed, CallError> {
+async fn propose(group: &RaftGroup, request: u128, ack: AckMode, write: Write) -> Result<Proposed, CallError> {
     let deadline = Instant::now() + Duration::from_millis(20);
     group.propose(Some(RequestId(request)), Command::Write(write), ack, deadline).await
 }
@@ -113,7 +113,7 @@ async fn what_a_shard_has_given_up_is_asked_for_elsewhere() {
     let read = cluster.get(at, bucket.id, "a/k", ReadMode::Strong).await;
     assert_eq!(read, Err(CallError::NotHosted), "it may be elsewhere by now");
     let write = propose(&group, 1, AckMode::Leader, Write::Put(plain(bucket.id, "a/k", b"y"))).await.unwrap();
-    let refused = Outcome::Written(WriteOutcome::Refused(Refusal::WrongShard));
+    let refused = CommandOutcome::Written(WriteOutcome::Refused(Refusal::WrongShard));
     assert_eq!((write.outcome, write.ack), (refused, AckMode::Majority), "nothing is promised ahead");
 }
 
@@ -160,11 +160,13 @@ async fn a_leader_answers_alone_only_what_nothing_can_change() {
 
     let put = propose(&group, 11, AckMode::Leader, Write::Put(plain(bucket, "a/k", b"y"))).await.unwrap();
     assert_eq!(put.ack, AckMode::Leader);
-    assert!(matches!(put.outcome, Outcome::Written(WriteOutcome::Stored { .. })), "{:?}", put.outcome);
+    assert!(matches!(put.outcome, CommandOutcome::Written(WriteOutcome::Stored { .. })), "{:?}", put.outcome);
     let keys = ["a/k", "a/l"].map(|key| DeleteKey::current(key.parse().unwrap(), Default::default())).to_vec();
     let delete = |bucket| Write::Delete { bucket, keys: keys.clone(), bypass_governance: false };
     let deleted = propose(&group, 12, AckMode::Leader, delete(bucket)).await.unwrap();
-    let Outcome::Written(WriteOutcome::Deleted { keys: answers, .. }) = &deleted.outcome else { panic!("{deleted:?}") };
+    let CommandOutcome::Written(WriteOutcome::Deleted { keys: answers, .. }) = &deleted.outcome else {
+        panic!("{deleted:?}")
+    };
     assert_eq!((deleted.ack, answers.len()), (AckMode::Leader, 2));
 
     let only_if_new = WriteCondition { if_none_match: Some(ETags::Any), ..Default::default() };

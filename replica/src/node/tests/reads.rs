@@ -1,10 +1,10 @@
 //! Read indexes while links break and heal: none may lie behind what somebody was told or shown before.
 
 use super::*;
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::index::command::Command;
 use crate::position::{Ballot, Position};
-use crate::raft::message::{Append, RoundAnswer, RoundQuestion};
+use crate::raft::message::{Append, RoundQuery, RoundResponse};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::NodeId;
 use std::sync::atomic::AtomicU64;
@@ -15,7 +15,7 @@ const ROUNDS: usize = 15;
 /// Writes and reads on every node while links are cut and healed; how many read indexes were given.
 async fn storm(nodes: usize, seed: u64) -> u64 {
     let cluster = Cluster::start(nodes, NodeConfig::default()).await;
-    let groups: Vec<Arc<Group>> = (0..nodes).map(|at| cluster.group(at).expect("it runs")).collect();
+    let groups: Vec<Arc<RaftGroup>> = (0..nodes).map(|at| cluster.group(at).expect("it runs")).collect();
     let known = Arc::new(AtomicU64::new(0));
     let given = Arc::new(AtomicU64::new(0));
     let leaders = Arc::new(std::sync::Mutex::new(std::collections::BTreeSet::new()));
@@ -89,7 +89,7 @@ async fn ring(cluster: &Cluster) -> (usize, usize, usize) {
     (leader, (leader + 1) % 3, (leader + 2) % 3)
 }
 
-async fn commit(group: &Group) -> u64 {
+async fn commit(group: &RaftGroup) -> u64 {
     let deadline = Instant::now() + Duration::from_secs(1);
     let proposed = group.propose(None, Command::Collect { before_ms: 0 }, AckMode::Majority, deadline).await;
     proposed.expect("a majority is there").index
@@ -150,9 +150,9 @@ fn node(cluster: &Cluster, at: usize) -> NodeId {
 
 /// Which membership the member on node `at`, which stands behind this leader, vouches for.
 async fn vouched(cluster: &Cluster, at: usize, term: u64, leader: NodeId) -> Option<Position> {
-    let question = RoundQuestion { group: GroupId(1), term, leader };
+    let question = RoundQuery { group: GroupId(1), term, leader };
     match cluster.group(at).expect("it runs").answer(leader, &question).await {
-        RoundAnswer::Same(held) => held.members,
+        RoundResponse::Same(held) => held.members,
         other => panic!("{other:?} from a member that has voted for no other"),
     }
 }

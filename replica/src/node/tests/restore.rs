@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Buf;
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::condition::WriteCondition;
-use holdfast_wire::request::{AtEnd, DeleteKey};
+use holdfast_wire::request::{DeleteKey, TrailingField};
 
 use super::*;
 use crate::index::transplant;
@@ -79,7 +79,7 @@ impl Cluster {
             config: NodeConfig { peers, timings, shards: 2, replicas, ..NodeConfig::default() },
             nodes: (0..count).map(|_| None).collect(),
             disks: (0..count).map(|at| SimulatedFiles::new(100 + at)).collect(),
-            engines: (0..count).map(|_| Arc::new(Memory::with_power_cuts())).collect(),
+            engines: (0..count).map(|_| Arc::new(MemoryEngine::with_power_cuts())).collect(),
             over: (0..count).map(|_| Arc::default()).collect(),
         }
     }
@@ -274,7 +274,7 @@ async fn blobs_are_kept_while_a_backup_holds_them() {
     let bucket = cluster.create_bucket("photos").await;
     let blob = cluster.put_blob(bucket.id, "a/large", Bytes::from(vec![7; 200_000])).await;
     let group = cluster.shard_of(bucket.id, &"a/large".parse().unwrap());
-    let hold = || cluster.backup(0, BackupRequest::Hold { for_ms: 6_000, backup: AtEnd(None) });
+    let hold = || cluster.backup(0, BackupRequest::Hold { for_ms: 6_000, backup: TrailingField(None) });
     hold().await.unwrap();
     cluster.delete(bucket.id, "a/large").await;
     let ask = || cluster.backup(0, BackupRequest::Blob { group, blob });
@@ -292,7 +292,7 @@ async fn blobs_are_kept_while_a_backup_holds_them() {
 async fn a_backup_releases_its_own_hold_and_no_other() {
     let cluster = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
     let held = async |backup, for_ms| {
-        cluster.backup(0, BackupRequest::Hold { for_ms, backup: AtEnd(backup) }).await.unwrap();
+        cluster.backup(0, BackupRequest::Hold { for_ms, backup: TrailingField(backup) }).await.unwrap();
         cluster.host(0).tasks().hold.lasts()
     };
     assert!(held(Some(1), 60_000).await && held(Some(2), 60_000).await);

@@ -74,7 +74,7 @@ async fn a_peer_that_leads_nothing_refuses_a_restored_volume_once_it_is_reachabl
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_vote_is_enough_to_be_refused() {
     use crate::position::Ballot;
-    use crate::raft::message::VoteAsk;
+    use crate::raft::message::VoteQuery;
 
     let (mut cluster, _, snapshot) = with_snapshot().await;
     cluster.kill(0);
@@ -85,7 +85,7 @@ async fn a_forgotten_vote_is_enough_to_be_refused() {
     sleep(Duration::from_secs(2)).await;
     let root = cluster.host(2).group(GroupId::ROOT).unwrap();
     let ballot = Ballot { term: 50, node: holdfast_wire::id::NodeId(1), committed: false };
-    let ask = VoteAsk { group: GroupId::ROOT, pre: false, ballot, last: root.log().state().last, transfer: true };
+    let ask = VoteQuery { group: GroupId::ROOT, pre: false, ballot, last: root.log().state().last, transfer: true };
     assert!(root.raft().vote(ask.request()).await.unwrap().vote_granted);
     drop(root);
     cluster.net.heal(&name(1), &name(2));

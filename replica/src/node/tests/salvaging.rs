@@ -3,7 +3,7 @@
 use super::*;
 use crate::blob::BlobStore;
 use crate::file::Files;
-use crate::node::{Lost, Remains, Salvage, SalvageError};
+use crate::node::{LostObject, Salvage, SalvageError, SurvivingData};
 
 impl Cluster {
     async fn open(&self, at: usize) -> Result<Salvage, SalvageError> {
@@ -17,7 +17,7 @@ impl Cluster {
         Salvage::open(config, &seams, Arc::new(self.disks[at].process()), self.engines[at].clone()).await
     }
 
-    pub(super) async fn salvage(&self, at: usize) -> (Remains, Vec<Lost>) {
+    pub(super) async fn salvage(&self, at: usize) -> (SurvivingData, Vec<LostObject>) {
         let salvage = self.open(at).await.expect("it was a node's");
         let remains = salvage.look().await.expect("it has root");
         (remains, salvage.found().await.expect("the disk is well"))
@@ -29,7 +29,7 @@ impl Cluster {
             self.cut_power(at);
             if at != survivor {
                 self.disks[at] = SimulatedFiles::new(100 + at as u64);
-                self.engines[at] = Arc::new(Memory::with_power_cuts());
+                self.engines[at] = Arc::new(MemoryEngine::with_power_cuts());
             }
         }
     }
@@ -61,7 +61,7 @@ async fn one_disk_of_three_becomes_a_cluster_that_grows_again() {
     assert_eq!((remains.cluster, &remains.nodes[..]), (old, &["n1", "n2", "n3"].map(str::to_owned)[..]));
     assert!(remains.running.is_empty());
     assert!(remains.groups.len() == 3 && remains.groups.iter().all(|held| held.copy.is_some()), "{remains:?}");
-    let gone = Lost {
+    let gone = LostObject {
         bucket: "photos".into(),
         key: "late/large".parse().unwrap(),
         version: None,
@@ -142,7 +142,7 @@ async fn it_is_refused_who_still_runs_and_an_interrupted_one_is_repeated() {
     let files = cluster.disks[0].process();
     crate::file::replace(&files, "/data/salvage".as_ref(), b"").unwrap();
     let refused = cluster.try_start(0).await.unwrap_err();
-    assert!(refused.contains("`holdfast salvage` was interrupted here"), "{refused}");
+    assert!(refused.contains("`holdfast salvage` was interrupted"), "{refused}");
     cluster.salvage(0).await;
     crate::file::replace(&files, "/data/salvage".as_ref(), b"").unwrap();
     files.sync_dir("/data".as_ref()).unwrap();

@@ -1,7 +1,7 @@
 //! A split and what can fail around it, one failure each.
 
 use holdfast_cluster::membership::Membership;
-use holdfast_cluster::router::{Modes, RouteError, Router, RouterOptions};
+use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_wire::request::{DeleteKey, ListFrom, ListObjects, Refusal, RenameObject};
 use holdfast_wire::split::Split;
 use holdfast_wire::transport::Client;
@@ -111,7 +111,7 @@ impl Cluster {
 #[tokio::test(start_paused = true)]
 async fn refusals_name_the_new_shard_before_any_map_does() {
     let (cluster, bucket) = filled(NodeConfig::default()).await;
-    let ([kept, moved], modes) = (kept_and_moved(&bucket), Modes::default());
+    let ([kept, moved], modes) = (kept_and_moved(&bucket), RequestModes::default());
     cluster.split_unshown().await;
     assert_eq!(cluster.get(0, bucket.id, moved.as_str(), ReadMode::Strong).await, Err(CallError::Moved(SPLIT)));
 
@@ -170,7 +170,7 @@ async fn an_empty_node_gets_both_halves_while_it_replays_the_split() {
     cluster.order_split(PARENT).await.unwrap();
     cluster.shown().await;
     cluster.cut_power(2);
-    (cluster.disks[2], cluster.engines[2]) = (SimulatedFiles::new(9), Arc::new(Memory::with_power_cuts()));
+    (cluster.disks[2], cluster.engines[2]) = (SimulatedFiles::new(9), Arc::new(MemoryEngine::with_power_cuts()));
     cluster.start_node(2).await;
     cluster.has_both(2, &bucket, 3).await;
     cluster.cut_power(2);

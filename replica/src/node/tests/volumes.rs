@@ -5,11 +5,11 @@ use holdfast_wire::id::ClusterId;
 use super::*;
 
 /// A data directory with its index.
-pub struct Volume(SimulatedFiles, Arc<Memory>);
+pub struct Volume(SimulatedFiles, Arc<MemoryEngine>);
 
 impl Volume {
     pub fn empty() -> Self {
-        Self(SimulatedFiles::new(99), Arc::new(Memory::with_power_cuts()))
+        Self(SimulatedFiles::new(99), Arc::new(MemoryEngine::with_power_cuts()))
     }
 }
 
@@ -34,7 +34,7 @@ impl Cluster {
 
     /// A copy of a node's volume. Its index is rebuilt from the log, which short tests never purge.
     pub fn snapshot(&self, at: usize) -> Volume {
-        Volume(self.disks[at].fork(), Arc::new(Memory::with_power_cuts()))
+        Volume(self.disks[at].fork(), Arc::new(MemoryEngine::with_power_cuts()))
     }
 
     pub fn running_node(&self, at: usize) -> &Node {

@@ -1,22 +1,22 @@
-//! A thousand nodes, four thousand groups and a billion objects as numbers, a look every minute of a day.
+//! Simulates a day with a thousand nodes, four thousand groups and a billion objects, planning once a minute.
 
 use std::collections::BTreeMap;
 
 use super::*;
 
 const NODES: u64 = 1000;
-/// Nodes that are new.
+/// The number of nodes that start empty.
 const NEW: u64 = 100;
 const GROUPS: u32 = 4000;
 const OBJECTS: u64 = 1_000_000_000;
 /// Bytes of an object, on average.
 const OBJECT: f64 = 1e6;
 const DISK: f64 = 5e12;
-/// Bytes that a new replica gets in a minute.
+/// The bytes that a new replica receives per minute.
 const COPIED: f64 = 100e6 * 60.0;
 const MINUTES: u64 = 24 * 60;
 
-/// Numbers that look random and are always the same (SplitMix64).
+/// A deterministic pseudorandom generator (SplitMix64).
 struct Numbers(u64);
 
 impl Numbers {
@@ -38,7 +38,7 @@ fn world() -> World {
     let old = NODES - NEW;
     let voters: Vec<[u64; 3]> = (0..u64::from(GROUPS))
         .map(|group| {
-            // Three zones, as even as dealing in turn makes it.
+            // Three zones, filled round-robin.
             let seat = |zone: u64| 1 + zone * (old / 3) + group % (old / 3);
             [seat(0), seat(1), seat(2)]
         })
@@ -83,7 +83,7 @@ fn a_thousand_nodes_come_to_rest() {
             world.settle(at);
             same = false;
         }
-        // Of the same cluster it says the same, but for rests and turns.
+        // An unchanged cluster gets the same plan, except for cooldowns and turns.
         if same && minute % 10 > 0 {
             continue;
         }
@@ -93,8 +93,8 @@ fn a_thousand_nodes_come_to_rest() {
             world.order(&step);
             last = minute;
             match step.what {
-                What::Leader => leaders += 1,
-                What::Replica => {
+                MoveKind::Leader => leaders += 1,
+                MoveKind::Replica => {
                     let at = step.group.0 as usize;
                     let bytes = world.groups[at].takes.disk;
                     moved += bytes / DISK;

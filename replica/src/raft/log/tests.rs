@@ -18,10 +18,10 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder, S
 use parking_lot::Mutex;
 
 use super::LogStore;
-use crate::file::{Cut, Files, SimulatedFiles};
+use crate::file::{Files, PowerCut, SimulatedFiles};
 use crate::log::{Log, LogOptions};
 use crate::node::format::Format;
-use crate::raft::types::{Entry, LogId, Types, Vote};
+use crate::raft::types::{LogId, RaftLogEntry, Types, Vote};
 
 type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
@@ -126,7 +126,7 @@ struct Crashing {
 enum Call {
     Vote(Vote),
     Committed(Option<LogId>),
-    Append(Vec<Entry>),
+    Append(Vec<RaftLogEntry>),
     Truncate(Option<LogId>),
     Purge(LogId),
 }
@@ -144,7 +144,7 @@ impl Crashing {
 
     async fn cut(&self) {
         drop(self.open.lock().take());
-        self.files.power_cut(Cut::Torn);
+        self.files.power_cut(PowerCut::Torn);
         *self.cuts.lock() += 1;
         let opened = open(&self.files).await.unwrap();
         *self.open.lock() = Some(opened);
@@ -202,7 +202,7 @@ impl Crashing {
 }
 
 impl RaftLogReader<Types> for Crashing {
-    async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
+    async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<RaftLogEntry>>
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
@@ -213,7 +213,7 @@ impl RaftLogReader<Types> for Crashing {
         self.store().read_vote().await
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftLogEntry>> {
         self.store().limited_get_log_entries(start, end).await
     }
 }
@@ -245,7 +245,7 @@ impl RaftLogStorage<Types> for Crashing {
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
+        I: IntoIterator<Item = RaftLogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect::<Vec<_>>();
@@ -294,7 +294,7 @@ fn what_is_read_for_a_follower_is_bounded() {
         let payload = bytes::Bytes::from(vec![1; 1 << 20]);
         let entries = (1..=6).map(|index| {
             let id = crate::raft::types::log_id(crate::position::Position { term: 1, index, ..Default::default() });
-            Entry::new_normal(id, crate::raft::types::Proposal(payload.clone()))
+            RaftLogEntry::new_normal(id, crate::raft::types::Proposal(payload.clone()))
         });
         let (sender, flushed) = Types::oneshot();
         store.append(entries, IOFlushed::signal(sender)).await.unwrap();

@@ -14,18 +14,18 @@ use futures::stream::FuturesUnordered;
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
-pub(crate) use self::fetch::{SOUND, has_sound_copy, pull};
+pub(crate) use self::fetch::{INTACT_PATH, has_sound_copy, pull};
 pub use self::wanted::Repair;
-use self::wanted::{Outcome, Want};
-use crate::group::Group;
+use self::wanted::{RepairItem, RepairOutcome};
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// Fetches side by side.
 const PARALLEL: usize = 4;
 /// Between looks whether a blob has come.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Between rounds of fetches that failed.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// After this a batch begins no more fetches, so that comparisons and newly wanted blobs get their turn.
 const BATCH_TIME: Duration = Duration::from_secs(1);
 /// Blobs looked at in one go when a whole group is compared with the disk.
@@ -39,7 +39,7 @@ pub async fn run(host: Arc<Host>) {
                 && let Err(error) = compare(&host, &group).await
             {
                 tracing::warn!(group = %group.id(), error, "the blobs of a group could not be compared with the disk");
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
             host.repair().rescanned(id, asked);
@@ -57,15 +57,17 @@ pub async fn run(host: Arc<Host>) {
             continue;
         }
         match fetch_all(&host, batch).await {
-            Outcome::Settled => {}
-            Outcome::Expected => sleep(LOOK).await,
-            Outcome::Failed | Outcome::Lost => drop(timeout(AGAIN, host.repair().work.notified()).await),
+            RepairOutcome::Settled => {}
+            RepairOutcome::Expected => sleep(POLL_INTERVAL).await,
+            RepairOutcome::Failed | RepairOutcome::Lost => {
+                drop(timeout(RETRY_DELAY, host.repair().work.notified()).await)
+            }
         }
     }
 }
 
 /// Wants every blob that the group's index names and the disk lacks.
-async fn compare(host: &Host, group: &Group) -> Result<(), String> {
+async fn compare(host: &Host, group: &RaftGroup) -> Result<(), String> {
     let mut after = None;
     loop {
         let page = group.index().blobs(after, PAGE).map_err(|error| error.to_string())?;
@@ -83,9 +85,9 @@ async fn compare(host: &Host, group: &Group) -> Result<(), String> {
 
 /// Fetches a batch, some at a time. Returns the worst outcome, which decides the pause before the next batch; there is no
 /// pause if the time was too short for this one.
-async fn fetch_all(host: &Host, mut batch: VecDeque<Want>) -> Outcome {
+async fn fetch_all(host: &Host, mut batch: VecDeque<RepairItem>) -> RepairOutcome {
     let (mut running, end) = (FuturesUnordered::new(), Instant::now() + BATCH_TIME);
-    let mut worst = Outcome::Settled;
+    let mut worst = RepairOutcome::Settled;
     loop {
         while running.len() < PARALLEL
             && Instant::now() < end
@@ -100,7 +102,7 @@ async fn fetch_all(host: &Host, mut batch: VecDeque<Want>) -> Outcome {
         match running.next().await {
             Some(outcome) => worst = worst.max(outcome),
             None if batch.is_empty() => return worst,
-            None => return Outcome::Settled,
+            None => return RepairOutcome::Settled,
         }
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::custody::report::Report;
+use crate::custody::report::CustodyReport;
 use crate::index::Effects;
 
 /// A follower may still be receiving a blob when the entry that names it is applied: it is not fetched before this.
@@ -25,7 +25,7 @@ const REPORTED: usize = 10;
 /// What is to be fetched, and what was.
 #[derive(Default)]
 pub struct Repair {
-    state: Mutex<State>,
+    state: Mutex<RepairState>,
     pub(super) work: Notify,
     pub(super) fetched: AtomicU64,
     /// Held by whoever fetches a copy that nobody misses.
@@ -33,8 +33,8 @@ pub struct Repair {
 }
 
 #[derive(Default)]
-struct State {
-    wanted: BTreeMap<GroupId, BTreeMap<BlobId, Named>>,
+struct RepairState {
+    wanted: BTreeMap<GroupId, BTreeMap<BlobId, WantedBlob>>,
     /// The last blob of each group that was tried. The next batch goes on from there, so that what cannot be had now does
     /// not keep the rest back.
     cursors: BTreeMap<GroupId, BlobId>,
@@ -44,7 +44,7 @@ struct State {
 
 /// A blob that is wanted.
 #[derive(Clone, Copy)]
-struct Named {
+struct WantedBlob {
     /// The log index that named it; 0: an old one.
     at: u64,
     /// It is not fetched before this.
@@ -52,18 +52,18 @@ struct Named {
     /// It is here, but not as it was written.
     corrupt: bool,
     /// The outcome of the last attempt.
-    last: Outcome,
+    last: RepairOutcome,
 }
 
-impl Named {
+impl WantedBlob {
     fn long_ago() -> Self {
-        Self { at: 0, until: Instant::now(), corrupt: false, last: Outcome::Expected }
+        Self { at: 0, until: Instant::now(), corrupt: false, last: RepairOutcome::Expected }
     }
 }
 
 /// One item of a batch.
 #[derive(Clone, Copy)]
-pub(super) struct Want {
+pub(super) struct RepairItem {
     pub group: GroupId,
     pub blob: BlobId,
     pub corrupt: bool,
@@ -73,7 +73,7 @@ pub(super) struct Want {
 
 /// The outcome of an attempt to get a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Outcome {
+pub(super) enum RepairOutcome {
     /// It is here and sound, or nothing names it any more.
     Settled,
     /// It was not fetched, because it is too early for that.
@@ -93,20 +93,20 @@ impl Repair {
     }
 
     /// What is here of a group of which that much is `applied`.
-    pub fn report(&self, group: GroupId, applied: u64) -> Report {
+    pub fn report(&self, group: GroupId, applied: u64) -> CustodyReport {
         let state = self.state.lock();
         let uncompared = state.rescan.contains_key(&group);
         let most = if uncompared { 0 } else { applied };
         let mut report =
-            Report { whole_to: most, obtainable_to: most, missing: uncompared.into(), failing: Vec::new() };
+            CustodyReport { whole_to: most, obtainable_to: most, missing: uncompared.into(), failing: Vec::new() };
         for (blob, named) in state.wanted.get(&group).into_iter().flatten() {
             let before = named.at.saturating_sub(1);
             report.missing += 1;
             report.whole_to = report.whole_to.min(before);
-            if named.last != Outcome::Lost {
+            if named.last != RepairOutcome::Lost {
                 report.obtainable_to = report.obtainable_to.min(before);
             }
-            if named.last >= Outcome::Failed && report.failing.len() < REPORTED {
+            if named.last >= RepairOutcome::Failed && report.failing.len() < REPORTED {
                 report.failing.push(*blob);
             }
         }
@@ -130,7 +130,7 @@ impl Repair {
             }
         }
         if !effects.referenced.is_empty() {
-            let named = Named { at: index, until: Instant::now() + SETTLE, ..Named::long_ago() };
+            let named = WantedBlob { at: index, until: Instant::now() + SETTLE, ..WantedBlob::long_ago() };
             let named = effects.referenced.into_iter().map(|blob| (blob, named));
             state.wanted.entry(group).or_default().extend(named);
             drop(state);
@@ -146,42 +146,47 @@ impl Repair {
 
     /// A blob was asked for and is not here.
     pub fn want(&self, group: GroupId, blob: BlobId) {
-        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(Named::long_ago);
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::long_ago);
         self.work.notify_one();
     }
 
     /// A blob is here, but not as it was written.
     pub(super) fn corrupted(&self, group: GroupId, blob: BlobId) {
-        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(Named::long_ago).corrupt = true;
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::long_ago).corrupt =
+            true;
     }
 
     /// Records an attempt.
-    pub(super) fn tried(&self, Want { group, blob, .. }: Want, outcome: Outcome) {
+    pub(super) fn tried(&self, RepairItem { group, blob, .. }: RepairItem, outcome: RepairOutcome) {
         let mut state = self.state.lock();
         state.cursors.insert(group, blob);
         let Some(wanted) = state.wanted.get_mut(&group) else { return };
         match (outcome, wanted.get_mut(&blob)) {
-            (Outcome::Settled, _) => drop(wanted.remove(&blob)),
-            (Outcome::Failed, Some(named)) => named.last = outcome,
-            (Outcome::Lost, Some(named)) => {
-                if named.last != Outcome::Lost {
+            (RepairOutcome::Settled, _) => drop(wanted.remove(&blob)),
+            (RepairOutcome::Failed, Some(named)) => named.last = outcome,
+            (RepairOutcome::Lost, Some(named)) => {
+                if named.last != RepairOutcome::Lost {
                     tracing::error!(%group, %blob, "no node of the cluster has a sound copy of a blob");
                 }
                 (named.last, named.until) = (outcome, Instant::now() + LOST_RETRY_DELAY);
             }
-            (Outcome::Expected, _) | (_, None) => {}
+            (RepairOutcome::Expected, _) | (_, None) => {}
         }
     }
 
     /// The next blobs to try. Groups take turns, so that the backlog of one does not hold up another.
-    pub(super) fn batch(&self) -> VecDeque<Want> {
+    pub(super) fn batch(&self) -> VecDeque<RepairItem> {
         let state = self.state.lock();
         let mut batch = Vec::new();
         for (&group, wanted) in &state.wanted {
             let cursor = state.cursors.get(&group).copied().unwrap_or_default();
             let rotated = wanted.range((Bound::Excluded(cursor), Bound::Unbounded)).chain(wanted.range(..=cursor));
-            let want =
-                |(&blob, named): (&BlobId, &Named)| Want { group, blob, corrupt: named.corrupt, until: named.until };
+            let want = |(&blob, named): (&BlobId, &WantedBlob)| RepairItem {
+                group,
+                blob,
+                corrupt: named.corrupt,
+                until: named.until,
+            };
             batch.extend(rotated.take(BATCH).map(want).enumerate());
         }
         batch.sort_by_key(|(turn, _)| *turn);
@@ -211,7 +216,7 @@ mod tests {
         Effects { referenced: vec![BlobId(blob)], ..Effects::default() }
     }
 
-    fn try_first(repair: &Repair, outcome: Outcome) {
+    fn try_first(repair: &Repair, outcome: RepairOutcome) {
         repair.tried(repair.batch()[0], outcome);
     }
 
@@ -222,7 +227,7 @@ mod tests {
         repair.applied(GROUP, 10, named(1));
         repair.applied(GROUP, 12, named(2));
         assert_eq!(repair.report(GROUP, 12).whole_to, 9);
-        try_first(&repair, Outcome::Settled);
+        try_first(&repair, RepairOutcome::Settled);
         assert_eq!((repair.missing(GROUP), repair.report(GROUP, 12).whole_to), (1, 11));
         repair.want(GROUP, BlobId(3));
         assert_eq!(repair.report(GROUP, 12).whole_to, 0, "an old one is missing");
@@ -232,10 +237,10 @@ mod tests {
     async fn a_lost_blob_is_excused_for_a_barrier_and_never_counts_as_present() {
         let repair = Repair::default();
         repair.applied(GROUP, 10, named(1));
-        let report = |obtainable_to| Report { whole_to: 9, obtainable_to, missing: 1, failing: vec![BlobId(1)] };
-        try_first(&repair, Outcome::Lost);
+        let report = |obtainable_to| CustodyReport { whole_to: 9, obtainable_to, missing: 1, failing: vec![BlobId(1)] };
+        try_first(&repair, RepairOutcome::Lost);
         assert_eq!(repair.report(GROUP, 12), report(12));
-        try_first(&repair, Outcome::Failed);
+        try_first(&repair, RepairOutcome::Failed);
         assert_eq!(repair.report(GROUP, 12), report(9), "a node has stopped answering");
     }
 
@@ -244,7 +249,7 @@ mod tests {
         let repair = Repair::default();
         (1..=2 * BATCH as u128).for_each(|blob| repair.want(GROUP, BlobId(blob)));
         repair.want(GroupId(2), BlobId(7));
-        try_first(&repair, Outcome::Failed);
+        try_first(&repair, RepairOutcome::Failed);
         let first: Vec<_> = repair.batch().iter().take(2).map(|want| (want.group.0, want.blob.0)).collect();
         assert_eq!(first, [(1, 2), (2, 7)]);
     }

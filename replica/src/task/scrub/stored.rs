@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::group::Group;
+use crate::group::RaftGroup;
 use crate::node::Host;
 
 /// Payload read at once.
@@ -18,7 +18,7 @@ async fn pace(host: &Host, began: Instant, bytes: u64) {
 }
 
 /// Every entry that is durable and not purged, of every group, with its checksum.
-pub async fn log(host: &Host, groups: &[Arc<Group>]) {
+pub async fn log(host: &Host, groups: &[Arc<RaftGroup>]) {
     for group in groups {
         let log = host.log().group(group.id());
         let mut next = 0;

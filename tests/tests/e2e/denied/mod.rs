@@ -6,7 +6,7 @@ mod spelling;
 
 use std::time::Duration;
 
-use holdfast_gateway::operation::{Fate, Operation};
+use holdfast_gateway::operation::{Operation, OperationSupport};
 use holdfast_tests::client::raw::{Call, Raw, Reply, Signing};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::client::{form, xml};
@@ -130,7 +130,7 @@ async fn control(root: &mut Raw, fixture: &Fixture) -> Test {
 #[test]
 fn every_served_operation_has_a_request() {
     let sent: Vec<&str> = Fixture::default().requests().into_iter().map(|(operation, _)| operation).collect();
-    let served = Operation::ALL.iter().filter(|operation| operation.row().fate == Fate::Served);
+    let served = Operation::ALL.iter().filter(|operation| operation.row().fate == OperationSupport::Served);
     let missing: Vec<&str> = served.map(|operation| operation.name()).filter(|name| !sent.contains(name)).collect();
     assert_eq!(missing, ["PostObject"], "forms are sent separately");
 }

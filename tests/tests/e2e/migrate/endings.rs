@@ -136,7 +136,7 @@ async fn finish_refuses_what_was_changed_over_there() {
         begin(here).await?;
         is_refused(here, &["migrate", "finish", B], "not copied and compared yet").await?;
         is_refused(here, &["remote", "remove", "old"], B).await?;
-        is_refused(here, &["bucket", "quota", B, "--objects", "1"], "finish the move first").await?;
+        is_refused(here, &["bucket", "quota", B, "--objects", "1"], "finish the migration first").await?;
         refused(&mut ours, Call::bucket(Method::DELETE, B), 409, "BucketNotEmpty").await?;
         front.play(&[]);
         migrate(here, &[B]).await?;

@@ -1,4 +1,4 @@
-//! The connecting side of a shared connection: many requests under way, answers in any order.
+//! The client side of a shared connection, with many requests in flight and responses in any order.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,44 +12,44 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::frame::{Frame, Incoming, Kind, Outbox, Outgoing, outbox};
+use super::frame::{Frame, FrameKind, FrameReader, FrameWriter, Outbox, outbox};
 use crate::error::CallError;
 use crate::seam::Connection;
 use crate::transport::decode;
 
-/// A connection on which nothing was heard for so long after something was asked is given up: TCP alone may take very
-/// long to find out that the other machine is gone, or there again.
-const SILENT_FOR: Duration = Duration::from_millis(1500);
-/// How often that is looked at. What has been due for so long is asked for: the other side's process answers even while
-/// all its requests wait.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// With more bytes than this waiting to be written, the other side does not keep up.
+/// A connection is closed if nothing is received for this long while a response is outstanding. TCP alone can take very
+/// long to notice that the peer is gone or has restarted.
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How often to check for silence. After this much of it, a ping is sent, which the peer answers even while all its
+/// requests are blocked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// If more bytes than this are waiting to be written, the peer is not keeping up.
 const WAITING_MAX: usize = 32 << 20;
 
-/// What came back.
-pub enum Answered {
+/// The response to a request on a shared connection.
+pub enum SharedResponse {
     /// Head and payload.
     Here(Bytes, Bytes),
-    /// It is too long for a shared connection; the request was handled all the same.
+    /// The response is too long for a shared connection. The request was executed nevertheless.
     TooLong,
 }
 
-type Waiter = oneshot::Sender<Result<Answered, CallError>>;
+type Waiter = oneshot::Sender<Result<SharedResponse, CallError>>;
 
-/// A connection in use by many. Shared.
+/// A connection that multiplexes many requests.
 pub struct SharedConnection {
     ids: AtomicU32,
     /// `None` once the connection is down.
     waiters: Mutex<Option<HashMap<u32, Waiter>>>,
     outbox: Mutex<Option<Outbox>>,
     retired: AtomicBool,
-    /// Since when something is due from the other side.
+    /// Since when a response has been outstanding with nothing received.
     due: Mutex<Option<Instant>>,
     down: CancellationToken,
 }
 
 impl SharedConnection {
-    /// Takes over a connection that has shaken hands; the future drives it and must be polled.
+    /// Takes over a connection after its handshake. The returned future drives it and must be polled.
     pub fn new(stream: Box<dyn Connection>) -> (Arc<Self>, impl Future<Output = ()> + Send) {
         let (outbox, outgoing) = outbox();
         let shared = Arc::new(Self {
@@ -68,10 +68,10 @@ impl SharedConnection {
         self: Arc<Self>,
         read: ReadHalf<Box<dyn Connection>>,
         mut write: WriteHalf<Box<dyn Connection>>,
-        outgoing: Outgoing,
+        outgoing: FrameWriter,
     ) {
         let reading = async {
-            let mut incoming = Incoming::new(read);
+            let mut incoming = FrameReader::new(read);
             while let Ok(Some(frame)) = incoming.next().await {
                 self.hear(frame);
                 let waited_for = self.waiters.lock().as_ref().is_some_and(|waiters| !waiters.is_empty());
@@ -79,7 +79,7 @@ impl SharedConnection {
             }
         };
         let writing = async {
-            // After the last frame the answers to what was asked may still come.
+            // Responses can still arrive after the last frame was written.
             if outgoing.write_to(&mut write).await.is_ok() {
                 std::future::pending::<()>().await;
             }
@@ -93,22 +93,22 @@ impl SharedConnection {
         self.retired.store(true, Ordering::Relaxed);
         self.outbox.lock().take();
         for (_, waiter) in self.waiters.lock().take().into_iter().flatten() {
-            // Whoever does not wait any more need not know.
-            waiter.send(Err(CallError::Unknown { reason: "the connection broke".to_owned() })).ok();
+            // The caller may have stopped waiting.
+            waiter.send(Err(CallError::Unknown { reason: "the connection was lost".to_owned() })).ok();
         }
     }
 
     fn hear(&self, frame: Frame) {
         let answer = match frame.kind {
-            Kind::Answer => Ok(Answered::Here(frame.head, frame.payload)),
-            Kind::TooLong => Ok(Answered::TooLong),
-            Kind::Refusal => Err(decode::<CallError>(&frame.head).unwrap_or_else(|error| error)),
-            Kind::GoAway => {
+            FrameKind::Answer => Ok(SharedResponse::Here(frame.head, frame.payload)),
+            FrameKind::TooLong => Ok(SharedResponse::TooLong),
+            FrameKind::Refusal => Err(decode::<CallError>(&frame.head).unwrap_or_else(|error| error)),
+            FrameKind::GoAway => {
                 self.retired.store(true, Ordering::Relaxed);
                 return self.close_when_idle();
             }
-            Kind::Pong => return,
-            Kind::Ask | Kind::Cancel | Kind::Ping => return self.give_up(),
+            FrameKind::Pong => return,
+            FrameKind::Ask | FrameKind::Cancel | FrameKind::Ping => return self.give_up(),
         };
         let waiter = self.waiters.lock().as_mut().and_then(|waiters| waiters.remove(&frame.id));
         if let Some(waiter) = waiter {
@@ -120,13 +120,13 @@ impl SharedConnection {
     /// Returns when the other side has been silent for too long.
     async fn watch(&self) {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let silent = self.due.lock().map(|since| since.elapsed());
             match silent {
-                Some(silent) if silent >= SILENT_FOR => return,
-                Some(silent) if silent >= LOOK_EVERY => {
+                Some(silent) if silent >= SILENCE_TIMEOUT => return,
+                Some(silent) if silent >= POLL_INTERVAL => {
                     if let Some(outbox) = &*self.outbox.lock() {
-                        outbox.put(Frame::bare(Kind::Ping, 0));
+                        outbox.put(Frame::bare(FrameKind::Ping, 0));
                     }
                 }
                 _ => {}
@@ -150,57 +150,57 @@ impl SharedConnection {
         !self.retired.load(Ordering::Relaxed)
     }
 
-    /// Makes a request; `None` if this connection takes none any more: nothing was sent.
+    /// Sends a request. Returns `None`, with nothing sent, if the connection no longer accepts requests.
     pub async fn ask(
         self: &Arc<Self>,
         path: &'static str,
         head: Bytes,
         payload: Bytes,
         deadline: Instant,
-    ) -> Option<Result<Answered, CallError>> {
+    ) -> Option<Result<SharedResponse, CallError>> {
         let outbox = self.outbox.lock().clone()?;
         if !self.is_open() {
             return None;
         }
         if outbox.waiting() > WAITING_MAX {
-            return Some(Err(CallError::Unreachable { reason: "too much waits to be sent to it".to_owned() }));
+            return Some(Err(CallError::Unreachable { reason: "the send queue is full".to_owned() }));
         }
         let id = self.ids.fetch_add(1, Ordering::Relaxed);
         let (waiter, answered) = oneshot::channel();
         self.waiters.lock().as_mut()?.insert(id, waiter);
-        let mut waiting = Waiting { connection: self, outbox, id, answered: false };
+        let mut waiting = PendingRequest { connection: self, outbox, id, answered: false };
         let path = Bytes::from_static(path.as_bytes());
         let sent = Instant::now();
         self.due.lock().get_or_insert(sent);
-        waiting.outbox.put(Frame { kind: Kind::Ask, id, path, head, payload });
+        waiting.outbox.put(Frame { kind: FrameKind::Ask, id, path, head, payload });
         let answer = timeout_at(deadline, answered).await;
         Some(match answer {
             Ok(answer) => {
                 waiting.answered = true;
-                let broke = || CallError::Unknown { reason: "the connection broke".to_owned() };
+                let broke = || CallError::Unknown { reason: "the connection was lost".to_owned() };
                 answer.unwrap_or_else(|_| Err(broke()))
             }
-            Err(_) => Err(CallError::Unknown { reason: format!("no answer within {:?}", sent.elapsed()) }),
+            Err(_) => Err(CallError::Unknown { reason: format!("timed out after {:?}", sent.elapsed()) }),
         })
     }
 }
 
-/// A request under way; tells the other side if it is given up.
-struct Waiting<'a> {
+/// A request in flight. Dropping it unanswered sends a cancellation to the peer.
+struct PendingRequest<'a> {
     connection: &'a SharedConnection,
     outbox: Outbox,
     id: u32,
     answered: bool,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
         if self.answered {
             return;
         }
         let waiter = self.connection.waiters.lock().as_mut().and_then(|waiters| waiters.remove(&self.id));
         if waiter.is_some() {
-            self.outbox.put(Frame::bare(Kind::Cancel, self.id));
+            self.outbox.put(Frame::bare(FrameKind::Cancel, self.id));
         }
         self.connection.close_when_idle();
     }

@@ -1,4 +1,4 @@
-//! What travels on a shared connection, and in which bytes.
+//! The frames of a shared connection and their encoding.
 //!
 //! ```text
 //! length of the rest u32 LE | kind u8 | id u32 LE | path length u8 | path | head length u32 LE | head | payload
@@ -12,56 +12,50 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-/// The longest head and payload together; what is longer gets a connection of its own.
+/// Maximum combined size of head and payload. Longer messages use their own connection.
 pub const SHARED_MAX: usize = 256 << 10;
 /// Length, kind, id, and the lengths of path and head.
 const PREFIX: usize = 4 + 1 + 4 + 1 + 4;
 /// Nothing longer is accepted: the largest head and payload, and the longest path.
 const REST_MAX: usize = PREFIX + SHARED_MAX + 255;
-/// Frames are gathered up to so many bytes for one write.
+/// Frames are batched up to this many bytes per write.
 const GATHER: usize = 128 << 10;
-/// Bytes asked for with one read.
+/// The size of one read, in bytes.
 const READ: usize = 64 << 10;
 
-/// What a frame is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A request.
+pub enum FrameKind {
     Ask,
-    /// Its answer.
+    /// A successful response.
     Answer,
-    /// Its refusal: the head is a [`CallError`](crate::error::CallError).
+    /// An error response, whose head is a [`CallError`](crate::error::CallError).
     Refusal,
-    /// The answer is too long for a shared connection: ask again on one of your own.
+    /// The response is too long for a shared connection. The client must retry on a dedicated one.
     TooLong,
-    /// Nobody waits for the answer any more.
+    /// The client no longer waits for the response.
     Cancel,
-    /// No new requests, please: the process is stopping.
+    /// The server is shutting down, and the client must send no new requests.
     GoAway,
-    /// Are you there?
+    /// A liveness probe.
     Ping,
-    /// Yes.
+    /// The reply to a `Ping`.
     Pong,
 }
 
-/// A frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// What it is.
-    pub kind: Kind,
-    /// Which request it is or belongs to.
+    pub kind: FrameKind,
+    /// The ID of the request that the frame belongs to.
     pub id: u32,
-    /// Of requests.
+    /// Empty except in requests.
     pub path: Bytes,
-    /// The head.
     pub head: Bytes,
-    /// The payload.
     pub payload: Bytes,
 }
 
 impl Frame {
-    /// A frame of nothing but its kind and id.
-    pub fn bare(kind: Kind, id: u32) -> Self {
+    /// Creates a frame with only a kind and an ID.
+    pub fn bare(kind: FrameKind, id: u32) -> Self {
         Self { kind, id, path: Bytes::new(), head: Bytes::new(), payload: Bytes::new() }
     }
 
@@ -70,19 +64,19 @@ impl Frame {
         PREFIX + self.path.len() + self.head.len() + self.payload.len()
     }
 
-    /// Appends it to what is to be written.
+    /// Appends the encoded frame to `into`.
     pub fn put(&self, into: &mut BytesMut) {
         into.reserve(self.size());
         into.put_u32_le((self.size() - 4) as u32);
         into.put_u8(match self.kind {
-            Kind::Ask => 1,
-            Kind::Answer => 2,
-            Kind::Refusal => 3,
-            Kind::TooLong => 4,
-            Kind::Cancel => 5,
-            Kind::GoAway => 6,
-            Kind::Ping => 7,
-            Kind::Pong => 8,
+            FrameKind::Ask => 1,
+            FrameKind::Answer => 2,
+            FrameKind::Refusal => 3,
+            FrameKind::TooLong => 4,
+            FrameKind::Cancel => 5,
+            FrameKind::GoAway => 6,
+            FrameKind::Ping => 7,
+            FrameKind::Pong => 8,
         });
         into.put_u32_le(self.id);
         into.put_u8(self.path.len() as u8);
@@ -92,9 +86,9 @@ impl Frame {
         into.put_slice(&self.payload);
     }
 
-    /// The first frame of `buffer`, if all of it is there.
+    /// Removes and returns the first frame of `buffer`, if it is complete.
     pub fn take(buffer: &mut BytesMut) -> io::Result<Option<Self>> {
-        let broken = || io::Error::new(io::ErrorKind::InvalidData, "a broken frame on a shared connection");
+        let broken = || io::Error::new(io::ErrorKind::InvalidData, "malformed frame on a shared connection");
         if buffer.len() < 4 {
             return Ok(None);
         }
@@ -111,14 +105,14 @@ impl Frame {
         let mut frame = buffer.split_to(4 + rest).freeze();
         frame.advance(4);
         let kind = match frame.get_u8() {
-            1 => Kind::Ask,
-            2 => Kind::Answer,
-            3 => Kind::Refusal,
-            4 => Kind::TooLong,
-            5 => Kind::Cancel,
-            6 => Kind::GoAway,
-            7 => Kind::Ping,
-            8 => Kind::Pong,
+            1 => FrameKind::Ask,
+            2 => FrameKind::Answer,
+            3 => FrameKind::Refusal,
+            4 => FrameKind::TooLong,
+            5 => FrameKind::Cancel,
+            6 => FrameKind::GoAway,
+            7 => FrameKind::Ping,
+            8 => FrameKind::Pong,
             _ => return Err(broken()),
         };
         let id = frame.get_u32_le();
@@ -136,28 +130,28 @@ impl Frame {
     }
 }
 
-/// Where frames are put to be written. Cheap to clone.
+/// The sending end of the queue of frames to write. Cheap to clone.
 #[derive(Clone)]
 pub struct Outbox {
     frames: mpsc::UnboundedSender<Frame>,
     bytes: std::sync::Arc<AtomicUsize>,
 }
 
-/// What an [`Outbox`] holds.
-pub struct Outgoing {
+/// The receiving end of an [`Outbox`].
+pub struct FrameWriter {
     frames: mpsc::UnboundedReceiver<Frame>,
     bytes: std::sync::Arc<AtomicUsize>,
 }
 
-/// A way out for frames.
-pub fn outbox() -> (Outbox, Outgoing) {
+/// Creates a queue of outgoing frames.
+pub fn outbox() -> (Outbox, FrameWriter) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let bytes = std::sync::Arc::new(AtomicUsize::new(0));
-    (Outbox { frames: sender, bytes: bytes.clone() }, Outgoing { frames: receiver, bytes })
+    (Outbox { frames: sender, bytes: bytes.clone() }, FrameWriter { frames: receiver, bytes })
 }
 
 impl Outbox {
-    /// Queues a frame; whether the connection still stands.
+    /// Queues a frame and returns whether the connection is still open.
     pub fn put(&self, frame: Frame) -> bool {
         self.bytes.fetch_add(frame.size(), Ordering::Relaxed);
         self.frames.send(frame).is_ok()
@@ -169,13 +163,13 @@ impl Outbox {
     }
 }
 
-impl Outgoing {
-    /// Writes what is put, as much as there is at a time; returns once every [`Outbox`] is gone and all is written.
+impl FrameWriter {
+    /// Writes queued frames in batches. Returns once every [`Outbox`] is dropped and everything is written.
     pub async fn write_to(mut self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let (mut batch, mut buffer) = (Vec::new(), BytesMut::new());
         while self.frames.recv_many(&mut batch, 256).await > 0 {
-            // Whoever is about to ask does so now, and all travel in one segment. Answers come in batches by themselves.
-            if batch.iter().any(|frame| frame.kind == Kind::Ask) {
+            // Yield, so that tasks about to send a request can share the TCP segment. Responses are batched naturally.
+            if batch.iter().any(|frame| frame.kind == FrameKind::Ask) {
                 tokio::task::yield_now().await;
             }
             while let Ok(frame) = self.frames.try_recv() {
@@ -200,14 +194,12 @@ impl Outgoing {
     }
 }
 
-/// Reads frames.
-pub struct Incoming<R> {
+pub struct FrameReader<R> {
     from: R,
     buffer: BytesMut,
 }
 
-impl<R: AsyncRead + Unpin> Incoming<R> {
-    /// Reads from `from`.
+impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn new(from: R) -> Self {
         Self { from, buffer: BytesMut::new() }
     }
@@ -218,7 +210,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             if let Some(frame) = Frame::take(&mut self.buffer)? {
                 return Ok(Some(frame));
             }
-            // While frames of it are in use, more room is another buffer.
+            // While frames still reference the buffer, reserving space allocates a new one.
             if self.buffer.capacity() - self.buffer.len() < READ / 8 && self.buffer.len() < READ / 8 {
                 self.buffer.reserve(READ);
             }
@@ -238,8 +230,16 @@ mod tests {
     use proptest::prelude::*;
 
     fn any_frame() -> impl Strategy<Value = Frame> {
-        let kinds =
-            [Kind::Ask, Kind::Answer, Kind::Refusal, Kind::TooLong, Kind::Cancel, Kind::GoAway, Kind::Ping, Kind::Pong];
+        let kinds = [
+            FrameKind::Ask,
+            FrameKind::Answer,
+            FrameKind::Refusal,
+            FrameKind::TooLong,
+            FrameKind::Cancel,
+            FrameKind::GoAway,
+            FrameKind::Ping,
+            FrameKind::Pong,
+        ];
         let bytes = |max| prop::collection::vec(any::<u8>(), 0..max).prop_map(Bytes::from);
         (prop::sample::select(kinds.to_vec()), any::<u32>(), bytes(20), bytes(200), bytes(400))
             .prop_map(|(kind, id, path, head, payload)| Frame { kind, id, path, head, payload })

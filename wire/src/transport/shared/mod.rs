@@ -1,14 +1,14 @@
-//! Connections that many small requests share: what is asked at about the same time travels in one segment, and an
-//! answer overtakes a slower one. Everything long has a connection of its own.
+//! Connections that multiplex many small requests. Requests sent at about the same time share a TCP segment, and a
+//! response can overtake a slower one. Large messages use their own connections.
 
 mod connection;
 mod frame;
 mod serve;
 
-pub use connection::{Answered, SharedConnection};
+pub use connection::{SharedConnection, SharedResponse};
 pub use frame::SHARED_MAX;
 #[cfg(feature = "fuzzing")]
-pub use frame::{Frame, Kind};
+pub use frame::{Frame, FrameKind};
 pub use serve::serve_shared;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The accepting side of a shared connection.
+//! The server side of a shared connection.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,29 +11,29 @@ use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::frame::{Frame, Incoming, Kind, SHARED_MAX, outbox};
+use super::frame::{Frame, FrameKind, FrameReader, SHARED_MAX, outbox};
 use crate::error::CallError;
 use crate::seam::Connection;
 use crate::service::Body;
-use crate::transport::{Handler, encode};
+use crate::transport::{PeerHandler, encode};
 
-/// Requests under way on one connection.
+/// The requests in flight on one connection.
 #[derive(Default)]
 struct Running(Mutex<HashMap<u32, AbortHandle>>);
 
-/// Gives up what is under way once nobody can hear the answers any more.
-struct GiveUp(Arc<Running>);
+/// Aborts the requests in flight once their responses can no longer be delivered.
+struct CancelOnDrop(Arc<Running>);
 
-impl Drop for GiveUp {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.0.lock().values().for_each(AbortHandle::abort);
     }
 }
 
-/// Answers requests until the other side closes; at `stop`, asks it to.
+/// Serves requests until the client closes the connection. When `stop` is cancelled, asks the client to close it.
 pub async fn serve_shared(
     stream: Box<dyn Connection>,
-    handler: Arc<dyn Handler>,
+    handler: Arc<dyn PeerHandler>,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let (read, mut write) = tokio::io::split(stream);
@@ -41,23 +41,23 @@ pub async fn serve_shared(
     let tasks = TaskTracker::new();
     let reading = async {
         let running = Arc::new(Running::default());
-        let _give_up = GiveUp(running.clone());
-        let mut incoming = Incoming::new(read);
+        let _give_up = CancelOnDrop(running.clone());
+        let mut incoming = FrameReader::new(read);
         let mut asked_to_go = false;
         loop {
             let frame = tokio::select! {
                 frame = incoming.next() => frame?,
                 () = stop.cancelled(), if !asked_to_go => {
                     asked_to_go = true;
-                    outbox.put(Frame::bare(Kind::GoAway, 0));
+                    outbox.put(Frame::bare(FrameKind::GoAway, 0));
                     continue;
                 }
             };
             match frame {
-                Some(frame) if frame.kind == Kind::Ask => {
+                Some(frame) if frame.kind == FrameKind::Ask => {
                     let id = frame.id;
                     let mut answering = Box::pin(answer(handler.clone(), frame));
-                    // What can be said at once needs no task of its own.
+                    // A response that is ready immediately needs no task.
                     if let Poll::Ready(answer) = futures::poll!(answering.as_mut()) {
                         outbox.put(answer);
                         continue;
@@ -70,15 +70,15 @@ pub async fn serve_shared(
                     });
                     under_way.insert(id, task.abort_handle());
                 }
-                Some(frame) if frame.kind == Kind::Cancel => {
+                Some(frame) if frame.kind == FrameKind::Cancel => {
                     if let Some(task) = running.0.lock().remove(&frame.id) {
                         task.abort();
                     }
                 }
-                Some(frame) if frame.kind == Kind::Ping => {
-                    outbox.put(Frame::bare(Kind::Pong, frame.id));
+                Some(frame) if frame.kind == FrameKind::Ping => {
+                    outbox.put(Frame::bare(FrameKind::Pong, frame.id));
                 }
-                Some(_) => return Err(io::Error::new(io::ErrorKind::InvalidData, "only requests come this way")),
+                Some(_) => return Err(io::Error::new(io::ErrorKind::InvalidData, "unexpected frame from a client")),
                 None => return Ok(()),
             }
         }
@@ -89,24 +89,24 @@ pub async fn serve_shared(
     }
 }
 
-async fn answer(handler: Arc<dyn Handler>, frame: Frame) -> Frame {
+async fn answer(handler: Arc<dyn PeerHandler>, frame: Frame) -> Frame {
     let Frame { id, path, head, payload, .. } = frame;
     let answered = match std::str::from_utf8(&path) {
         Ok(path) => handler.handle(path, head, payload.into()).await,
-        Err(_) => Err(CallError::Malformed { reason: "a path that is no text".to_owned() }),
+        Err(_) => Err(CallError::Malformed { reason: "the path is not valid UTF-8".to_owned() }),
     };
     let whole = match answered {
         Ok((head, body)) => whole(head, body).await,
         Err(error) => Err(error),
     };
     match whole {
-        Ok(Some((head, payload))) => Frame { kind: Kind::Answer, id, path: Bytes::new(), head, payload },
-        Ok(None) => Frame::bare(Kind::TooLong, id),
-        Err(error) => Frame { head: encode(&error), ..Frame::bare(Kind::Refusal, id) },
+        Ok(Some((head, payload))) => Frame { kind: FrameKind::Answer, id, path: Bytes::new(), head, payload },
+        Ok(None) => Frame::bare(FrameKind::TooLong, id),
+        Err(error) => Frame { head: encode(&error), ..Frame::bare(FrameKind::Refusal, id) },
     }
 }
 
-/// The answer with all of its payload, if that fits.
+/// Collects the whole response, if it fits into a frame.
 async fn whole(head: Bytes, body: Body) -> Result<Option<(Bytes, Bytes)>, CallError> {
     let fits = |len: u64| head.len() as u64 + len <= SHARED_MAX as u64;
     match body.len {

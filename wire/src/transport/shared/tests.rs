@@ -1,4 +1,4 @@
-//! Whole conversations on the network in memory.
+//! End-to-end exchanges over the in-memory network.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,10 +14,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::SHARED_MAX;
 use crate::error::CallError;
-use crate::handshake::{ClusterSecret, Identity};
+use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::seam::{MemoryNet, Seams};
 use crate::service::Body;
-use crate::transport::{Client, Handler, Identities, Target, serve};
+use crate::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, serve};
 
 const WITHIN: Duration = Duration::from_secs(3);
 
@@ -29,7 +29,7 @@ struct Echo {
     asked: Notify,
 }
 
-impl Handler for Arc<Echo> {
+impl PeerHandler for Arc<Echo> {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let echo = self.clone();
         let number = u64::from_le_bytes(head[..8].try_into().expect("the tests send 8 bytes"));
@@ -52,16 +52,16 @@ impl Handler for Arc<Echo> {
     }
 }
 
-impl Identities for Arc<Echo> {
-    fn identity(&self) -> Identity {
-        Identity::default()
+impl IdentityProvider for Arc<Echo> {
+    fn identity(&self) -> PeerIdentity {
+        PeerIdentity::default()
     }
 }
 
 struct Bench {
     net: MemoryNet,
     client: Client,
-    target: Target,
+    target: PeerTarget,
     echo: Arc<Echo>,
     stop: CancellationToken,
     serving: AbortOnDropHandle<()>,
@@ -80,7 +80,7 @@ async fn bench() -> Bench {
     let (own, handler) = (Arc::new(echo.clone()), Arc::new(echo.clone()));
     let serving = serve(listener, seams(&net, "far"), secret.clone(), own, handler, stop.clone());
     let client = Client::new(seams(&net, "near"), secret);
-    let target = Target { address: "far:1".to_owned(), cluster: None, node: None };
+    let target = PeerTarget { address: "far:1".to_owned(), cluster: None, node: None };
     Bench { net, client, target, echo, stop, serving: AbortOnDropHandle::new(tokio::spawn(serving)) }
 }
 
@@ -169,7 +169,7 @@ async fn a_death_is_known_at_once_and_a_silent_connection_is_replaced() {
 async fn impatience_does_not_hide_that_a_connection_is_dead() {
     let bench = bench().await;
     bench.ask("/echo", 0, b"").await.expect("it answers");
-    // The other machine is gone without a word, and another is there in its place.
+    // The peer disappears without closing the connection, and another one takes its address.
     bench.net.cut("near", "far");
     for _ in 0..30 {
         let head = Bytes::copy_from_slice(&0u64.to_le_bytes());

@@ -12,20 +12,20 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 /// A gap is worth remembering if skipping its tombstones takes this long, which is several seeks.
-const WORTH: Duration = Duration::from_micros(250);
+const MIN_SKIP_COST: Duration = Duration::from_micros(250);
 /// Beyond this many gaps, the one that saves the least time is evicted.
 const MAX_GAPS: usize = 4096;
 
 /// The known gaps of one tree.
 pub struct Gaps {
-    state: Mutex<State>,
+    state: Mutex<GapState>,
     /// Whether `state` has a gap or a probe. Lets writes and scans skip the lock in a tree without tombstones.
     any: AtomicBool,
     worth: Duration,
 }
 
 #[derive(Default)]
-struct State {
+struct GapState {
     /// Indexed by their first key. Gaps do not overlap.
     gaps: BTreeMap<Vec<u8>, Gap>,
     /// The start and end of the range that is being verified. A put into it moves its end.
@@ -53,7 +53,7 @@ pub struct Probed {
 
 impl Default for Gaps {
     fn default() -> Self {
-        Self::with_threshold(WORTH)
+        Self::with_threshold(MIN_SKIP_COST)
     }
 }
 
@@ -141,7 +141,7 @@ impl Gaps {
     }
 }
 
-impl State {
+impl GapState {
     /// Adds a gap, and joins it with those that it overlaps or touches.
     fn insert(&mut self, mut start: Vec<u8>, mut gap: Gap) {
         loop {

@@ -11,14 +11,14 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the engine opens its files itself")]
 
+mod compaction;
 mod gaps;
-mod litter;
-mod pace;
+mod obsolete_files;
 mod pins;
 mod reclaim;
 mod scan;
 mod stored;
-mod upkeep;
+mod throttle;
 
 use std::fs::TryLockError;
 use std::io;
@@ -34,12 +34,14 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
+use self::compaction::{Compactor, WriteStall};
 use self::gaps::Gaps;
-use self::pace::Pace;
-use self::pins::{Pin, Pins};
-use self::scan::Scan;
-use self::upkeep::{Upkeep, Wait};
-use super::{Durability, Engine, EngineError, EngineStats, Mutation, Row, Space, Stored, Trouble, View};
+use self::pins::{Pin, ViewPins};
+use self::scan::RangeScan;
+use self::throttle::MergeThrottle;
+use super::{
+    Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeySpace, Mutation,
+};
 
 /// Values of at least this many bytes are stored separately from their keys.
 const SEPARATE_FROM: u32 = 1024;
@@ -61,15 +63,15 @@ impl Default for LsmOptions {
 
 /// The embedded LSM-tree index engine.
 pub struct Lsm {
-    shared: Arc<Shared>,
-    upkeep: Upkeep,
+    shared: Arc<LsmShared>,
+    upkeep: Compactor,
     buffer_bytes: u64,
     /// Held for as long as the tree is open.
     _lock: std::fs::File,
 }
 
 /// State shared between the engine and its background threads.
-struct Shared {
+struct LsmShared {
     tree: AnyTree,
     cache: Arc<Cache>,
     /// Sequence numbers for batches and for versions of the tree.
@@ -80,7 +82,7 @@ struct Shared {
     buffered: AtomicU64,
     /// Held while a batch is inserted and while buffers are rotated.
     writer: Mutex<()>,
-    pins: Arc<Pins>,
+    pins: Arc<ViewPins>,
     gaps: Gaps,
     /// Rows removed since the last full compaction.
     removed: AtomicU64,
@@ -90,7 +92,7 @@ struct Shared {
     reclaiming: AtomicBool,
 }
 
-impl Shared {
+impl LsmShared {
     /// Opens a view of the current state.
     fn pin(&self) -> Pin {
         self.pins.pin(|| self.visible.load(Ordering::Acquire))
@@ -133,7 +135,7 @@ impl Lsm {
         // Separated values are object bodies, most of which do not compress. The first levels are soon compacted again.
         let separation =
             KvSeparationOptions::default().separation_threshold(SEPARATE_FROM).compression(CompressionType::None);
-        let pace = Arc::new(Pace::default());
+        let pace = Arc::new(MergeThrottle::default());
         let tree = Config::new(directory.join("tree"), numbers.clone(), SequenceNumberCounter::default())
             .use_cache(cache.clone())
             .data_block_compression_policy(CompressionPolicy::new([
@@ -147,7 +149,7 @@ impl Lsm {
         // Start above every sequence number in the tree, and above 0, at which a view sees nothing.
         numbers.fetch_max(tree.get_highest_seqno().map_or(1, |highest| highest + 1));
         let visible = AtomicU64::new(numbers.get());
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LsmShared {
             removed: AtomicU64::new(tree.tombstone_count()),
             gaps,
             tree,
@@ -156,12 +158,12 @@ impl Lsm {
             visible,
             buffered: AtomicU64::new(0),
             writer: Mutex::default(),
-            pins: Arc::new(Pins::default()),
+            pins: Arc::new(ViewPins::default()),
             closing: AtomicBool::new(false),
             reclaiming: AtomicBool::new(false),
         });
         pace.follow(&shared);
-        let upkeep = Upkeep::start(shared.clone())?;
+        let upkeep = Compactor::start(shared.clone())?;
         Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
     }
 
@@ -178,8 +180,8 @@ impl Lsm {
         }
     }
 
-    fn frozen(&self) -> Frozen {
-        Frozen { shared: self.shared.clone(), pin: self.shared.pin() }
+    fn frozen(&self) -> LsmView {
+        LsmView { shared: self.shared.clone(), pin: self.shared.pin() }
     }
 }
 
@@ -195,13 +197,13 @@ impl Drop for Lsm {
     }
 }
 
-impl View for Lsm {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for Lsm {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         // Read the newest value, regardless of its sequence number.
         Ok(self.shared.tree.get(whole(space, key), u64::MAX)?.map(Bytes::from))
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         rows(&self.shared, self.shared.pin(), space, from, to)
     }
 }
@@ -237,8 +239,8 @@ impl Engine for Lsm {
             shared.tree.rotate_memtable();
         }
         self.upkeep.wait(match durability {
-            Durability::Buffered => Wait::Room,
-            Durability::Synced => Wait::Flushed,
+            Durability::Buffered => WriteStall::Room,
+            Durability::Synced => WriteStall::Flushed,
         })
     }
 
@@ -247,14 +249,14 @@ impl Engine for Lsm {
             let _writer = self.shared.writer.lock();
             self.shared.tree.rotate_memtable();
         }
-        self.upkeep.wait(Wait::End)
+        self.upkeep.wait(WriteStall::End)
     }
 
     fn reclaim(&self, bytes: u64) {
         self.upkeep.reclaim(bytes);
     }
 
-    fn snapshot(&self) -> Box<dyn View> {
+    fn snapshot(&self) -> Box<dyn EngineView> {
         Box::new(self.frozen())
     }
 
@@ -266,33 +268,33 @@ impl Engine for Lsm {
         }
     }
 
-    fn stored(&self) -> Vec<Stored> {
+    fn stored(&self) -> Vec<EngineFile> {
         stored::files(&self.shared.tree)
     }
 
-    fn trouble(&self) -> Option<Trouble> {
-        self.upkeep.failed().map(|reason| Trouble::Lost(format!("the index engine has failed: {reason}")))
+    fn trouble(&self) -> Option<EngineOutage> {
+        self.upkeep.failed().map(|reason| EngineOutage::Lost(format!("the index engine has failed: {reason}")))
     }
 }
 
 /// A point-in-time view.
-struct Frozen {
-    shared: Arc<Shared>,
+struct LsmView {
+    shared: Arc<LsmShared>,
     pin: Pin,
 }
 
-impl View for Frozen {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for LsmView {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.shared.tree.get(whole(space, key), self.pin.number())?.map(Bytes::from))
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         rows(&self.shared, self.pin.clone(), space, from, to)
     }
 }
 
 /// Builds a tree key by prefixing `key` with the byte of its key space.
-fn whole(space: Space, key: &[u8]) -> Vec<u8> {
+fn whole(space: KeySpace, key: &[u8]) -> Vec<u8> {
     let mut whole = Vec::with_capacity(1 + key.len());
     whole.push(space as u8);
     whole.extend_from_slice(key);
@@ -300,17 +302,17 @@ fn whole(space: Space, key: &[u8]) -> Vec<u8> {
 }
 
 fn rows<'a>(
-    shared: &'a Shared,
+    shared: &'a LsmShared,
     pin: Pin,
-    space: Space,
+    space: KeySpace,
     from: &[u8],
     to: &[u8],
-) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
     if !to.is_empty() && from >= to {
         return Box::new(std::iter::empty());
     }
     let to = if to.is_empty() { vec![space as u8 + 1] } else { whole(space, to) };
-    Box::new(Scan::new(shared, pin, whole(space, from), to))
+    Box::new(RangeScan::new(shared, pin, whole(space, from), to))
 }
 
 #[cfg(test)]

@@ -7,16 +7,16 @@ use parking_lot::Mutex;
 
 /// The number of open views at each sequence number.
 #[derive(Debug, Default)]
-pub struct Pins(Mutex<BTreeMap<u64, usize>>);
+pub struct ViewPins(Mutex<BTreeMap<u64, usize>>);
 
 /// An open view. Its clones see the same rows.
 #[derive(Debug)]
 pub struct Pin {
-    pins: Arc<Pins>,
+    pins: Arc<ViewPins>,
     number: u64,
 }
 
-impl Pins {
+impl ViewPins {
     /// Opens a view at the number that `now` returns. `now` is called under the lock, so that [`lowest`](Self::lowest)
     /// cannot run between that call and the pin.
     pub fn pin(self: &Arc<Self>, now: impl FnOnce() -> u64) -> Pin {
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn the_lowest_open_view_counts_until_its_last_clone_is_gone() {
-        let pins = Arc::new(Pins::default());
+        let pins = Arc::new(ViewPins::default());
         assert_eq!(pins.lowest(|| 9), 9);
         let (first, second) = (pins.pin(|| 3), pins.pin(|| 5));
         let clone = first.clone();

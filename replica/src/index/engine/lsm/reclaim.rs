@@ -11,29 +11,31 @@ use std::time::{Duration, Instant};
 
 use lsm_tree::{AbstractTree, AnyTree};
 
-use super::Shared;
+use super::LsmShared;
 use crate::file::{Files, RealFiles};
 
-/// A full compaction starts once removed rows make up `1 / WORTH` of the tree. This bounds the work per byte freed.
-const WORTH: u64 = 8;
-/// Passes end when stale values make up less than `1 / TOLERATED` of the tree.
-const TOLERATED: u64 = 16;
+/// A full compaction starts once removed rows make up `1 / REMOVED_DIVISOR` of the tree. This bounds the work per byte freed.
+const REMOVED_DIVISOR: u64 = 8;
+/// Passes end when stale values make up less than `1 / STALE_DIVISOR` of the tree.
+const STALE_DIVISOR: u64 = 16;
 /// The number of uncompacted runs at which a pass is interrupted, well before writers would stall.
-const GIVE_WAY_AT: usize = 16;
+const ABORT_AT_RUNS: usize = 16;
 /// The delay after a pass that was interrupted or ran out of disk space.
 const RETRY_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 120 });
 
-/// Individually removed rows trigger a pass once they are `1 / WORTH_ROWS` of all rows, and at least [`MIN_ROWS`].
-const WORTH_ROWS: u64 = 4;
+/// Individually removed rows trigger a pass once they are `1 / TOMBSTONE_DIVISOR` of all rows, and at least [`MIN_ROWS`].
+const TOMBSTONE_DIVISOR: u64 = 4;
 const MIN_ROWS: u64 = 1000;
 /// Such a pass waits until no buffer has filled up for this long. Under heavy writes, ordinary compactions drop the
 /// tombstones.
-const QUIET: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 20 });
+const IDLE_DELAY: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 20 });
 
 /// Whether enough rows were removed for a pass, and writes have been light since `flushed`.
-pub fn is_worth_a_pass(shared: &Shared, flushed: Instant) -> bool {
+pub fn is_worth_a_pass(shared: &LsmShared, flushed: Instant) -> bool {
     let removed = shared.removed.load(Ordering::Relaxed);
-    removed >= MIN_ROWS && flushed.elapsed() >= QUIET && removed >= shared.tree.approximate_len() as u64 / WORTH_ROWS
+    removed >= MIN_ROWS
+        && flushed.elapsed() >= IDLE_DELAY
+        && removed >= shared.tree.approximate_len() as u64 / TOMBSTONE_DIVISOR
 }
 
 /// The schedule of the compaction passes that free space.
@@ -51,7 +53,7 @@ impl Reclaim {
     /// Counts removed bytes, and schedules a pass if they are worth it.
     pub fn add(&mut self, bytes: u64, tree: &AnyTree) {
         self.removed += bytes;
-        if self.removed >= (tree.disk_space() / WORTH).max(1 << 20) {
+        if self.removed >= (tree.disk_space() / REMOVED_DIVISOR).max(1 << 20) {
             self.begin();
         }
     }
@@ -72,13 +74,13 @@ impl Reclaim {
         }
         let stale = tree.stale_blob_bytes();
         let progress = self.stale.replace(stale).is_none_or(|before| stale < before);
-        self.due = (progress && stale > tree.disk_space() / TOLERATED).then(Instant::now);
+        self.due = (progress && stale > tree.disk_space() / STALE_DIVISOR).then(Instant::now);
     }
 }
 
 /// Compacts the whole tree once, into tables of `table_bytes`. Fails with [`io::ErrorKind::Interrupted`] if the pass
 /// must be postponed.
-pub fn pass(shared: &Shared, table_bytes: u64) -> lsm_tree::Result<()> {
+pub fn pass(shared: &LsmShared, table_bytes: u64) -> lsm_tree::Result<()> {
     let tree = &shared.tree;
     let tables: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
     // Leave disk space for the log. A pass rewrites a quarter of the files that are at least a quarter stale.
@@ -93,7 +95,7 @@ pub fn pass(shared: &Shared, table_bytes: u64) -> lsm_tree::Result<()> {
 }
 
 /// Called during every compaction. Interrupts a pass if flushed tables are piling up or the engine is closing.
-pub fn give_way(shared: &Shared) -> io::Result<()> {
-    let urgent = || shared.closing.load(Ordering::Relaxed) || shared.tree.l0_run_count() >= GIVE_WAY_AT;
+pub fn give_way(shared: &LsmShared) -> io::Result<()> {
+    let urgent = || shared.closing.load(Ordering::Relaxed) || shared.tree.l0_run_count() >= ABORT_AT_RUNS;
     if shared.reclaiming.load(Ordering::Relaxed) && urgent() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
 }

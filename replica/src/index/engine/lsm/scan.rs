@@ -6,38 +6,38 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, Guard, IterGuardImpl};
 
-use super::Shared;
+use super::LsmShared;
 use super::gaps::{Probed, successor};
 use super::pins::Pin;
-use crate::index::engine::Row;
+use crate::index::engine::EngineRow;
 
-type Rows = Box<dyn DoubleEndedIterator<Item = IterGuardImpl> + Send>;
+type TreeRows = Box<dyn DoubleEndedIterator<Item = IterGuardImpl> + Send>;
 
 /// The rows of a range in one view. All keys in this struct include the key space prefix.
-pub struct Scan<'a> {
-    shared: &'a Shared,
+pub struct RangeScan<'a> {
+    shared: &'a LsmShared,
     pin: Pin,
     /// Where the next segment begins.
     next: Vec<u8>,
     to: Vec<u8>,
-    segment: Option<Segment>,
+    segment: Option<ScanSegment>,
 }
 
 /// A part of the range between two gaps.
-struct Segment {
-    rows: Rows,
+struct ScanSegment {
+    rows: TreeRows,
     from: Vec<u8>,
     to: Vec<u8>,
     follows_gap: bool,
     last_key: Option<Bytes>,
 }
 
-impl<'a> Scan<'a> {
-    pub fn new(shared: &'a Shared, pin: Pin, from: Vec<u8>, to: Vec<u8>) -> Self {
+impl<'a> RangeScan<'a> {
+    pub fn new(shared: &'a LsmShared, pin: Pin, from: Vec<u8>, to: Vec<u8>) -> Self {
         Self { shared, pin, next: from, to, segment: None }
     }
 
-    fn next_segment(&mut self) -> Option<Segment> {
+    fn next_segment(&mut self) -> Option<ScanSegment> {
         let mut follows_gap = false;
         while self.next < self.to {
             let to = match self.shared.gaps.first_in(&self.next, &self.to, self.pin.number()) {
@@ -50,15 +50,15 @@ impl<'a> Scan<'a> {
             };
             let from = std::mem::replace(&mut self.next, to.clone());
             let rows = range(self.shared, &from, &to, &self.pin);
-            return Some(Segment { rows, from, to, follows_gap, last_key: None });
+            return Some(ScanSegment { rows, from, to, follows_gap, last_key: None });
         }
         None
     }
 }
 
-impl Segment {
+impl ScanSegment {
     /// Probes the keys between the previous row and `reached` if that step was slow.
-    fn stepped(&self, shared: &Shared, reached: &[u8], took: Duration) {
+    fn stepped(&self, shared: &LsmShared, reached: &[u8], took: Duration) {
         let threshold = shared.gaps.threshold(self.follows_gap && self.last_key.is_none());
         if took >= threshold {
             let from = self.last_key.as_deref().map_or_else(|| self.from.clone(), successor);
@@ -69,10 +69,10 @@ impl Segment {
     }
 }
 
-impl Iterator for Scan<'_> {
-    type Item = Row;
+impl Iterator for RangeScan<'_> {
+    type Item = EngineRow;
 
-    fn next(&mut self) -> Option<Row> {
+    fn next(&mut self) -> Option<EngineRow> {
         loop {
             if self.segment.is_none() {
                 self.segment = self.next_segment();
@@ -98,12 +98,12 @@ impl Iterator for Scan<'_> {
     }
 }
 
-fn range(shared: &Shared, from: &[u8], to: &[u8], pin: &Pin) -> Rows {
+fn range(shared: &LsmShared, from: &[u8], to: &[u8], pin: &Pin) -> TreeRows {
     shared.tree.range::<&[u8], _>((Included(from), Excluded(to)), pin.number(), None)
 }
 
 /// Scans `from..to` again in the newest view: the first scan may have had an old view, or been slow for another reason.
-fn probe(shared: &Shared, from: &[u8], to: &[u8], threshold: Duration) {
+fn probe(shared: &LsmShared, from: &[u8], to: &[u8], threshold: Duration) {
     let pin = {
         // With no batch half written, each put is either in the view or seen by the probe.
         let Some(_writer) = shared.writer.try_lock() else { return };
@@ -129,18 +129,18 @@ mod tests {
     use super::super::gaps::Gaps;
     use super::super::{Lsm, LsmOptions};
     use super::*;
-    use crate::index::engine::{Durability, Engine, Mutation, Space, View};
+    use crate::index::engine::{Durability, Engine, EngineView, KeySpace, Mutation};
 
     fn write(engine: &Lsm, keys: impl IntoIterator<Item = Vec<u8>>, put: bool) {
         let mutation = |key| match put {
-            true => Mutation::Put(Space::Records, key, Bytes::new()),
-            false => Mutation::Remove(Space::Records, key),
+            true => Mutation::Put(KeySpace::Records, key, Bytes::new()),
+            false => Mutation::Remove(KeySpace::Records, key),
         };
         engine.write(keys.into_iter().map(mutation).collect(), Durability::Buffered).unwrap();
     }
 
-    fn keys(view: &dyn View, from: &[u8], to: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-        view.range(Space::Records, from, to).map(|row| row.unwrap().0.to_vec())
+    fn keys(view: &dyn EngineView, from: &[u8], to: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+        view.range(KeySpace::Records, from, to).map(|row| row.unwrap().0.to_vec())
     }
 
     #[test]
@@ -206,7 +206,7 @@ mod tests {
                         }
                         _ => old = (engine.snapshot(), live.clone()),
                     }
-                    for (view, expected) in [(&engine as &dyn View, &live), (&*old.0, &old.1)] {
+                    for (view, expected) in [(&engine as &dyn EngineView, &live), (&*old.0, &old.1)] {
                         for from in [&key[..], &[]] {
                             let within = expected.iter().filter(|it| it[..] >= *from && (to.is_empty() || **it < to));
                             prop_assert_eq!(keys(view, from, &to).collect::<Vec<_>>(), within.cloned().collect::<Vec<_>>());

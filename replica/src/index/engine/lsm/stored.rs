@@ -18,13 +18,13 @@ use lsm_tree::file::{BLOBS_FOLDER, CURRENT_VERSION_FILE, TABLES_FOLDER};
 use lsm_tree::{AbstractTree, AnyTree};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::Stored;
+use super::EngineFile;
 
 /// The size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
 
 /// The current files of the tree. They are not deleted while the returned values exist.
-pub fn files(tree: &AnyTree) -> Vec<Stored> {
+pub fn files(tree: &AnyTree) -> Vec<EngineFile> {
     let version = tree.current_version();
     let tables = version.iter_tables().map(|table| {
         let (held, path, checksum) = (table.clone(), table.path.clone(), table.checksum().into_u128());
@@ -38,7 +38,7 @@ pub fn files(tree: &AnyTree) -> Vec<Stored> {
     let name = folder.join(CURRENT_VERSION_FILE).display().to_string();
     let len = std::fs::metadata(&name).map_or(0, |metadata| metadata.len());
     let verify = move || check_version(&folder).map_err(|error| error.to_string());
-    let version = Stored { name, len, verify: Box::new(verify) };
+    let version = EngineFile { name, len, verify: Box::new(verify) };
     tables.chain(values).chain([version]).collect()
 }
 
@@ -107,7 +107,7 @@ fn forget(path: &Path) -> io::Result<()> {
     crate::file::File::forget_cached(&File::open(path)?)
 }
 
-fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -> Stored {
+fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -> EngineFile {
     let len = std::fs::metadata(&path).map_or(0, |metadata| metadata.len());
     let name = path.display().to_string();
     let verify = move || {
@@ -119,7 +119,7 @@ fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -
             Err(error) => Err(format!("{} cannot be read: {error}", path.display())),
         }
     };
-    Stored { name, len, verify: Box::new(verify) }
+    EngineFile { name, len, verify: Box::new(verify) }
 }
 
 fn hash(path: &Path) -> io::Result<u128> {

@@ -10,7 +10,7 @@ fn small(directory: &Path) -> Lsm {
     Lsm::open(directory, LsmOptions { buffer_bytes: 256 << 10, ..LsmOptions::default() }).unwrap()
 }
 
-fn put(space: Space, key: u32, value: Vec<u8>) -> Mutation {
+fn put(space: KeySpace, key: u32, value: Vec<u8>) -> Mutation {
     Mutation::Put(space, key.to_be_bytes().to_vec(), Bytes::from(value))
 }
 
@@ -19,29 +19,29 @@ fn write_buffers_stay_bounded_however_fast_the_writer() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
     for key in 0..40_000u32 {
-        engine.write(vec![put(Space::Records, key, vec![7; 200])], Durability::Buffered).unwrap();
+        engine.write(vec![put(KeySpace::Records, key, vec![7; 200])], Durability::Buffered).unwrap();
         let buffered = engine.shared.buffered.load(Ordering::Acquire);
         // One buffer is active, three await flushing, and three were flushed and are being released.
         assert!(buffered < 7 * (256 << 10) + (128 << 10), "{buffered} bytes wait");
     }
-    assert_eq!(engine.range(Space::Records, b"", b"").count(), 40_000);
+    assert_eq!(engine.range(KeySpace::Records, b"", b"").count(), 40_000);
 }
 
 #[test]
 fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    engine.write(vec![put(Space::Bodies, 1, vec![7; 4096])], Durability::Buffered).unwrap();
+    engine.write(vec![put(KeySpace::Bodies, 1, vec![7; 4096])], Durability::Buffered).unwrap();
     thread::scope(|scope| {
         // Pause the flush between writing its tables and syncing their directory.
         let writer = engine.shared.writer.lock();
         engine.shared.tree.rotate_memtable();
-        engine.upkeep.wait(Wait::Room).unwrap();
+        engine.upkeep.wait(WriteStall::Room).unwrap();
         while engine.shared.tree.sealed_memtable_count() > 0 {
             assert_eq!(engine.upkeep.failed(), None);
             thread::yield_now();
         }
-        let synced = scope.spawn(|| engine.upkeep.wait(Wait::Flushed));
+        let synced = scope.spawn(|| engine.upkeep.wait(WriteStall::Flushed));
         thread::sleep(std::time::Duration::from_millis(100));
         assert!(!synced.is_finished());
         drop(writer);
@@ -72,7 +72,7 @@ fn after_a_crash_both_spaces_hold_the_same_prefix_of_the_batches() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
     for key in 0..3000u32 {
-        let batch = vec![put(Space::Records, key, vec![1; 100]), put(Space::Bodies, key, vec![2; 2000])];
+        let batch = vec![put(KeySpace::Records, key, vec![1; 100]), put(KeySpace::Bodies, key, vec![2; 2000])];
         engine.write(batch, Durability::Buffered).unwrap();
     }
     // Flushed data survives and the active buffer is lost. Stop the threads so that no file changes during the copy.
@@ -80,16 +80,16 @@ fn after_a_crash_both_spaces_hold_the_same_prefix_of_the_batches() {
     let left = killed(directory.path());
     let again = small(left.path());
     let keys = |space| again.range(space, b"", b"").map(|row| row.unwrap().0).collect::<Vec<_>>();
-    let records = keys(Space::Records);
+    let records = keys(KeySpace::Records);
     assert!(!records.is_empty() && records.len() < 3000, "{} records", records.len());
-    assert_eq!(records, keys(Space::Bodies));
+    assert_eq!(records, keys(KeySpace::Bodies));
     assert_eq!(records, (0..records.len() as u32).map(|key| key.to_be_bytes().to_vec()).collect::<Vec<_>>());
 
-    again.write(vec![put(Space::Records, 5000, vec![1])], Durability::Buffered).unwrap();
+    again.write(vec![put(KeySpace::Records, 5000, vec![1])], Durability::Buffered).unwrap();
     again.write(Vec::new(), Durability::Synced).unwrap();
     again.upkeep.stop();
     let left = killed(left.path());
-    let count = small(left.path()).range(Space::Records, b"", b"").count();
+    let count = small(left.path()).range(KeySpace::Records, b"", b"").count();
     assert_eq!(count, records.len() + 1, "a synced batch brings all before it");
 }
 
@@ -100,8 +100,8 @@ fn a_view_shows_whole_batches_while_buffers_are_flushed() {
     let done = AtomicBool::new(false);
     let pair = |number: u32| {
         vec![
-            put(Space::Records, 1, number.to_be_bytes().to_vec()),
-            put(Space::Records, 2, number.to_be_bytes().to_vec()),
+            put(KeySpace::Records, 1, number.to_be_bytes().to_vec()),
+            put(KeySpace::Records, 2, number.to_be_bytes().to_vec()),
         ]
     };
     engine.write(pair(0), Durability::Buffered).unwrap();
@@ -109,7 +109,7 @@ fn a_view_shows_whole_batches_while_buffers_are_flushed() {
         scope.spawn(|| {
             for number in 1..30_000u32 {
                 let mut batch = pair(number);
-                batch.insert(1, put(Space::Bodies, number, vec![3; 300]));
+                batch.insert(1, put(KeySpace::Bodies, number, vec![3; 300]));
                 engine.write(batch, Durability::Buffered).unwrap();
             }
             done.store(true, Ordering::Release);
@@ -117,10 +117,10 @@ fn a_view_shows_whole_batches_while_buffers_are_flushed() {
         let mut views = 0;
         while !done.load(Ordering::Acquire) {
             let view = engine.snapshot();
-            let value = |key: u32| view.get(Space::Records, &key.to_be_bytes()).unwrap().unwrap();
+            let value = |key: u32| view.get(KeySpace::Records, &key.to_be_bytes()).unwrap().unwrap();
             let first = value(1);
             assert_eq!(first, value(2));
-            let rows: Vec<_> = view.range(Space::Records, b"", b"").map(|row| row.unwrap().1).collect();
+            let rows: Vec<_> = view.range(KeySpace::Records, b"", b"").map(|row| row.unwrap().1).collect();
             assert_eq!(rows, [first.clone(), first]);
             views += 1;
         }
@@ -133,21 +133,21 @@ fn an_open_view_keeps_what_it_sees_through_flushing_and_merging() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
     for key in 0..1000u32 {
-        engine.write(vec![put(Space::Bodies, key, vec![1; 1500])], Durability::Buffered).unwrap();
+        engine.write(vec![put(KeySpace::Bodies, key, vec![1; 1500])], Durability::Buffered).unwrap();
     }
     let view = engine.snapshot();
     for round in 0..6u8 {
         for key in 0..1000u32 {
             let change = match round {
-                5 => Mutation::Remove(Space::Bodies, key.to_be_bytes().to_vec()),
-                _ => put(Space::Bodies, key, vec![round + 2; 1500]),
+                5 => Mutation::Remove(KeySpace::Bodies, key.to_be_bytes().to_vec()),
+                _ => put(KeySpace::Bodies, key, vec![round + 2; 1500]),
             };
             engine.write(vec![change], Durability::Buffered).unwrap();
         }
         engine.write(Vec::new(), Durability::Synced).unwrap();
     }
-    assert_eq!(engine.range(Space::Bodies, b"", b"").count(), 0);
-    let seen: Vec<_> = view.range(Space::Bodies, b"", b"").map(|row| row.unwrap().1).collect();
+    assert_eq!(engine.range(KeySpace::Bodies, b"", b"").count(), 0);
+    let seen: Vec<_> = view.range(KeySpace::Bodies, b"", b"").map(|row| row.unwrap().1).collect();
     assert_eq!(seen.len(), 1000);
     assert!(seen.iter().all(|value| value[..] == [1; 1500]));
 }
@@ -156,7 +156,7 @@ fn an_open_view_keeps_what_it_sees_through_flushing_and_merging() {
 fn filled(directory: &Path) -> Vec<(Bytes, Bytes)> {
     let engine = small(directory);
     for key in 0..600u32 {
-        let batch = vec![put(Space::Records, key, vec![key as u8; 300]), put(Space::Bodies, key, vec![9; 1500])];
+        let batch = vec![put(KeySpace::Records, key, vec![key as u8; 300]), put(KeySpace::Bodies, key, vec![9; 1500])];
         engine.write(batch, Durability::Buffered).unwrap();
     }
     engine.write(Vec::new(), Durability::Synced).unwrap();
@@ -164,7 +164,7 @@ fn filled(directory: &Path) -> Vec<(Bytes, Bytes)> {
 }
 
 fn rows_of(engine: &Lsm) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
-    Space::ALL.into_iter().flat_map(|space| engine.range(space, b"", b"")).collect()
+    KeySpace::ALL.into_iter().flat_map(|space| engine.range(space, b"", b"")).collect()
 }
 
 fn files_under(directory: &Path) -> Vec<std::path::PathBuf> {
@@ -267,12 +267,12 @@ fn no_room(engine: &Lsm) -> std::path::PathBuf {
 fn a_full_disk_gets_nothing_that_the_next_attempt_would_have_to_do_without() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    engine.write(vec![put(Space::Bodies, 0, vec![1; 2000])], Durability::Synced).unwrap();
+    engine.write(vec![put(KeySpace::Bodies, 0, vec![1; 2000])], Durability::Synced).unwrap();
     let (before, _) = pieces(&engine);
     // The tables can be written, but the version that references them cannot.
     let full = no_room(&engine);
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| engine.write(vec![put(Space::Bodies, 1, vec![2; 2000])], Durability::Synced));
+        let waiting = scope.spawn(|| engine.write(vec![put(KeySpace::Bodies, 1, vec![2; 2000])], Durability::Synced));
         let first = engine.shared.tree.next_table_id();
         eventually("five attempts", || engine.shared.tree.next_table_id() >= first + 5);
         assert!(!waiting.is_finished(), "it is acknowledged and not on disk");
@@ -282,17 +282,17 @@ fn a_full_disk_gets_nothing_that_the_next_attempt_would_have_to_do_without() {
         waiting.join().unwrap().unwrap();
     });
     eventually("the litter to be gone", || pieces(&engine).1);
-    assert_eq!(engine.range(Space::Bodies, b"", b"").count(), 2);
+    assert_eq!(engine.range(KeySpace::Bodies, b"", b"").count(), 2);
     engine.upkeep.stop();
     let left = killed(directory.path());
-    assert_eq!(small(left.path()).range(Space::Bodies, b"", b"").count(), 2);
+    assert_eq!(small(left.path()).range(KeySpace::Bodies, b"", b"").count(), 2);
 }
 
 #[test]
 fn who_ends_does_not_wait_for_room() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    engine.write(vec![put(Space::Bodies, 0, vec![1; 10])], Durability::Buffered).unwrap();
+    engine.write(vec![put(KeySpace::Bodies, 0, vec![1; 10])], Durability::Buffered).unwrap();
     let full = no_room(&engine);
     assert!(engine.finish().unwrap_err().to_string().contains("the disk is full"));
     std::fs::remove_file(&full).unwrap();
@@ -307,7 +307,7 @@ fn what_is_merged_frees_its_room_without_another_write() {
     let engine = small(directory.path());
     for round in 0..8u8 {
         for key in 0..200u32 {
-            engine.write(vec![put(Space::Bodies, key, vec![round; 3000])], Durability::Buffered).unwrap();
+            engine.write(vec![put(KeySpace::Bodies, key, vec![round; 3000])], Durability::Buffered).unwrap();
         }
     }
     engine.write(Vec::new(), Durability::Synced).unwrap();
@@ -318,7 +318,7 @@ fn what_is_merged_frees_its_room_without_another_write() {
 fn a_version_that_may_be_in_force_unsynced_ends_the_engine() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    engine.write(vec![put(Space::Records, 0, vec![1])], Durability::Synced).unwrap();
+    engine.write(vec![put(KeySpace::Records, 0, vec![1])], Durability::Synced).unwrap();
     // As if the disk had become full between the renaming of `current` and its sync.
     let current = engine.shared.tree.tree_config().path.join("current");
     no_room(&engine);
@@ -328,9 +328,9 @@ fn a_version_that_may_be_in_force_unsynced_ends_the_engine() {
     let next = directory.path().join("next");
     std::fs::write(&next, bytes).unwrap();
     std::fs::rename(next, &current).unwrap();
-    let refused = engine.write(vec![put(Space::Records, 1, vec![1])], Durability::Synced).unwrap_err();
+    let refused = engine.write(vec![put(KeySpace::Records, 1, vec![1])], Durability::Synced).unwrap_err();
     assert!(refused.to_string().contains("may not be on disk"), "{refused}");
-    assert!(matches!(engine.trouble(), Some(Trouble::Lost(_))), "the node has to end");
+    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))), "the node has to end");
 }
 
 #[test]
@@ -339,9 +339,9 @@ fn a_panic_of_a_thread_is_every_writers_error_and_ends_the_node() {
     let engine = small(directory.path());
     assert_eq!(engine.trouble(), None);
     engine.upkeep.common.run(|_| panic!("planted"));
-    let refused = engine.write(vec![put(Space::Records, 1, vec![1])], Durability::Synced).unwrap_err();
+    let refused = engine.write(vec![put(KeySpace::Records, 1, vec![1])], Durability::Synced).unwrap_err();
     assert!(refused.to_string().contains("panicked: planted"), "{refused}");
-    let Some(Trouble::Lost(reason)) = engine.trouble() else { panic!("nobody would notice") };
+    let Some(EngineOutage::Lost(reason)) = engine.trouble() else { panic!("nobody would notice") };
     assert!(reason.contains("planted"), "{reason}");
 }
 
@@ -386,7 +386,7 @@ fn a_sweep_gives_the_space_of_its_rows_back() {
     let body = |number: u64| Bytes::from(vec![number as u8; 20_000]);
     for number in 0..300 {
         let generations = if number < 100 { &[2][..] } else { &[1, 2] };
-        let batch = generations.iter().map(|at| Mutation::Put(Space::Bodies, row(*at, number), body(number)));
+        let batch = generations.iter().map(|at| Mutation::Put(KeySpace::Bodies, row(*at, number), body(number)));
         // Up to three partly stale files remain, so their size must not depend on how many buffers one flush finds.
         let durability = if number % 5 == 4 { Durability::Synced } else { Durability::Buffered };
         engine.write(batch.collect(), durability).unwrap();
@@ -401,18 +401,20 @@ fn a_sweep_gives_the_space_of_its_rows_back() {
     }
     drop((index, engine));
     let engine = small(directory.path());
-    assert_eq!(engine.range(Space::Bodies, b"", b"").count(), 200);
-    assert!((100..300).all(|number| engine.get(Space::Bodies, &row(1, number)).unwrap() == Some(body(number))));
+    assert_eq!(engine.range(KeySpace::Bodies, b"", b"").count(), 200);
+    assert!((100..300).all(|number| engine.get(KeySpace::Bodies, &row(1, number)).unwrap() == Some(body(number))));
 }
 
 #[test]
 fn a_pass_that_gives_way_leaves_the_tree_as_it_was() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    engine.write((0..20_000).map(|key| put(Space::Records, key, vec![7; 20])).collect(), Durability::Synced).unwrap();
+    engine
+        .write((0..20_000).map(|key| put(KeySpace::Records, key, vec![7; 20])).collect(), Durability::Synced)
+        .unwrap();
     // Stopping marks the engine as closing.
     engine.upkeep.stop();
-    let (shared, litter) = (&*engine.shared, litter::Litter::of(&engine.shared.tree).unwrap());
+    let (shared, litter) = (&*engine.shared, obsolete_files::ObsoleteFiles::of(&engine.shared.tree).unwrap());
     let tables =
         || std::fs::read_dir(directory.path().join("tree").join(lsm_tree::file::TABLES_FOLDER)).unwrap().count();
     let before = tables();
@@ -420,17 +422,19 @@ fn a_pass_that_gives_way_leaves_the_tree_as_it_was() {
     assert_eq!(tables(), before);
     shared.closing.store(false, Ordering::Relaxed);
     assert_eq!(litter.without(&shared.tree, || reclaim::pass(shared, 8 << 20)).unwrap(), Some(()));
-    assert_eq!(engine.range(Space::Records, b"", b"").count(), 20_000);
+    assert_eq!(engine.range(KeySpace::Records, b"", b"").count(), 20_000);
 }
 
 #[test]
 fn rows_that_are_removed_one_by_one_give_their_space_back() {
     let directory = tempfile::tempdir().unwrap();
     let engine = Lsm::open(directory.path(), LsmOptions::default()).unwrap();
-    engine.write((0..2000).map(|key| put(Space::Bodies, key, vec![7; 4096])).collect(), Durability::Synced).unwrap();
+    engine.write((0..2000).map(|key| put(KeySpace::Bodies, key, vec![7; 4096])).collect(), Durability::Synced).unwrap();
     let before = engine.stats().disk_bytes;
     for key in 0..2000u32 {
-        engine.write(vec![Mutation::Remove(Space::Bodies, key.to_be_bytes().to_vec())], Durability::Buffered).unwrap();
+        engine
+            .write(vec![Mutation::Remove(KeySpace::Bodies, key.to_be_bytes().to_vec())], Durability::Buffered)
+            .unwrap();
     }
     let began = std::time::Instant::now();
     while engine.stats().disk_bytes > before / 10 {

@@ -1,32 +1,32 @@
-//! One batch on its way: sent with the stamp that must be there and the one that is to follow, and what its answer means.
+//! Writes one batch, together with the expected stamp and the next stamp, and interprets the response.
 
 use std::collections::BTreeMap;
 
 use redis::{Connection, RedisResult, Value, cmd};
 
-use super::layout::{self, Stamp};
-use super::undo::{Old, Place};
-use super::{Shared, Writer, link};
+use super::layout::{self, IndexStamp};
+use super::undo::{PreviousValue, RowAddress};
+use super::{RedisShared, RedisWriter, link};
 use crate::index::engine::{EngineError, Mutation};
 
-/// What the script answered.
-enum Answer {
-    /// The batch is written; what its rows were before.
+/// The script's response.
+enum ScriptResult {
+    /// The batch was written. Contains the previous values of its rows.
     Written(Vec<Option<Vec<u8>>>),
-    /// It is not, because the set is another: what is there instead of the one stamp, and how many members.
+    /// The batch was rejected because the set is not as expected. Contains the stamps found and the number of members.
     Other(Vec<Vec<u8>>, i64),
 }
 
-impl Shared {
-    /// Writes a batch; the new stamp has `renewed`'s writer.
+impl RedisShared {
+    /// Writes a batch. The new stamp takes its writer from `renewed`.
     pub(super) fn batch(
         &self,
-        writer: &mut Writer,
+        writer: &mut RedisWriter,
         mutations: Vec<Mutation>,
-        renewed: Stamp,
+        renewed: IndexStamp,
     ) -> Result<(), EngineError> {
-        // Of several changes of one row the last one counts.
-        let mut changes: BTreeMap<Place, Vec<u8>> = BTreeMap::new();
+        // If a row is changed several times, the last change wins.
+        let mut changes: BTreeMap<RowAddress, Vec<u8>> = BTreeMap::new();
         for mutation in mutations {
             match mutation {
                 Mutation::Put(space, key, value) => {
@@ -37,7 +37,7 @@ impl Shared {
             };
         }
         let before = writer.stamp;
-        let next = Stamp { number: before.number + 1, ..renewed };
+        let next = IndexStamp { number: before.number + 1, ..renewed };
         let mut ask = |connection: &mut Connection| {
             self.run(connection, |call| {
                 call.arg(1).arg(&self.set).arg(before.encode()).arg(before.rows).arg(before.sum).arg(next.head());
@@ -51,19 +51,19 @@ impl Shared {
         let answer =
             self.link.insist(&mut writer.connection, &mut ask).map_err(|error| self.lose(error.to_string()))?;
         let (stamp, olds) = match answer {
-            Answer::Written(olds) if olds.len() == changes.len() => self.written(next, before, &changes, olds)?,
-            Answer::Written(_) => {
-                return Err(self.lose("it answered with other rows than it was asked about".to_owned()));
+            ScriptResult::Written(olds) if olds.len() == changes.len() => self.written(next, before, &changes, olds)?,
+            ScriptResult::Written(_) => {
+                return Err(self.lose("Redis returned an unexpected number of rows".to_owned()));
             }
-            Answer::Other(stamps, members) => {
-                let stamp = stamps.first().and_then(|member| Stamp::decode(member)).filter(|_| stamps.len() == 1);
+            ScriptResult::Other(stamps, members) => {
+                let stamp = stamps.first().and_then(|member| IndexStamp::decode(member)).filter(|_| stamps.len() == 1);
                 match stamp {
-                    // The batch was written, and the answer was lost with a connection.
+                    // The batch was written, but its response was lost with the connection.
                     Some(stamp)
                         if (stamp.owner, stamp.writer, stamp.number) == (next.owner, next.writer, next.number)
                             && members == stamp.rows as i64 + 1 =>
                     {
-                        (stamp, changes.into_keys().map(|place| (place, Old::Unknown)).collect())
+                        (stamp, changes.into_keys().map(|place| (place, PreviousValue::Unknown)).collect())
                     }
                     _ => return Err(self.lose(differs(&before, stamp, members))),
                 }
@@ -75,15 +75,15 @@ impl Shared {
         Ok(())
     }
 
-    /// The stamp that the script has written, and what the rows were.
+    /// Computes the stamp that the script has written, and decodes the previous values of the rows.
     fn written(
         &self,
-        next: Stamp,
-        before: Stamp,
-        changes: &BTreeMap<Place, Vec<u8>>,
+        next: IndexStamp,
+        before: IndexStamp,
+        changes: &BTreeMap<RowAddress, Vec<u8>>,
         olds: Vec<Option<Vec<u8>>>,
-    ) -> Result<(Stamp, Vec<(Place, Old)>), EngineError> {
-        let mut stamp = Stamp { rows: before.rows, sum: before.sum, ..next };
+    ) -> Result<(IndexStamp, Vec<(RowAddress, PreviousValue)>), EngineError> {
+        let mut stamp = IndexStamp { rows: before.rows, sum: before.sum, ..next };
         let mut replaced = Vec::with_capacity(olds.len());
         for ((place, member), old) in changes.iter().zip(olds) {
             let new = (!member.is_empty()).then_some(&member[..]);
@@ -95,13 +95,13 @@ impl Shared {
                 None => None,
             };
             stamp.count(old.as_deref(), new);
-            replaced.push((place.clone(), Old::Was(value)));
+            replaced.push((place.clone(), PreviousValue::Was(value)));
         }
         Ok((stamp, replaced))
     }
 
     /// Runs [`layout::WRITE`] with the arguments that `fill` adds.
-    fn run(&self, connection: &mut Connection, fill: impl Fn(&mut redis::Cmd)) -> RedisResult<Answer> {
+    fn run(&self, connection: &mut Connection, fill: impl Fn(&mut redis::Cmd)) -> RedisResult<ScriptResult> {
         let mut call = cmd("EVALSHA");
         call.arg(self.script.get_hash());
         fill(&mut call);
@@ -123,28 +123,28 @@ impl Shared {
                     Value::BulkString(bytes) => Ok(Some(bytes)),
                     other => Err(link::unexpected(&other)),
                 };
-                Ok(Answer::Written(items.map(old).collect::<RedisResult<_>>()?))
+                Ok(ScriptResult::Written(items.map(old).collect::<RedisResult<_>>()?))
             }
             Some(Value::Int(0)) => {
                 let (stamps, members) = (items.next().unwrap_or_default(), items.next().unwrap_or_default());
-                Ok(Answer::Other(redis::from_redis_value(stamps)?, redis::from_redis_value(members)?))
+                Ok(ScriptResult::Other(redis::from_redis_value(stamps)?, redis::from_redis_value(members)?))
             }
             other => Err(link::unexpected(&other.unwrap_or_default())),
         }
     }
 }
 
-/// What differs from the stamp that this process has left.
-pub(super) fn differs(left: &Stamp, found: Option<Stamp>, members: i64) -> String {
+/// Describes how the set differs from the stamp that this process last wrote.
+pub(super) fn differs(left: &IndexStamp, found: Option<IndexStamp>, members: i64) -> String {
     match found {
         None if members <= 0 => "it was emptied".to_owned(),
-        None => "its stamp is gone".to_owned(),
-        Some(found) if found.owner != left.owner => "another node writes into it".to_owned(),
-        Some(found) if found.writer != left.writer => "another process of this node writes into it".to_owned(),
+        None => "its stamp is missing".to_owned(),
+        Some(found) if found.owner != left.owner => "another node is writing to it".to_owned(),
+        Some(found) if found.writer != left.writer => "another process of this node is writing to it".to_owned(),
         Some(found) if found.number < left.number => {
-            format!("it has lost its newest batches ({} of {} are there)", found.number, left.number)
+            format!("it has lost its newest batches ({} of {} remain)", found.number, left.number)
         }
-        Some(found) if found.number > left.number + 1 => "somebody else has written batches".to_owned(),
-        Some(_) => "rows were added or taken away by somebody else".to_owned(),
+        Some(found) if found.number > left.number + 1 => "another client has written batches".to_owned(),
+        Some(_) => "another client has added or removed rows".to_owned(),
     }
 }

@@ -1,40 +1,38 @@
-//! A frozen view that counts the rows that are read from it, and compares them with the stamp of its moment.
+//! A point-in-time view that counts the rows read from it, so that they can be checked against its stamp.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::layout::{self, Stamp};
-use super::rows::Frozen;
-use crate::index::engine::{EngineError, Row, Space, View};
+use super::layout::{self, IndexStamp};
+use super::rows::RedisView;
+use crate::index::engine::{EngineError, EngineRow, EngineView, KeySpace};
 
-/// The view.
-pub struct Counted {
-    view: Frozen,
-    /// What all rows must come to.
-    pub stamp: Stamp,
-    seen: Mutex<Stamp>,
+pub struct CountingView {
+    view: RedisView,
+    /// The stamp that the rows must add up to.
+    pub stamp: IndexStamp,
+    seen: Mutex<IndexStamp>,
 }
 
-impl Counted {
-    /// Over a view of the moment when `stamp` was the newest: taken under the writer's lock.
-    pub fn new(view: Frozen, stamp: Stamp) -> Self {
+impl CountingView {
+    pub fn new(view: RedisView, stamp: IndexStamp) -> Self {
         debug_assert_eq!(view.number(), stamp.number);
-        let seen = Mutex::new(Stamp { rows: 0, sum: 0, ..stamp });
+        let seen = Mutex::new(IndexStamp { rows: 0, sum: 0, ..stamp });
         Self { view, stamp, seen }
     }
 
-    /// Whether what was read, each row once, is all that there should be.
+    /// Whether the rows read so far, each exactly once, are all the rows that the stamp describes.
     pub fn is_whole(&self) -> bool {
         *self.seen.lock() == self.stamp
     }
 }
 
-impl View for Counted {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for CountingView {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.view.get(space, key)
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         let salt = self.view.salt();
         Box::new(self.view.range(space, from, to).inspect(move |row| {
             if let Ok((key, value)) = row {

@@ -1,16 +1,16 @@
-//! What stands in Redis at a start: this data directory's rows, whole and as new as its dump; or something else, and then the
-//! dump's rows take its place.
+//! Checks the contents of Redis at startup. They are kept if they are this data directory's rows, complete and at least
+//! as new as its dump. Otherwise they are replaced with the rows of the dump.
 
 use redis::{Connection, RedisResult, cmd, pipe};
 
-use super::layout::{self, Stamp};
-use super::{COUNTED_WRONG, Members, PAGE, Shared, Writer};
-use crate::index::engine::dump::{self, Head};
-use crate::index::engine::{EngineError, Space};
+use super::layout::{self, IndexStamp};
+use super::{COUNT_MISMATCH, PAGE, RedisShared, RedisWriter, SetMembers};
+use crate::index::engine::dump::{self, DumpHeader};
+use crate::index::engine::{EngineError, KeySpace};
 
-impl Shared {
-    /// Takes the rows over if they are what the stamp says, whole and not older than the dump; otherwise fills them in.
-    pub(super) fn find_or_fill(&self, head: Head) -> Result<(), EngineError> {
+impl RedisShared {
+    /// Keeps the rows if they match the stamp and are not older than the dump. Otherwise rebuilds them from the dump.
+    pub(super) fn find_or_fill(&self, head: DumpHeader) -> Result<(), EngineError> {
         let mut writer = self.writer.lock();
         let found = self.found(&mut writer)?;
         match self.believe(&mut writer, head, &found)? {
@@ -20,22 +20,22 @@ impl Shared {
                     tracing::warn!(
                         redis = self.link.place(),
                         reason,
-                        "the index in Redis is filled in from the dump and the log"
+                        "the index in Redis is not usable; rebuilding it from the dump and the log"
                     );
                 }
                 self.fill(&mut writer)?;
             }
         }
-        // Whatever an earlier life may still have on its way to Redis finds another stamp from now on.
-        let renewed = Stamp { writer: self.life, ..writer.stamp };
+        // Renewing the stamp fences off any writes that an earlier process still has in flight.
+        let renewed = IndexStamp { writer: self.life, ..writer.stamp };
         self.batch(&mut writer, Vec::new(), renewed)?;
         self.undo.lock().arrive(writer.stamp.number, Vec::new());
         Ok(())
     }
 
-    /// The stamps in the set and how many members there are.
-    fn found(&self, writer: &mut Writer) -> Result<(Members, i64), EngineError> {
-        let mut ask = |connection: &mut Connection| -> RedisResult<(Members, i64)> {
+    /// Reads the stamps in the set and the number of members.
+    fn found(&self, writer: &mut RedisWriter) -> Result<(SetMembers, i64), EngineError> {
+        let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, i64)> {
             let mut both = pipe();
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
             both.cmd("ZCARD").arg(&self.set);
@@ -44,32 +44,32 @@ impl Shared {
         Ok(self.link.insist(&mut writer.connection, &mut ask)?)
     }
 
-    /// Whether what was found is this directory's index, whole; if not, why.
+    /// Checks that the set is this data directory's complete index. Returns its stamp, or the reason why it is not.
     fn believe(
         &self,
-        writer: &mut Writer,
-        head: Head,
-        (stamps, members): &(Members, i64),
-    ) -> Result<Result<Stamp, &'static str>, EngineError> {
+        writer: &mut RedisWriter,
+        head: DumpHeader,
+        (stamps, members): &(SetMembers, i64),
+    ) -> Result<Result<IndexStamp, &'static str>, EngineError> {
         let stamp = match &stamps[..] {
-            [one] => Stamp::decode(one),
+            [one] => IndexStamp::decode(one),
             [] if *members == 0 => return Ok(Err("it is empty")),
             _ => None,
         };
-        let Some(stamp) = stamp else { return Ok(Err("what is there is no index")) };
+        let Some(stamp) = stamp else { return Ok(Err("it does not contain a valid index")) };
         if stamp.owner != head.owner {
-            return Ok(Err("it is another data directory's"));
+            return Ok(Err("it belongs to another data directory"));
         }
         if stamp.writer == 0 {
-            return Ok(Err("it was not filled in to its end"));
+            return Ok(Err("an earlier rebuild did not finish"));
         }
         if stamp.number < head.number {
             return Ok(Err("it is older than the dump"));
         }
-        let mut counted = Stamp { rows: 0, sum: 0, ..stamp };
-        let mut low = vec![b'[', Space::Records as u8 + 1];
+        let mut counted = IndexStamp { rows: 0, sum: 0, ..stamp };
+        let mut low = vec![b'[', KeySpace::Records as u8 + 1];
         loop {
-            let mut ask = |connection: &mut Connection| -> RedisResult<Members> {
+            let mut ask = |connection: &mut Connection| -> RedisResult<SetMembers> {
                 let mut page = cmd("ZRANGEBYLEX");
                 page.arg(&self.set).arg(&low[..]).arg(layout::EVERYTHING.1).arg("LIMIT").arg(0).arg(PAGE);
                 page.query(connection)
@@ -77,7 +77,7 @@ impl Shared {
             let page = self.link.insist(&mut writer.connection, &mut ask)?;
             for member in &page {
                 if layout::read(self.salt, member).is_err() {
-                    return Ok(Err("a row is damaged or was not written by this node"));
+                    return Ok(Err("a row is corrupt or was not written by this node"));
                 }
                 counted.count(None, Some(member));
             }
@@ -86,11 +86,11 @@ impl Shared {
                 _ => break,
             }
         }
-        Ok(if counted == stamp { Ok(stamp) } else { Err(COUNTED_WRONG) })
+        Ok(if counted == stamp { Ok(stamp) } else { Err(COUNT_MISMATCH) })
     }
 
-    /// Fills the set in from the dump. Only the stamp of the writer's first own batch makes it whole.
-    fn fill(&self, writer: &mut Writer) -> Result<(), EngineError> {
+    /// Rebuilds the set from the dump. It counts as complete only once the writer's first batch has renewed the stamp.
+    fn fill(&self, writer: &mut RedisWriter) -> Result<(), EngineError> {
         let blank = writer.stamp;
         let mut ask = |connection: &mut Connection| -> RedisResult<()> {
             let mut anew = pipe();
@@ -103,7 +103,7 @@ impl Shared {
             let stamp = writer.stamp;
             self.batch(writer, batch, stamp)
         })?;
-        tracing::info!(redis = self.link.place(), rows, "the index in Redis is filled in");
+        tracing::info!(redis = self.link.place(), rows, "loaded the index dump into Redis");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! What stands in Redis: one sorted set per node, all members with score 0, so that Redis keeps them in byte order.
+//! The data layout in Redis: one sorted set per node. All members have score 0, so Redis keeps them in byte order.
 //!
 //! ```text
 //! key      holdfast:{NODE NAME}:index
@@ -7,34 +7,34 @@
 //! stamp    00 | "holdfast-index 1 OWNER WRITER NUMBER ROWS SUM"
 //! ```
 //!
-//! A range is one command, because a member holds key and value; and whatever takes rows away as a whole (a flush, an
-//! eviction, an older file) takes the stamp with them. The stamp says whose index this is (`OWNER`, drawn for a data
-//! directory), which process writes it (`WRITER`), how many batches there were, how many rows there are and the sum of
-//! their tails' low 48 bits, which Lua's numbers hold exactly.
+//! A member holds both key and value, so a range scan is one command, and anything that loses rows in bulk (a flush, an
+//! eviction, an older file) also loses the stamp. The stamp records which data directory owns the index (`OWNER`, a
+//! random ID), which process writes it (`WRITER`), the number of batches, the number of rows, and the sum of the low 48
+//! bits of their tails, which Lua's numbers represent exactly.
 
 use bytes::{BufMut, Bytes};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::index::engine::{Space, behind};
+use crate::index::engine::{KeySpace, behind};
 
-/// The low bits of tails that sums are made of.
+/// The number of low bits of each tail that go into the sum.
 const SUM_BITS: u32 = 48;
 const TAIL: usize = 8;
 const WORDS: &str = "holdfast-index 1";
 
-/// All that a member of the set may begin with, as the ends of a range in Redis' words.
+/// The bounds of the whole set, in the syntax of `ZRANGEBYLEX`.
 pub const EVERYTHING: (&[u8], &[u8]) = (b"-", b"+");
-/// Where the stamp stands.
+/// The bounds of the range that holds the stamp.
 pub const STAMP: (&[u8], &[u8]) = (b"[\x00", b"(\x01");
 
-/// Writes a batch, if the set is what the writer knows: one round trip, and atomic.
+/// Writes a batch atomically and in one round trip, provided that the set is in the state that the writer expects.
 ///
-/// `ARGV`: the stamp as it must be · how many rows there must be · their sum · the new stamp's words before rows and sum ·
-/// per change: both ends of the key's range, and the row, or nothing to remove it. Answers with 1 and the rows that were
-/// replaced, or with 0, the stamps found, and the number of members.
+/// `ARGV` holds the expected stamp, the expected row count, the expected sum, and the new stamp without count and sum.
+/// Each change then adds both bounds of the key's range and the new row, which is empty for a removal. The script
+/// returns 1 and the replaced rows, or 0, the stamps found and the number of members.
 ///
-/// What must have room comes first: Redis refuses a script that has written nothing yet when its memory is full, and
-/// then the batch as a whole.
+/// The first write is one that allocates memory. When Redis is out of memory, it rejects only a script that has not
+/// written yet, so this makes it reject the whole batch.
 pub const WRITE: &str = r"
 local set, olds = KEYS[1], {1}
 local rows, sum = tonumber(ARGV[2]), tonumber(ARGV[3])
@@ -76,35 +76,34 @@ pub fn set_of(node: &str) -> String {
     format!("holdfast:{{{node}}}:index")
 }
 
-/// Whose index the set is, and how far it has come.
+/// Records who owns the set and what it should contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stamp {
-    /// The data directory that it belongs to.
+pub struct IndexStamp {
+    /// The ID of the data directory that owns the set.
     pub owner: u128,
-    /// The life of the process that writes; 0 while rows are being filled in: such a set is never taken for whole.
+    /// The ID of the writing process. It is 0 during a rebuild, so such a set is never considered complete.
     pub writer: u64,
-    /// Batches so far.
+    /// The number of batches written.
     pub number: u64,
-    /// Rows.
     pub rows: u64,
-    /// The sum of their tails.
+    /// The sum of the rows' tails.
     pub sum: u64,
 }
 
-impl Stamp {
-    /// The member.
+impl IndexStamp {
+    /// Encodes the stamp as a member of the set.
     pub fn encode(&self) -> Vec<u8> {
         let mut member = self.head();
         member.extend_from_slice(format!(" {} {}", self.rows, self.sum).as_bytes());
         member
     }
 
-    /// The member before rows and sum, which [`WRITE`] computes.
+    /// The encoded stamp without the row count and sum, which [`WRITE`] computes.
     pub fn head(&self) -> Vec<u8> {
         format!("\0{WORDS} {:032x} {:016x} {}", self.owner, self.writer, self.number).into_bytes()
     }
 
-    /// The stamp that a member is.
+    /// Decodes a member, if it is a stamp.
     pub fn decode(member: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(member.strip_prefix(b"\0")?).ok()?;
         let mut words = text.strip_prefix(WORDS)?.strip_prefix(' ')?.split(' ');
@@ -115,7 +114,7 @@ impl Stamp {
         (words.next().is_none() && stamp.encode() == member).then_some(stamp)
     }
 
-    /// What remains of it when a batch has put `new` in place of `old`.
+    /// Updates the row count and sum for a change that replaces `old` with `new`.
     pub fn count(&mut self, old: Option<&[u8]>, new: Option<&[u8]>) {
         if let Some(old) = old {
             self.rows = self.rows.saturating_sub(1);
@@ -135,19 +134,19 @@ fn tail(member: &[u8]) -> u64 {
     u64::from_le_bytes(bytes) % (1 << SUM_BITS)
 }
 
-/// A member that is no row of this node: foreign, or damaged.
+/// A member is corrupt or was not written by this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a row in Redis is damaged or was not written by this node")]
-pub struct NotARow;
+#[error("a row in Redis is corrupt or was not written by this node")]
+pub struct RowDecodeError;
 
 /// The start of a row's member: all of it before the value.
-fn start(space: Space, key: &[u8]) -> Vec<u8> {
+fn start(space: KeySpace, key: &[u8]) -> Vec<u8> {
     let mut start = escaped(space, key);
     start.put_slice(&[0, 1]);
     start
 }
 
-fn escaped(space: Space, key: &[u8]) -> Vec<u8> {
+fn escaped(space: KeySpace, key: &[u8]) -> Vec<u8> {
     let mut escaped = Vec::with_capacity(key.len() + 16);
     escaped.push(space as u8 + 1);
     for &byte in key {
@@ -159,8 +158,8 @@ fn escaped(space: Space, key: &[u8]) -> Vec<u8> {
     escaped
 }
 
-/// A row's member.
-pub fn row(salt: u64, space: Space, key: &[u8], value: &[u8]) -> Vec<u8> {
+/// Encodes a row as a member of the set.
+pub fn row(salt: u64, space: KeySpace, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut member = start(space, key);
     member.reserve(value.len() + TAIL);
     member.extend_from_slice(value);
@@ -169,14 +168,14 @@ pub fn row(salt: u64, space: Space, key: &[u8], value: &[u8]) -> Vec<u8> {
     member
 }
 
-/// Key (behind the byte of its space) and value of a row.
-pub fn read(salt: u64, member: &[u8]) -> Result<(Space, Bytes, Bytes), NotARow> {
-    let (signed, tail) = member.split_at_checked(member.len().saturating_sub(TAIL)).ok_or(NotARow)?;
+/// Verifies a member and decodes its key space, key and value.
+pub fn read(salt: u64, member: &[u8]) -> Result<(KeySpace, Bytes, Bytes), RowDecodeError> {
+    let (signed, tail) = member.split_at_checked(member.len().saturating_sub(TAIL)).ok_or(RowDecodeError)?;
     if tail != xxh3_64_with_seed(signed, salt).to_le_bytes() {
-        return Err(NotARow);
+        return Err(RowDecodeError);
     }
-    let (&first, rest) = signed.split_first().ok_or(NotARow)?;
-    let space = Space::ALL.into_iter().find(|space| *space as u8 + 1 == first).ok_or(NotARow)?;
+    let (&first, rest) = signed.split_first().ok_or(RowDecodeError)?;
+    let space = KeySpace::ALL.into_iter().find(|space| *space as u8 + 1 == first).ok_or(RowDecodeError)?;
     let mut key = Vec::with_capacity(rest.len().min(256));
     let mut at = 0;
     loop {
@@ -186,7 +185,7 @@ pub fn read(salt: u64, member: &[u8]) -> Result<(Space, Bytes, Bytes), NotARow> 
                 at += 2;
             }
             (Some(0), Some(1)) => break,
-            (Some(0), _) | (None, _) => return Err(NotARow),
+            (Some(0), _) | (None, _) => return Err(RowDecodeError),
             (Some(&byte), _) => {
                 key.push(byte);
                 at += 1;
@@ -196,20 +195,20 @@ pub fn read(salt: u64, member: &[u8]) -> Result<(Space, Bytes, Bytes), NotARow> 
     Ok((space, key.into(), Bytes::copy_from_slice(&rest[at + 2..])))
 }
 
-/// Both ends of the range that holds a key's row alone.
-pub fn only(space: Space, key: &[u8]) -> (Vec<u8>, Vec<u8>) {
+/// The bounds of the range that holds only this key's row.
+pub fn only(space: KeySpace, key: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let start = start(space, key);
     (bound(b'[', &start), bound(b'(', &behind(&start)))
 }
 
-/// Both ends of the range of the rows with `from <= key < to`; an empty `to` has no upper end.
-pub fn between(space: Space, from: &[u8], to: &[u8]) -> (Vec<u8>, Vec<u8>) {
+/// The bounds of the rows with `from <= key < to`. An empty `to` means no upper bound.
+pub fn between(space: KeySpace, from: &[u8], to: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let end = if to.is_empty() { vec![space as u8 + 2] } else { escaped(space, to) };
     (bound(b'[', &escaped(space, from)), bound(b'(', &end))
 }
 
-/// The lower end of what stands behind a key.
-pub fn after(space: Space, key: &[u8]) -> Vec<u8> {
+/// The lower bound of the rows after a key.
+pub fn after(space: KeySpace, key: &[u8]) -> Vec<u8> {
     bound(b'[', &behind(&start(space, key)))
 }
 
@@ -235,47 +234,47 @@ mod tests {
         fn rows_read_back_and_stand_in_the_order_of_their_keys(
             one in keys(), other in keys(), value in proptest::collection::vec(any::<u8>(), 0..20),
         ) {
-            let (a, b) = (row(7, Space::Records, &one, &value), row(7, Space::Records, &other, b""));
-            prop_assert_eq!(read(7, &a), Ok((Space::Records, one.clone().into(), value.clone().into())));
+            let (a, b) = (row(7, KeySpace::Records, &one, &value), row(7, KeySpace::Records, &other, b""));
+            prop_assert_eq!(read(7, &a), Ok((KeySpace::Records, one.clone().into(), value.clone().into())));
             if one != other {
                 prop_assert_eq!(a < b, one < other);
             }
             let holds = |(low, high): &(Vec<u8>, Vec<u8>), member: &[u8]| &low[1..] <= member && member < &high[1..];
-            prop_assert!(holds(&only(Space::Records, &one), &a));
-            prop_assert_eq!(holds(&only(Space::Records, &one), &b), one == other);
-            prop_assert_eq!(holds(&between(Space::Records, &other, b""), &a), one >= other);
+            prop_assert!(holds(&only(KeySpace::Records, &one), &a));
+            prop_assert_eq!(holds(&only(KeySpace::Records, &one), &b), one == other);
+            prop_assert_eq!(holds(&between(KeySpace::Records, &other, b""), &a), one >= other);
             if !other.is_empty() {
-                prop_assert_eq!(holds(&between(Space::Records, b"", &other), &a), one < other);
+                prop_assert_eq!(holds(&between(KeySpace::Records, b"", &other), &a), one < other);
             }
-            prop_assert_eq!(after(Space::Records, &one)[1..] <= b[..], other > one);
-            prop_assert!(!holds(&between(Space::Bodies, b"", b""), &a));
+            prop_assert_eq!(after(KeySpace::Records, &one)[1..] <= b[..], other > one);
+            prop_assert!(!holds(&between(KeySpace::Bodies, b"", b""), &a));
         }
     }
 
     #[test]
     fn a_changed_or_foreign_row_is_none() {
-        let member = row(7, Space::Bodies, b"key", b"value");
+        let member = row(7, KeySpace::Bodies, b"key", b"value");
         assert!(read(8, &member).is_err(), "another node's salt");
         for at in 0..member.len() {
             let mut other = member.clone();
             other[at] ^= 1;
-            assert_eq!(read(7, &other), Err(NotARow));
-            assert_eq!(read(7, &member[..at]), Err(NotARow));
+            assert_eq!(read(7, &other), Err(RowDecodeError));
+            assert_eq!(read(7, &member[..at]), Err(RowDecodeError));
         }
     }
 
     #[test]
     fn the_bytes_are_these() {
-        let member = row(1, Space::Bodies, b"a\0b", b"v");
+        let member = row(1, KeySpace::Bodies, b"a\0b", b"v");
         assert_eq!(hex(&member), "026100ff62000176 f06b1b7a93a15977".replace(' ', ""));
-        let stamp = Stamp { owner: 10, writer: 11, number: 12, rows: 13, sum: 14 };
+        let stamp = IndexStamp { owner: 10, writer: 11, number: 12, rows: 13, sum: 14 };
         let text = "holdfast-index 1 0000000000000000000000000000000a 000000000000000b 12 13 14";
         assert_eq!(stamp.encode(), format!("\0{text}").into_bytes());
-        assert_eq!(Stamp::decode(&stamp.encode()), Some(stamp));
+        assert_eq!(IndexStamp::decode(&stamp.encode()), Some(stamp));
         for bad in
             ["\0holdfast-index 2 0a 0b 1 2 3", "\0holdfast-index 1 0a 0b 1 2 3", "", "\0", &format!("\0{text} 1")]
         {
-            assert_eq!(Stamp::decode(bad.as_bytes()), None, "{bad:?}");
+            assert_eq!(IndexStamp::decode(bad.as_bytes()), None, "{bad:?}");
         }
     }
 

@@ -1,5 +1,5 @@
-//! Connections to Redis: every call has a deadline, a connection that failed is not used again, and how long Redis has
-//! been silent is known at any moment.
+//! Connections to Redis. Every call has a timeout, failed connections are never reused, and the duration of an outage
+//! is tracked.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,23 +12,23 @@ use tokio::time::Instant;
 
 use crate::index::engine::EngineError;
 
-/// Readers' connections at most.
+/// The maximum number of connections for readers.
 const CONNECTIONS: usize = 16;
-/// Pause before a writer tries again.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The delay before a writer retries.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How long what may take.
+/// The timeouts for Redis calls.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
-    /// One attempt, connecting or waiting for an answer.
+pub struct RedisTimeouts {
+    /// The timeout for one attempt to connect or to receive a response.
     pub attempt: Duration,
-    /// Readers are turned away at once when Redis has been silent for so long.
+    /// Reads fail immediately once Redis has been unresponsive for this long.
     pub turn_away: Duration,
-    /// A writer tries again and again for so long; then the node cannot go on.
+    /// A writer keeps retrying for this long. After that, the node stops.
     pub give_up: Duration,
 }
 
-impl Default for Patience {
+impl Default for RedisTimeouts {
     fn default() -> Self {
         Self {
             attempt: Duration::from_secs(1),
@@ -38,59 +38,53 @@ impl Default for Patience {
     }
 }
 
-/// Why a call got no answer.
+/// Why a call to Redis failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum NoAnswer {
-    /// Not now.
+pub enum RedisCallError {
+    /// A temporary failure, which may be retried.
     #[error("Redis at {place} {reason}")]
     Silent {
-        /// Where, without a password.
+        /// The URL without credentials.
         place: String,
-        /// What it did instead.
         reason: String,
     },
-    /// Trying again is of no use: what it lacks has to be changed.
-    #[error("Redis at {place} refuses: {reason}")]
-    Refused {
-        /// Where.
-        place: String,
-        /// In its words.
-        reason: String,
-    },
+    /// A permanent failure, which requires a configuration change.
+    #[error("Redis at {place} rejected the request: {reason}")]
+    Refused { place: String, reason: String },
 }
 
-impl From<NoAnswer> for EngineError {
-    fn from(error: NoAnswer) -> Self {
+impl From<RedisCallError> for EngineError {
+    fn from(error: RedisCallError) -> Self {
         Self(Box::new(error))
     }
 }
 
-/// The way to Redis.
-pub struct Link {
+/// A pool of connections to Redis.
+pub struct RedisPool {
     client: Client,
     place: String,
-    patience: Patience,
-    idle: Mutex<Idle>,
+    patience: RedisTimeouts,
+    idle: Mutex<IdleConnections>,
     returned: Condvar,
-    /// Since when there is no answer, and why.
+    /// When Redis stopped responding, and the latest error.
     silent: Mutex<Option<(Instant, String)>>,
-    /// This process is about to end.
+    /// The process is shutting down.
     leaving: AtomicBool,
 }
 
 #[derive(Default)]
-struct Idle {
+struct IdleConnections {
     connections: Vec<Connection>,
     lent: usize,
 }
 
-impl fmt::Debug for Link {
+impl fmt::Debug for RedisPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Link").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("RedisPool").field("place", &self.place).finish_non_exhaustive()
     }
 }
 
-/// Runs work that waits for Redis without holding up the tasks that share this thread.
+/// Runs work that blocks on Redis, without stalling other tasks on this thread.
 pub fn waiting<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current() {
         Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
@@ -98,24 +92,24 @@ pub fn waiting<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-impl Link {
-    /// A way that nobody has gone yet. `place` is what errors call it.
-    pub fn new(client: Client, place: String, patience: Patience) -> Self {
+impl RedisPool {
+    /// Creates a pool with no connections. `place` identifies the server in errors.
+    pub fn new(client: Client, place: String, patience: RedisTimeouts) -> Self {
         let (idle, returned, silent) = (Mutex::default(), Condvar::new(), Mutex::default());
         Self { client, place, patience, idle, returned, silent, leaving: AtomicBool::new(false) }
     }
 
-    /// Where, without a password.
+    /// The URL without credentials.
     pub fn place(&self) -> &str {
         &self.place
     }
 
-    /// Since when it has been silent and why, if it is.
+    /// How long Redis has been unresponsive and why, if it is.
     pub fn silent(&self) -> Option<(Duration, String)> {
         self.silent.lock().as_ref().map(|(since, reason)| (since.elapsed(), reason.clone()))
     }
 
-    /// Nobody insists for longer than an attempt takes from now on.
+    /// Limits all retries to the duration of one attempt, for shutdown.
     pub fn leave(&self) {
         self.leaving.store(true, Ordering::Relaxed);
     }
@@ -124,7 +118,7 @@ impl Link {
         if self.leaving.load(Ordering::Relaxed) { self.patience.attempt } else { self.patience.give_up }
     }
 
-    /// Takes note of how an attempt that began then went.
+    /// Records the result of an attempt that started at `began`.
     fn note<T>(&self, began: Instant, result: &RedisResult<T>) {
         let mut silent = self.silent.lock();
         match result {
@@ -134,7 +128,11 @@ impl Link {
                 match &mut *silent {
                     Some((_, last)) => *last = reason,
                     None => {
-                        tracing::warn!(redis = self.place, reason, "Redis does not answer: this node steps aside");
+                        tracing::warn!(
+                            redis = self.place,
+                            reason,
+                            "Redis is unavailable; this node will give up its leaderships until Redis recovers"
+                        );
                         *silent = Some((began, reason));
                     }
                 }
@@ -142,9 +140,13 @@ impl Link {
         }
     }
 
-    fn no_answer(&self, error: &RedisError) -> NoAnswer {
+    fn no_answer(&self, error: &RedisError) -> RedisCallError {
         let (place, reason) = (self.place.clone(), describe(error));
-        if is_refusal(error) { NoAnswer::Refused { place, reason } } else { NoAnswer::Silent { place, reason } }
+        if is_refusal(error) {
+            RedisCallError::Refused { place, reason }
+        } else {
+            RedisCallError::Silent { place, reason }
+        }
     }
 
     fn connect(&self) -> RedisResult<Connection> {
@@ -154,13 +156,13 @@ impl Link {
         Ok(connection)
     }
 
-    /// One attempt on `slot`'s connection, or on a new one. A connection that failed is dropped: an answer that comes
-    /// late must not be taken for the next one.
+    /// Makes one attempt on the connection in `slot`, or on a new one. A failed connection is dropped, so that a late
+    /// response cannot be mistaken for the next one.
     pub fn attempt<T>(
         &self,
         slot: &mut Option<Connection>,
         ask: &mut dyn FnMut(&mut Connection) -> RedisResult<T>,
-    ) -> Result<T, NoAnswer> {
+    ) -> Result<T, RedisCallError> {
         let began = Instant::now();
         let result = match slot.take() {
             Some(connection) => Ok(connection),
@@ -168,7 +170,7 @@ impl Link {
         };
         let result = result.and_then(|mut connection| {
             let answer = ask(&mut connection);
-            // An error that Redis itself has answered leaves the connection in step.
+            // After an error response from Redis itself, the connection is still usable.
             if answer.as_ref().map_or_else(|error| said(error).is_some(), |_| true) {
                 *slot = Some(connection);
             }
@@ -178,29 +180,35 @@ impl Link {
         result.map_err(|error| self.no_answer(&error))
     }
 
-    /// Tries again until there is an answer, for as long as patience goes.
+    /// Retries until the call succeeds, fails permanently or times out.
     pub fn insist<T>(
         &self,
         slot: &mut Option<Connection>,
         ask: &mut dyn FnMut(&mut Connection) -> RedisResult<T>,
-    ) -> Result<T, NoAnswer> {
+    ) -> Result<T, RedisCallError> {
         let began = Instant::now();
         loop {
             match self.attempt(slot, ask) {
-                Err(NoAnswer::Silent { .. }) if began.elapsed() < self.insists_for() => std::thread::sleep(AGAIN),
+                Err(RedisCallError::Silent { .. }) if began.elapsed() < self.insists_for() => {
+                    std::thread::sleep(RETRY_DELAY)
+                }
                 result => return result,
             }
         }
     }
 
-    /// A reader's question, on a connection that it shares with nobody meanwhile. With `insist` it is asked again and
-    /// again, without it readers are turned away while Redis is silent.
-    pub fn ask<T>(&self, insist: bool, ask: &mut dyn FnMut(&mut Connection) -> RedisResult<T>) -> Result<T, NoAnswer> {
+    /// Runs a read on a connection from the pool. With `insist` it is retried; otherwise it fails fast while Redis is
+    /// unresponsive.
+    pub fn ask<T>(
+        &self,
+        insist: bool,
+        ask: &mut dyn FnMut(&mut Connection) -> RedisResult<T>,
+    ) -> Result<T, RedisCallError> {
         if !insist
             && let Some((since, reason)) = self.silent()
             && since >= self.patience.turn_away
         {
-            return Err(NoAnswer::Silent { place: self.place.clone(), reason });
+            return Err(RedisCallError::Silent { place: self.place.clone(), reason });
         }
         let mut slot = self.borrow(insist)?;
         let kept = slot.is_some();
@@ -208,8 +216,8 @@ impl Link {
             self.insist(&mut slot, ask)
         } else {
             match self.attempt(&mut slot, ask) {
-                // It may have ended long ago, with Redis itself.
-                Err(NoAnswer::Silent { .. }) if kept && slot.is_none() => self.attempt(&mut slot, ask),
+                // The pooled connection may have been closed long ago by a restart of Redis.
+                Err(RedisCallError::Silent { .. }) if kept && slot.is_none() => self.attempt(&mut slot, ask),
                 result => result,
             }
         };
@@ -221,15 +229,15 @@ impl Link {
         result
     }
 
-    /// An idle connection, or the right to make one.
-    fn borrow(&self, insist: bool) -> Result<Option<Connection>, NoAnswer> {
+    /// Takes an idle connection. `None` permits the caller to open a new one.
+    fn borrow(&self, insist: bool) -> Result<Option<Connection>, RedisCallError> {
         let within = || if insist { self.insists_for() } else { self.patience.attempt };
         let began = Instant::now();
         let mut idle = self.idle.lock();
         while idle.lent >= CONNECTIONS {
             if began.elapsed() >= within() {
-                let reason = "has not answered the questions before this one".to_owned();
-                return Err(NoAnswer::Silent { place: self.place.clone(), reason });
+                let reason = "has not responded to earlier requests".to_owned();
+                return Err(RedisCallError::Silent { place: self.place.clone(), reason });
             }
             self.returned.wait_for(&mut idle, Duration::from_millis(20));
         }
@@ -238,7 +246,7 @@ impl Link {
     }
 }
 
-/// An answer of another form than the question allows.
+/// The error for a response of an unexpected type.
 pub fn unexpected(answer: &Value) -> RedisError {
     let kind = match answer {
         Value::Nil => "nothing",
@@ -246,10 +254,10 @@ pub fn unexpected(answer: &Value) -> RedisError {
         Value::Array(_) => "a list",
         _ => "something else",
     };
-    (ErrorKind::UnexpectedReturnType, "an answer of an unexpected form", kind.to_owned()).into()
+    (ErrorKind::UnexpectedReturnType, "unexpected response type", kind.to_owned()).into()
 }
 
-/// Code and detail of an error that Redis itself has answered, the first of a pipeline's.
+/// The code and detail of an error response from Redis. For a pipeline, it is the first error.
 fn said(error: &RedisError) -> Option<(String, String)> {
     let errors = error.clone().into_server_errors()?;
     let (_, first) = errors.first()?;
@@ -265,15 +273,15 @@ fn describe(error: &RedisError) -> String {
     }
     let said = said(error);
     match said.as_ref().map(|(code, _)| &code[..]) {
-        Some("OOM") => "has no memory left (maxmemory)".to_owned(),
+        Some("OOM") => "is out of memory (maxmemory)".to_owned(),
         Some("LOADING") => "is still loading its data".to_owned(),
-        Some("MISCONF") => "cannot write its own files (MISCONF)".to_owned(),
-        Some(code) => format!("answers {code} {}", said.as_ref().map_or("", |(_, detail)| detail)),
+        Some("MISCONF") => "cannot persist its data to disk (MISCONF)".to_owned(),
+        Some(code) => format!("returned the error {code} {}", said.as_ref().map_or("", |(_, detail)| detail)),
         None => format!("cannot be used: {error}"),
     }
 }
 
-/// Whether it will say the same tomorrow.
+/// Whether the error is permanent, so that retrying cannot help.
 fn is_refusal(error: &RedisError) -> bool {
     matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
         || said(error).is_some_and(|(code, _)| matches!(&code[..], "NOAUTH" | "WRONGPASS" | "NOPERM"))

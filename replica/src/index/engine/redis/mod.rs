@@ -1,21 +1,23 @@
-//! The index in a Redis: one per node, or one for several of them, and provably safe to lose.
+//! An index engine on Redis. A server may serve one node or several, and losing its contents loses no data.
 //!
-//! Redis holds the rows; what is promised of them does not rest on it. [`Durability::Synced`] writes a dump of the rows to
-//! the data directory (`index/engine/dump.rs`), and the raft log is purged only behind such a dump: dump and log together
-//! rebuild whatever Redis may lose, all of it at once included. Each batch checks and renews the stamp in the same atomic
-//! step, and every read brings the stamp along, read after the rows: a Redis that was flushed, that evicted the set, that
-//! came back older, or into which another process writes is noticed before its answer is believed. The engine then is
-//! lost for this process, which ends; the next one fills the rows in again from the dump.
+//! Redis holds the rows, but durability does not depend on it. [`Durability::Synced`] writes a dump of the rows to the
+//! data directory (`index/engine/dump.rs`), and the Raft log is purged only up to such a dump. The dump and the log
+//! together can therefore rebuild anything that Redis loses, even everything at once.
 //!
-//! A Redis that is silent is waited for, up to [`Patience::give_up`]: readers are turned away meanwhile, and
-//! [`Engine::trouble`] tells the node to step aside.
+//! Each batch checks and renews the stamp atomically, and each read fetches the stamp after its rows. If Redis was
+//! flushed, has evicted the set, has restarted with older data or is written by another process, this is detected
+//! before its response is used. The engine then fails and the process exits; the next start rebuilds the rows from the
+//! dump.
+//!
+//! Writers wait for an unresponsive Redis for up to [`RedisTimeouts::give_up`]. Meanwhile reads fail, and
+//! [`Engine::trouble`] tells the node to stop serving.
 
 mod batch;
 mod counted;
 mod fill;
 mod layout;
 mod link;
-mod look;
+mod probe;
 mod rows;
 mod undo;
 
@@ -33,63 +35,64 @@ use redis::{Client, Connection, RedisResult, Script, pipe};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::batch::differs;
-use self::counted::Counted;
-use self::layout::Stamp;
-use self::link::{Link, waiting};
-use self::rows::{Frozen, Rows};
+use self::counted::CountingView;
+use self::layout::IndexStamp;
+use self::link::{RedisPool, waiting};
+use self::rows::{RedisRows, RedisView};
 use self::undo::Undo;
-use super::dump::{self, Head};
-use super::{Durability, Engine, EngineError, EngineStats, Mutation, Row, Space, Stored, Trouble, View};
+use super::dump::{self, DumpHeader};
+use super::{
+    Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeySpace, Mutation,
+};
 use crate::file::{self, Files};
 
-pub use link::Patience;
-pub use look::{Found, look};
+pub use link::RedisTimeouts;
+pub use probe::{RedisInfo, look};
 
-/// What is kept for open views at most, bytes.
+/// The maximum size of the undo log for open views, in bytes.
 const UNDO: usize = 256 << 20;
-/// Rows of a page while the whole set is verified or cleared.
+/// The number of rows per page when the whole set is verified or cleared.
 const PAGE: usize = 1024;
-/// How long a full disk is left alone.
+/// The retry delay when the disk is full.
 const FULL: Duration = Duration::from_millis(200);
-/// What a count of all rows can find.
-const COUNTED_WRONG: &str = "rows are missing, or were put in place of others";
-/// Between looks at a Redis that nobody writes to.
-const LOOK: Duration = Duration::from_secs(1);
+/// The reason that is reported when the rows do not match the stamp.
+const COUNT_MISMATCH: &str = "rows are missing or have been replaced";
+/// The interval between health checks of an idle Redis.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Members of a set, as they come.
-type Members = Vec<Vec<u8>>;
+/// The raw members of a sorted set.
+type SetMembers = Vec<Vec<u8>>;
 
-/// Where the index is, and whose.
+/// The configuration of the Redis engine.
 #[derive(Clone)]
 pub struct RedisOptions {
     /// `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]`, or `rediss://` with TLS.
     pub url: String,
-    /// The node's name: part of the name of its set.
+    /// The node's name, which is part of the name of its set.
     pub node: String,
-    /// The node's data directory: the dump is there.
+    /// The node's data directory, which holds the dump.
     pub data: PathBuf,
-    /// A number that no other life of the process has.
+    /// A number that is unique to this run of the process.
     pub life: u64,
-    /// A number that no other data directory has, used when this one has no dump yet.
+    /// A number that is unique to this data directory. It is used only if there is no dump yet.
     pub owner: u128,
-    /// Deadlines.
-    pub patience: Patience,
+    pub patience: RedisTimeouts,
 }
 
-/// A URL that is none of a Redis.
+/// The URL is not a valid Redis URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE], or rediss:// for TLS")]
-pub struct BadUrl;
+pub struct RedisUrlError;
 
-/// The index in a Redis.
-pub struct Redis {
-    shared: Arc<Shared>,
+/// An index engine that stores its rows in Redis.
+pub struct RedisEngine {
+    shared: Arc<RedisShared>,
     watch: Option<JoinHandle<()>>,
 }
 
-/// What the engine, its views and its thread have in common.
-struct Shared {
-    link: Link,
+/// State shared by the engine, its views and its background thread.
+struct RedisShared {
+    link: RedisPool,
     script: Script,
     set: String,
     owner: u128,
@@ -97,36 +100,36 @@ struct Shared {
     salt: u64,
     files: Arc<dyn Files>,
     path: PathBuf,
-    writer: Mutex<Writer>,
+    writer: Mutex<RedisWriter>,
     undo: Mutex<Undo>,
-    /// A batch is no longer under way.
+    /// Notified when a batch is no longer in flight.
     landed: Condvar,
-    /// Why the rows can no longer be believed.
+    /// Why the rows can no longer be trusted.
     lost: Mutex<Option<String>>,
-    /// The newest batch in the dump; held while one is written.
+    /// The newest batch in the dump. Locked while a dump is being written.
     dumped: Mutex<u64>,
     dump_bytes: AtomicU64,
     stopped: Mutex<bool>,
     stop: Condvar,
 }
 
-struct Writer {
-    stamp: Stamp,
+struct RedisWriter {
+    stamp: IndexStamp,
     connection: Option<Connection>,
 }
 
-/// The rows are not what this process wrote.
+/// The rows in Redis are not what this process wrote.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the index in Redis at {place} can no longer be believed: {reason}; it is filled in again at the next start")]
-pub struct Lost {
+#[error("the index in Redis at {place} can no longer be trusted: {reason}; it will be rebuilt at the next start")]
+pub struct IndexLost {
     place: String,
     reason: String,
 }
 
 /// A view that was open for too long.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("more has changed since this view was opened than is kept for it")]
-pub struct ViewGone;
+#[error("the index view has expired because too much has changed since it was opened")]
+pub struct ViewExpired;
 
 impl fmt::Debug for RedisOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -137,15 +140,15 @@ impl fmt::Debug for RedisOptions {
     }
 }
 
-/// Checks a URL.
-pub fn check_url(url: &str) -> Result<(), BadUrl> {
+/// Checks that `url` is a valid Redis URL.
+pub fn check_url(url: &str) -> Result<(), RedisUrlError> {
     if !(url.starts_with("redis://") || url.starts_with("rediss://")) {
-        return Err(BadUrl);
+        return Err(RedisUrlError);
     }
-    Client::open(url).map(|_| ()).map_err(|_| BadUrl)
+    Client::open(url).map(|_| ()).map_err(|_| RedisUrlError)
 }
 
-/// A URL without user and password.
+/// Strips the user and password from a URL.
 fn place_of(url: &str) -> String {
     match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, place))) => format!("{scheme}://{place}"),
@@ -153,29 +156,29 @@ fn place_of(url: &str) -> String {
     }
 }
 
-/// The file beside the log that holds the rows as of the last sync.
+/// The path of the dump, which holds the rows as of the last sync.
 pub fn dump_path(data: &std::path::Path) -> PathBuf {
     data.join("index.dump")
 }
 
-impl Redis {
-    /// Finds the rows as this data directory left them, or fills them in from its dump. Waits for a Redis that is
-    /// silent, up to [`Patience::give_up`].
+impl RedisEngine {
+    /// Opens the engine, keeping the rows in Redis if they are valid and rebuilding them from the dump otherwise. Waits
+    /// for an unresponsive Redis for up to [`RedisTimeouts::give_up`].
     pub fn open(options: RedisOptions, files: Arc<dyn Files>) -> Result<Self, EngineError> {
         let dump = dump_path(&options.data);
         let head = match dump::head(&*files, &dump)? {
             Some(head) => head,
             None => {
-                let head = Head { owner: options.owner, number: 0 };
-                dump::write(&*files, &dump, head, &super::Memory::new(), &|| Ok(()))?;
+                let head = DumpHeader { owner: options.owner, number: 0 };
+                dump::write(&*files, &dump, head, &super::MemoryEngine::new(), &|| Ok(()))?;
                 head
             }
         };
-        let client = Client::open(options.url.as_str()).map_err(|_| EngineError(Box::new(BadUrl)))?;
-        let link = Link::new(client, place_of(&options.url), options.patience);
+        let client = Client::open(options.url.as_str()).map_err(|_| EngineError(Box::new(RedisUrlError)))?;
+        let link = RedisPool::new(client, place_of(&options.url), options.patience);
         let salt = xxh3_64(&head.owner.to_le_bytes());
-        let blank = Stamp { owner: head.owner, writer: 0, number: head.number, rows: 0, sum: 0 };
-        let shared = Shared {
+        let blank = IndexStamp { owner: head.owner, writer: 0, number: head.number, rows: 0, sum: 0 };
+        let shared = RedisShared {
             link,
             script: Script::new(layout::WRITE),
             owner: head.owner,
@@ -184,7 +187,7 @@ impl Redis {
             salt,
             files,
             path: dump,
-            writer: Mutex::new(Writer { stamp: blank, connection: None }),
+            writer: Mutex::new(RedisWriter { stamp: blank, connection: None }),
             undo: Mutex::new(Undo::new(0, UNDO)),
             landed: Condvar::new(),
             lost: Mutex::default(),
@@ -201,7 +204,7 @@ impl Redis {
     }
 }
 
-impl Drop for Redis {
+impl Drop for RedisEngine {
     fn drop(&mut self) {
         *self.shared.stopped.lock() = true;
         self.shared.stop.notify_all();
@@ -211,27 +214,27 @@ impl Drop for Redis {
     }
 }
 
-impl Shared {
+impl RedisShared {
     fn lost(&self) -> Option<EngineError> {
         let reason = self.lost.lock().clone()?;
-        Some(EngineError(Box::new(Lost { place: self.link.place().to_owned(), reason })))
+        Some(EngineError(Box::new(IndexLost { place: self.link.place().to_owned(), reason })))
     }
 
-    /// From now on nothing of it is believed.
+    /// Marks the engine as failed, so that nothing in Redis is trusted from now on.
     fn lose(&self, reason: String) -> EngineError {
         self.lost.lock().get_or_insert(reason.clone());
         self.landed.notify_all();
-        EngineError(Box::new(Lost { place: self.link.place().to_owned(), reason }))
+        EngineError(Box::new(IndexLost { place: self.link.place().to_owned(), reason }))
     }
 
-    /// Rows of a range with the stamp behind them: what Redis says is believed only if it is not older than this
-    /// process knows.
+    /// Reads a range of rows and then the stamp. The rows are trusted only if the stamp is not older than the last
+    /// batch that this process wrote.
     fn read(&self, insist: bool, low: &[u8], high: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
         if let Some(lost) = self.lost() {
             return Err(lost);
         }
         let known = self.undo.lock().visible();
-        let mut ask = |connection: &mut Connection| -> RedisResult<(Members, Members)> {
+        let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, SetMembers)> {
             let mut both = pipe();
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(low).arg(high).arg("LIMIT").arg(0).arg(limit);
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
@@ -239,9 +242,9 @@ impl Shared {
         };
         let (members, stamps) = waiting(|| self.link.ask(insist, &mut ask))?;
         let (owner, writer) = (self.owner, self.life);
-        let stamp = stamps.first().and_then(|member| Stamp::decode(member)).filter(|_| stamps.len() == 1);
+        let stamp = stamps.first().and_then(|member| IndexStamp::decode(member)).filter(|_| stamps.len() == 1);
         if !stamp.is_some_and(|stamp| stamp.owner == owner && stamp.writer == writer && stamp.number >= known) {
-            let expected = Stamp { owner, writer, number: known, rows: 0, sum: 0 };
+            let expected = IndexStamp { owner, writer, number: known, rows: 0, sum: 0 };
             return Err(self.lose(differs(&expected, stamp, members.len() as i64)));
         }
         members
@@ -253,8 +256,7 @@ impl Shared {
             .collect()
     }
 
-    /// The rows in the data directory are at least as new as what `want` says when this returns. A full disk is waited out,
-    /// as everywhere.
+    /// Ensures that the dump includes batch `want`. If the disk is full, it retries until there is space.
     fn sync(self: &Arc<Self>, want: u64) -> Result<(), EngineError> {
         let mut dumped = self.dumped.lock();
         if *dumped >= want {
@@ -263,7 +265,7 @@ impl Shared {
         *dumped = loop {
             match self.dump() {
                 Err(error) if is_full(&error) => {
-                    tracing::warn!(%error, "no room to dump the index: trying again");
+                    tracing::warn!(%error, "failed to dump the index because the disk is full; will retry");
                     let mut stopped = self.stopped.lock();
                     if !*stopped {
                         self.stop.wait_for(&mut stopped, FULL);
@@ -278,14 +280,14 @@ impl Shared {
         Ok(())
     }
 
-    /// Dumps the rows of now; the number of the newest batch among them. What is dumped is counted, so that a row that
-    /// somebody put in place of another never outlives the log that knows better.
+    /// Dumps the current rows and returns the number of the newest batch. The rows are checked against the stamp, so
+    /// that the log is never purged on the basis of a dump in which a row was substituted.
     fn dump(self: &Arc<Self>) -> Result<u64, EngineError> {
-        let write = |counted: Counted| {
-            let head = Head { owner: self.owner, number: counted.stamp.number };
+        let write = |counted: CountingView| {
+            let head = DumpHeader { owner: self.owner, number: counted.stamp.number };
             let sound = || match counted.is_whole() {
                 true => Ok(()),
-                false => Err(self.lose(COUNTED_WRONG.to_owned())),
+                false => Err(self.lose(COUNT_MISMATCH.to_owned())),
             };
             let bytes = dump::write(&*self.files, &self.path, head, &counted, &sound)?;
             self.dump_bytes.store(bytes, Ordering::Relaxed);
@@ -293,28 +295,28 @@ impl Shared {
         };
         let counted = {
             let writer = self.writer.lock();
-            Counted::new(Frozen::new(self.clone(), true), writer.stamp)
+            CountingView::new(RedisView::new(self.clone(), true), writer.stamp)
         };
         match write(counted) {
-            Err(EngineError(error)) if error.is::<ViewGone>() => {
-                tracing::warn!("so much was written while the index was dumped that writers wait for it now");
+            Err(EngineError(error)) if error.is::<ViewExpired>() => {
+                tracing::warn!("too many writes during the index dump; repeating it with writes paused");
                 let writer = self.writer.lock();
-                write(Counted::new(Frozen::new(self.clone(), true), writer.stamp))
+                write(CountingView::new(RedisView::new(self.clone(), true), writer.stamp))
             }
             result => result,
         }
     }
 
-    /// Looks now and then whether Redis is there and holds what this process left, for when nobody else asks.
+    /// Periodically checks that Redis is reachable and holds what this process wrote, in case the engine is idle.
     fn watch(&self) {
         let mut stopped = self.stopped.lock();
         while !*stopped {
-            self.stop.wait_for(&mut stopped, LOOK);
+            self.stop.wait_for(&mut stopped, PROBE_INTERVAL);
             if *stopped || self.lost.lock().is_some() {
                 continue;
             }
             drop(stopped);
-            // Whoever holds it finds out by itself.
+            // A writer that holds the lock detects any problem itself.
             if let Some(mut writer) = self.writer.try_lock() {
                 self.look(&mut writer);
             }
@@ -322,8 +324,8 @@ impl Shared {
         }
     }
 
-    fn look(&self, writer: &mut Writer) {
-        let mut ask = |connection: &mut Connection| -> RedisResult<(Members, i64)> {
+    fn look(&self, writer: &mut RedisWriter) {
+        let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, i64)> {
             let mut both = pipe();
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
             both.cmd("ZCARD").arg(&self.set);
@@ -333,7 +335,7 @@ impl Shared {
         if let Ok((stamps, members)) = self.link.attempt(&mut writer.connection, &mut ask)
             && (stamps != [stamp.encode()] || members != stamp.rows as i64 + 1)
         {
-            let found = stamps.first().and_then(|member| Stamp::decode(member));
+            let found = stamps.first().and_then(|member| IndexStamp::decode(member));
             let error = self.lose(differs(&stamp, found, members));
             tracing::error!("{error}");
         }
@@ -344,18 +346,18 @@ fn is_full(EngineError(error): &EngineError) -> bool {
     error.downcast_ref::<io::Error>().is_some_and(|error| file::is_full(error.kind()))
 }
 
-impl View for Redis {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for RedisEngine {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let (low, high) = layout::only(space, key);
         Ok(self.shared.read(true, &low, &high, 1)?.pop().map(|(_, value)| value))
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
-        Box::new(Rows::new(Frozen::new(self.shared.clone(), true), space, from, to))
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
+        Box::new(RedisRows::new(RedisView::new(self.shared.clone(), true), space, from, to))
     }
 }
 
-impl Engine for Redis {
+impl Engine for RedisEngine {
     fn write(&self, mutations: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         let shared = &self.shared;
         waiting(|| {
@@ -377,8 +379,8 @@ impl Engine for Redis {
         })
     }
 
-    fn snapshot(&self) -> Box<dyn View> {
-        Box::new(Frozen::new(self.shared.clone(), false))
+    fn snapshot(&self) -> Box<dyn EngineView> {
+        Box::new(RedisView::new(self.shared.clone(), false))
     }
 
     fn leave(&self) {
@@ -392,21 +394,21 @@ impl Engine for Redis {
         }
     }
 
-    /// The dump: rows in Redis are compared with their own checksums whenever they are read.
-    fn stored(&self) -> Vec<Stored> {
+    /// Only the dump. Rows in Redis are verified against their checksums on every read.
+    fn stored(&self) -> Vec<EngineFile> {
         let (files, path) = (self.shared.files.clone(), self.shared.path.clone());
         let len = self.shared.dump_bytes.load(Ordering::Relaxed);
         let name = path.display().to_string();
         let verify = move || dump::each(&*files, &path, &mut |_| Ok(())).map(drop).map_err(|error| error.to_string());
-        vec![Stored { name, len, verify: Box::new(verify) }]
+        vec![EngineFile { name, len, verify: Box::new(verify) }]
     }
 
-    fn trouble(&self) -> Option<Trouble> {
+    fn trouble(&self) -> Option<EngineOutage> {
         if let Some(lost) = self.shared.lost() {
-            return Some(Trouble::Lost(lost.to_string()));
+            return Some(EngineOutage::Lost(lost.to_string()));
         }
         let (since, reason) = self.shared.link.silent()?;
-        Some(Trouble::Silent { since, reason: format!("Redis at {} {reason}", self.shared.link.place()) })
+        Some(EngineOutage::Silent { since, reason: format!("Redis at {} {reason}", self.shared.link.place()) })
     }
 }
 

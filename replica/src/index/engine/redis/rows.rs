@@ -1,4 +1,4 @@
-//! Frozen views and their rows.
+//! Point-in-time views of Redis, and range scans on them.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -7,98 +7,99 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::layout;
-use super::undo::{Look, Place};
-use super::{Shared, ViewGone};
-use crate::index::engine::{EngineError, Row, Space, View};
+use super::undo::{RowAddress, UndoLookup};
+use super::{RedisShared, ViewExpired};
+use crate::index::engine::{EngineError, EngineRow, EngineView, KeySpace};
 
-/// Rows of a range's first page, and of any later one, by space: bodies are long.
+/// The number of rows in the first page of a range and in later pages, by key space. Bodies are large.
 const PAGES: [(usize, usize); 2] = [(16, 256), (2, 16)];
 
-/// How long a waiting reader may miss that the engine was lost.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// How often a waiting reader checks whether the engine has failed.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A frozen view. Clones see the same.
-pub struct Frozen {
-    shared: Arc<Shared>,
+/// A point-in-time view. Its clones see the same rows.
+pub struct RedisView {
+    shared: Arc<RedisShared>,
     number: u64,
-    /// Whether it waits for a silent Redis as a writer does.
+    /// Whether reads wait for an unresponsive Redis, as writes do.
     insist: bool,
 }
 
-impl Frozen {
-    /// A view of now.
-    pub fn new(shared: Arc<Shared>, insist: bool) -> Self {
+impl RedisView {
+    /// Opens a view of the current state.
+    pub fn new(shared: Arc<RedisShared>, insist: bool) -> Self {
         let number = shared.undo.lock().open();
         Self { shared, number, insist }
     }
 
-    /// The newest batch in it.
+    /// The newest batch in the view.
     pub fn number(&self) -> u64 {
         self.number
     }
 
-    /// What rows' checksums begin with.
+    /// The seed of the row checksums.
     pub fn salt(&self) -> u64 {
         self.shared.salt
     }
 
-    /// What the overlay says, once no batch that matters is under way.
-    fn settled<T>(&self, look: impl Fn(&super::Undo) -> Result<T, Look>) -> Result<T, EngineError> {
+    /// Queries the undo log, after waiting for any relevant batch that is in flight.
+    fn settled<T>(&self, look: impl Fn(&super::Undo) -> Result<T, UndoLookup>) -> Result<T, EngineError> {
         let mut undo = self.shared.undo.lock();
         loop {
             match look(&undo) {
                 Ok(settled) => return Ok(settled),
-                Err(Look::UnderWay) => {
+                Err(UndoLookup::UnderWay) => {
                     if let Some(lost) = self.shared.lost() {
                         return Err(lost);
                     }
-                    // Bounded by the writer, which lands its batch or loses the engine: the latter without this lock.
-                    self.shared.landed.wait_for(&mut undo, LOOK_AGAIN);
+                    // The writer ends this wait: its batch completes, or the engine fails, which happens without this
+                    // lock.
+                    self.shared.landed.wait_for(&mut undo, POLL_INTERVAL);
                 }
-                Err(_) => return Err(EngineError(Box::new(ViewGone))),
+                Err(_) => return Err(EngineError(Box::new(ViewExpired))),
             }
         }
     }
 }
 
-impl Clone for Frozen {
+impl Clone for RedisView {
     fn clone(&self) -> Self {
         self.shared.undo.lock().reopen(self.number);
         Self { shared: self.shared.clone(), number: self.number, insist: self.insist }
     }
 }
 
-impl Drop for Frozen {
+impl Drop for RedisView {
     fn drop(&mut self) {
         self.shared.undo.lock().close(self.number);
     }
 }
 
-impl View for Frozen {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+impl EngineView for RedisView {
+    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let (low, high) = layout::only(space, key);
         let current = self.shared.read(self.insist, &low, &high, 1)?.pop().map(|(_, value)| value);
         let place = (space, Bytes::copy_from_slice(key));
         let kept = super::waiting(|| {
             self.settled(|undo| match undo.look(self.number, &place) {
-                Look::Current => Ok(None),
-                Look::Kept(value) => Ok(Some(value)),
+                UndoLookup::Current => Ok(None),
+                UndoLookup::Kept(value) => Ok(Some(value)),
                 other => Err(other),
             })
         })?;
         Ok(kept.unwrap_or(current))
     }
 
-    fn range<'a>(&'a self, space: Space, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = Row> + Send + 'a> {
-        Box::new(Rows::new(self.clone(), space, from, to))
+    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
+        Box::new(RedisRows::new(self.clone(), space, from, to))
     }
 }
 
-/// Rows of a frozen view, fetched a page at a time.
-pub struct Rows {
-    view: Frozen,
-    space: Space,
-    /// Where the next page starts, as Redis wants it and as the overlay does.
+/// The rows of a view, fetched one page at a time.
+pub struct RedisRows {
+    view: RedisView,
+    space: KeySpace,
+    /// The start of the next page: `low` is the bound for Redis, and `from` the key for the undo log.
     low: Vec<u8>,
     from: Bytes,
     high: Vec<u8>,
@@ -108,9 +109,9 @@ pub struct Rows {
     done: bool,
 }
 
-impl Rows {
-    /// Rows with `from <= key < to`; an empty `to` has no upper end.
-    pub fn new(view: Frozen, space: Space, from: &[u8], to: &[u8]) -> Self {
+impl RedisRows {
+    /// Scans the rows with `from <= key < to`. An empty `to` means no upper bound.
+    pub fn new(view: RedisView, space: KeySpace, from: &[u8], to: &[u8]) -> Self {
         let (low, high) = layout::between(space, from, to);
         Self {
             view,
@@ -125,18 +126,18 @@ impl Rows {
         }
     }
 
-    /// The next page, perhaps empty.
+    /// Fetches the next page, which may be empty.
     fn fetch(&mut self) -> Result<(), EngineError> {
         let shared = &self.view.shared;
         let mut rows = shared.read(self.view.insist, &self.low, &self.high, self.limit)?;
         let last = rows.last().map(|(key, _)| key.clone()).filter(|_| rows.len() == self.limit);
-        let place = |key: &Bytes| -> Place { (self.space, key.clone()) };
+        let place = |key: &Bytes| -> RowAddress { (self.space, key.clone()) };
         let (from, end) = (place(&self.from), last.as_ref().map(place));
         let to = match (&end, self.space) {
             (Some(last), _) => Bound::Included(last.clone()),
             (None, _) if !self.to.is_empty() => Bound::Excluded(place(&self.to)),
-            (None, Space::Records) => Bound::Excluded((Space::Bodies, Bytes::new())),
-            (None, Space::Bodies) => Bound::Unbounded,
+            (None, KeySpace::Records) => Bound::Excluded((KeySpace::Bodies, Bytes::new())),
+            (None, KeySpace::Bodies) => Bound::Unbounded,
         };
         let number = self.view.number;
         let kept = super::waiting(|| self.view.settled(|undo| undo.look_between(number, &from, to.as_ref())))?;
@@ -156,7 +157,7 @@ impl Rows {
     }
 }
 
-/// Both in order; where both know a key the kept one counts.
+/// Merges two sorted lists. For a key in both, the value from the undo log wins.
 fn overlaid(rows: Vec<(Bytes, Bytes)>, kept: Vec<(Bytes, Option<Bytes>)>) -> Vec<(Bytes, Bytes)> {
     let mut merged = Vec::with_capacity(rows.len() + kept.len());
     let (mut rows, mut kept) = (rows.into_iter().peekable(), kept.into_iter().peekable());
@@ -176,10 +177,10 @@ fn overlaid(rows: Vec<(Bytes, Bytes)>, kept: Vec<(Bytes, Option<Bytes>)>) -> Vec
     }
 }
 
-impl Iterator for Rows {
-    type Item = Row;
+impl Iterator for RedisRows {
+    type Item = EngineRow;
 
-    fn next(&mut self) -> Option<Row> {
+    fn next(&mut self) -> Option<EngineRow> {
         loop {
             if let Some(row) = self.fetched.next() {
                 return Some(Ok(row));

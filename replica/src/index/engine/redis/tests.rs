@@ -1,4 +1,4 @@
-//! What a Redis may do to the index: be away, hang, be full, forget, come back older, be written to by others.
+//! Redis failures: it is down, hangs, runs out of memory, loses data, restarts with older data, or has other writers.
 
 use std::path::Path;
 
@@ -10,19 +10,19 @@ mod server;
 
 pub use server::RedisServer;
 
-/// Deadlines that tests can wait out.
-const PATIENCE: Patience = Patience {
+/// Timeouts that are short enough for tests.
+const PATIENCE: RedisTimeouts = RedisTimeouts {
     attempt: Duration::from_millis(300),
     turn_away: Duration::from_millis(200),
     give_up: Duration::from_secs(10),
 };
 
-/// The engine of a directory, in a life of its own.
-pub fn open(server: &RedisServer, data: &Path, life: u64) -> Result<Redis, EngineError> {
+/// Opens the engine of a directory as a separate run of the process.
+pub fn open(server: &RedisServer, data: &Path, life: u64) -> Result<RedisEngine, EngineError> {
     open_with(server.url(), data, life, PATIENCE)
 }
 
-fn open_with(url: String, data: &Path, life: u64, patience: Patience) -> Result<Redis, EngineError> {
+fn open_with(url: String, data: &Path, life: u64, patience: RedisTimeouts) -> Result<RedisEngine, EngineError> {
     open_on(Arc::new(RealFiles), url, data, life, patience)
 }
 
@@ -31,23 +31,23 @@ fn open_on(
     url: String,
     data: &Path,
     life: u64,
-    patience: Patience,
-) -> Result<Redis, EngineError> {
+    patience: RedisTimeouts,
+) -> Result<RedisEngine, EngineError> {
     let owner = u128::from(xxh3_64(data.as_os_str().as_encoded_bytes()));
     let options = RedisOptions { url, node: "n1".to_owned(), data: data.to_owned(), life, owner, patience };
-    Redis::open(options, files)
+    RedisEngine::open(options, files)
 }
 
 fn put(key: &str, value: &str) -> Mutation {
-    Mutation::Put(Space::Records, key.as_bytes().to_vec(), Bytes::copy_from_slice(value.as_bytes()))
+    Mutation::Put(KeySpace::Records, key.as_bytes().to_vec(), Bytes::copy_from_slice(value.as_bytes()))
 }
 
-fn get(view: &dyn View, key: &str) -> Option<String> {
-    view.get(Space::Records, key.as_bytes()).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap())
+fn get(view: &dyn EngineView, key: &str) -> Option<String> {
+    view.get(KeySpace::Records, key.as_bytes()).unwrap().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-fn keys(view: &dyn View) -> Vec<String> {
-    let rows = view.range(Space::Records, b"", b"");
+fn keys(view: &dyn EngineView) -> Vec<String> {
+    let rows = view.range(KeySpace::Records, b"", b"");
     rows.map(|row| String::from_utf8(row.unwrap().0.to_vec()).unwrap()).collect()
 }
 
@@ -65,7 +65,7 @@ fn until(what: &str, mut happened: impl FnMut() -> bool) {
 }
 
 /// Two synced rows, and one that only Redis has.
-fn three_rows(engine: &Redis) {
+fn three_rows(engine: &RedisEngine) {
     engine.write(vec![put("a", "1")], Durability::Buffered).unwrap();
     engine.write(vec![put("b", "1")], Durability::Synced).unwrap();
     engine.write(vec![put("c", "1")], Durability::Buffered).unwrap();
@@ -88,8 +88,8 @@ fn a_dump_holds_all_of_one_moment_while_writers_go_on() {
     let engine = open(&server, data.path(), 1).unwrap();
     let pair = |number: u32| {
         let value = Bytes::copy_from_slice(&number.to_be_bytes());
-        let far = Mutation::Put(Space::Bodies, b"z".to_vec(), value.clone());
-        vec![Mutation::Put(Space::Records, b"a".to_vec(), value), far]
+        let far = Mutation::Put(KeySpace::Bodies, b"z".to_vec(), value.clone());
+        vec![Mutation::Put(KeySpace::Records, b"a".to_vec(), value), far]
     };
     let filling = (0..2000).map(|number| put(&format!("filling {number}"), "x")).collect();
     engine.write(filling, Durability::Buffered).unwrap();
@@ -102,10 +102,10 @@ fn a_dump_holds_all_of_one_moment_while_writers_go_on() {
         });
         while !writing.is_finished() {
             engine.write(Vec::new(), Durability::Synced).unwrap();
-            let dumped = crate::index::engine::Memory::new();
+            let dumped = crate::index::engine::MemoryEngine::new();
             let rows = dump::load(&RealFiles, &dump_path(data.path()), &dumped).unwrap();
             assert_eq!(rows, 2002);
-            let (first, last) = (dumped.get(Space::Records, b"a"), dumped.get(Space::Bodies, b"z"));
+            let (first, last) = (dumped.get(KeySpace::Records, b"a"), dumped.get(KeySpace::Bodies, b"z"));
             assert_eq!(first.unwrap(), last.unwrap());
         }
     });
@@ -130,7 +130,7 @@ fn a_view_shows_whole_batches_while_others_are_written() {
             let view = engine.snapshot();
             let first = get(&*view, "a");
             assert_eq!(first, get(&*view, "z"));
-            let rows: Vec<_> = view.range(Space::Records, b"", b"").map(Result::unwrap).collect();
+            let rows: Vec<_> = view.range(KeySpace::Records, b"", b"").map(Result::unwrap).collect();
             let value = Bytes::from(first.unwrap());
             assert_eq!((&rows[0].1, &rows[rows.len() - 1].1), (&value, &value));
             assert_eq!((rows.len() - 2).to_string().as_bytes(), &value[..], "one row per batch");
@@ -141,7 +141,7 @@ fn a_view_shows_whole_batches_while_others_are_written() {
     assert_eq!(engine.stats().memory_bytes, 0, "nothing is kept for views that are closed");
 }
 
-/// What happens to a running engine's Redis, and what the engine says of it.
+/// Each case damages the Redis of a running engine and checks the error.
 #[test]
 fn a_redis_that_lost_something_while_it_was_used_is_believed_no_more() {
     type Harm = fn(&mut RedisServer, Vec<u8>);
@@ -153,22 +153,22 @@ fn a_redis_that_lost_something_while_it_was_used_is_believed_no_more() {
             |server, older| {
                 server.kill();
                 server.restart();
-                // As an append-only file looks that was not synced before the power went.
+                // This is the effect of a power failure on an append-only file that was not synced.
                 server.command(&[b"RESTORE", SET, b"0", &older, b"REPLACE"]);
             },
-            "lost its newest batches (3 of 4 are there)",
+            "lost its newest batches (3 of 4 remain)",
         ),
         (
             "written to by a stranger",
             |server, _| drop(server.command(&[b"ZADD", SET, b"0", b"\x01foreign"])),
-            "added or taken away by somebody else",
+            "another client has added or removed rows",
         ),
         (
             "robbed of a row",
             |server, _| {
                 server.command(&[b"ZREMRANGEBYLEX", SET, b"[\x01a", b"(\x01b"]);
             },
-            "added or taken away by somebody else",
+            "another client has added or removed rows",
         ),
         (
             "taken over by another data directory",
@@ -176,7 +176,7 @@ fn a_redis_that_lost_something_while_it_was_used_is_believed_no_more() {
                 let other = tempfile::tempdir().unwrap();
                 drop(open(server, other.path(), 9).unwrap());
             },
-            "another node writes into it",
+            "another node is writing to it",
         ),
     ];
     for (how, harm, expected) in harms {
@@ -191,13 +191,13 @@ fn a_redis_that_lost_something_while_it_was_used_is_believed_no_more() {
         harm(&mut server, older);
 
         let error = engine.write(vec![put("d", "1")], Durability::Buffered).unwrap_err().to_string();
-        assert!(error.contains(expected) && error.contains("filled in again at the next start"), "{how}: {error}");
-        assert!(engine.snapshot().get(Space::Records, b"a").is_err(), "{how}: reads are refused");
-        assert!(matches!(engine.trouble(), Some(Trouble::Lost(_))), "{how}");
+        assert!(error.contains(expected) && error.contains("rebuilt at the next start"), "{how}: {error}");
+        assert!(engine.snapshot().get(KeySpace::Records, b"a").is_err(), "{how}: reads are refused");
+        assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))), "{how}");
         assert!(engine.write(Vec::new(), Durability::Synced).is_err(), "{how}: nothing of it is dumped");
         drop(engine);
         let again = open(&server, data.path(), 2).unwrap();
-        // Nothing older than the dump, nothing foreign. The last row is the log's business.
+        // Nothing is older than the dump or foreign. The last row would be replayed from the log.
         assert_eq!(keys(&again)[..2], ["a", "b"], "{how}");
         again.write(vec![put("d", "1")], Durability::Buffered).unwrap();
     }
@@ -210,13 +210,13 @@ fn reads_alone_notice_a_flush_and_so_does_nobody_at_all() {
     three_rows(&engine);
     let view = engine.snapshot();
     server.command(&[b"FLUSHALL"]);
-    let error = view.get(Space::Records, b"a").unwrap_err().to_string();
+    let error = view.get(KeySpace::Records, b"a").unwrap_err().to_string();
     assert!(error.contains("emptied"), "never an absence that is none: {error}");
     drop((view, engine));
 
     let engine = open(&server, data.path(), 2).unwrap();
     server.command(&[b"FLUSHALL"]);
-    until("a look at an idle Redis", || matches!(engine.trouble(), Some(Trouble::Lost(_))));
+    until("a look at an idle Redis", || matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
 }
 
 #[test]
@@ -227,18 +227,18 @@ fn an_older_entry_put_in_place_of_a_newer_one_is_found_at_the_next_start() {
     let salt = engine.shared.salt;
     engine.write(vec![put("a", "new")], Durability::Synced).unwrap();
     drop(engine);
-    let (old, new) = [b"old", b"new"].map(|value| layout::row(salt, Space::Records, b"a", value)).into();
+    let (old, new) = [b"old", b"new"].map(|value| layout::row(salt, KeySpace::Records, b"a", value)).into();
     server.command(&[b"ZREM", SET, &new]);
     server.command(&[b"ZADD", SET, b"0", &old]);
     let engine = open(&server, data.path(), 2).unwrap();
     assert_eq!(get(&engine, "a").as_deref(), Some("new"), "filled in from the dump");
-    // A damaged row, while it runs.
-    let mut damaged = layout::row(salt, Space::Records, b"a", b"new");
+    // Corrupt a row while the engine is running.
+    let mut damaged = layout::row(salt, KeySpace::Records, b"a", b"new");
     server.command(&[b"ZREM", SET, &damaged]);
     *damaged.last_mut().unwrap() ^= 1;
     server.command(&[b"ZADD", SET, b"0", &damaged]);
-    let error = engine.get(Space::Records, b"a").unwrap_err().to_string();
-    assert!(error.contains("damaged or was not written by this node"), "{error}");
+    let error = engine.get(KeySpace::Records, b"a").unwrap_err().to_string();
+    assert!(error.contains("corrupt or was not written by this node"), "{error}");
 }
 
 #[test]
@@ -247,13 +247,14 @@ fn an_older_entry_never_gets_into_a_dump() {
     let engine = open(&server, data.path(), 1).unwrap();
     engine.write(vec![put("a", "old"), put("b", "1")], Durability::Buffered).unwrap();
     engine.write(vec![put("a", "new")], Durability::Synced).unwrap();
-    let (old, new) = [b"old", b"new"].map(|value| layout::row(engine.shared.salt, Space::Records, b"a", value)).into();
+    let (old, new) =
+        [b"old", b"new"].map(|value| layout::row(engine.shared.salt, KeySpace::Records, b"a", value)).into();
     server.command(&[b"ZREM", SET, &new]);
     server.command(&[b"ZADD", SET, b"0", &old]);
     engine.write(vec![put("c", "1")], Durability::Buffered).unwrap();
     let error = engine.write(Vec::new(), Durability::Synced).unwrap_err().to_string();
-    assert!(error.contains("put in place of others"), "{error}");
-    assert!(matches!(engine.trouble(), Some(Trouble::Lost(_))));
+    assert!(error.contains("have been replaced"), "{error}");
+    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
     drop(engine);
     let engine = open(&server, data.path(), 2).unwrap();
     assert_eq!(get(&engine, "a").as_deref(), Some("new"));
@@ -276,10 +277,10 @@ fn a_silent_redis_turns_readers_away_makes_writers_wait_and_is_forgiven() {
             let writing = scope.spawn(|| engine.write(vec![put("d", "1")], Durability::Buffered));
             until(
                 "trouble",
-                || matches!(engine.trouble(), Some(Trouble::Silent { since, .. }) if since > PATIENCE.turn_away),
+                || matches!(engine.trouble(), Some(EngineOutage::Silent { since, .. }) if since > PATIENCE.turn_away),
             );
             let began = tokio::time::Instant::now();
-            let error = view.get(Space::Records, b"a").unwrap_err().to_string();
+            let error = view.get(KeySpace::Records, b"a").unwrap_err().to_string();
             assert!(began.elapsed() < PATIENCE.attempt, "turned away at once");
             assert!(error.contains("does not answer in time") || error.contains("connection refused"), "{error}");
             assert!(!writing.is_finished());
@@ -303,12 +304,12 @@ fn a_full_redis_refuses_batches_whole_until_there_is_room() {
     three_rows(&engine);
     server.command(&[b"CONFIG", b"SET", b"maxmemory", b"1mb"]);
     std::thread::scope(|scope| {
-        // It begins with a replacement, which Redis would let pass, and the rest with it.
+        // The batch begins with a replacement, which Redis alone would accept, and then the rest with it.
         let writing =
             scope.spawn(|| engine.write(vec![put("a", "2"), put("z", &"x".repeat(1 << 20))], Durability::Buffered));
         until(
             "trouble",
-            || matches!(engine.trouble(), Some(Trouble::Silent { reason, .. }) if reason.contains("maxmemory")),
+            || matches!(engine.trouble(), Some(EngineOutage::Silent { reason, .. }) if reason.contains("maxmemory")),
         );
         assert_eq!(get(&engine, "a").as_deref(), Some("1"));
         server.command(&[b"CONFIG", b"SET", b"maxmemory", b"0"]);
@@ -333,7 +334,7 @@ fn a_full_disk_is_waited_out_by_a_dump() {
         files.set_capacity(1 << 30);
         syncing.join().unwrap().unwrap();
     });
-    let dumped = crate::index::engine::Memory::new();
+    let dumped = crate::index::engine::MemoryEngine::new();
     assert!(dump::load(&*files, &dump_path(data), &dumped).unwrap() >= 1);
     assert_eq!(get(&dumped, "a").unwrap().len(), 100_000);
 }
@@ -341,12 +342,12 @@ fn a_full_disk_is_waited_out_by_a_dump() {
 #[test]
 fn patience_ends_and_the_error_says_why() {
     let (mut server, data) = (RedisServer::start(), tempfile::tempdir().unwrap());
-    let patience = Patience { give_up: Duration::from_millis(500), ..PATIENCE };
+    let patience = RedisTimeouts { give_up: Duration::from_millis(500), ..PATIENCE };
     let engine = open_with(server.url(), data.path(), 1, patience).unwrap();
     server.kill();
     let error = engine.write(vec![put("a", "1")], Durability::Buffered).unwrap_err().to_string();
     assert!(error.contains("connection refused") && error.contains(&server.url()), "{error}");
-    assert!(matches!(engine.trouble(), Some(Trouble::Lost(_))));
+    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
     let error = open_with(server.url(), data.path(), 2, patience).err().unwrap().to_string();
     assert!(error.contains("connection refused"), "{error}");
 }
@@ -354,7 +355,7 @@ fn patience_ends_and_the_error_says_why() {
 #[test]
 fn who_leaves_does_not_insist() {
     let (mut server, data) = (RedisServer::start(), tempfile::tempdir().unwrap());
-    let patience = Patience { give_up: Duration::from_secs(60), ..PATIENCE };
+    let patience = RedisTimeouts { give_up: Duration::from_secs(60), ..PATIENCE };
     let engine = open_with(server.url(), data.path(), 1, patience).unwrap();
     server.kill();
     let began = tokio::time::Instant::now();
@@ -373,7 +374,7 @@ fn a_password_is_asked_for_and_never_shown() {
     for url in [server.url(), with("wrong")] {
         let began = tokio::time::Instant::now();
         let error = open_with(url, data.path(), 1, PATIENCE).err().unwrap().to_string();
-        assert!(error.contains("refuses") && !error.contains("wrong@"), "{error}");
+        assert!(error.contains("rejected the request") && !error.contains("wrong@"), "{error}");
         assert!(began.elapsed() < PATIENCE.give_up, "waiting would not help");
     }
     let engine = open_with(with("sesame-sesame"), data.path(), 1, PATIENCE).unwrap();
@@ -389,7 +390,7 @@ fn a_password_is_asked_for_and_never_shown() {
     let shown = format!("{options:?} {:?} {}", engine.shared.link, engine.shared.link.place());
     assert!(!shown.contains("sesame") && shown.contains("127.0.0.1"), "{shown}");
     for bad in ["", "embedded", "http://a:1", "redis://", "redis://host:port"] {
-        assert_eq!(check_url(bad), Err(BadUrl), "{bad}");
+        assert_eq!(check_url(bad), Err(RedisUrlError), "{bad}");
     }
     for good in ["redis://a", "redis://:pw@a:1/3", "rediss://user:pw@a.b:6380"] {
         assert_eq!(check_url(good), Ok(()), "{good}");
@@ -410,7 +411,7 @@ fn an_answer_that_was_lost_is_found_out_about() {
     let engine = open(&server, data.path(), 1).unwrap();
     three_rows(&engine);
     let view = engine.snapshot();
-    // The batch reaches a Redis that is paused, which writes it when it goes on: the answer comes on a dead connection.
+    // The paused Redis writes the batch when it resumes, but responds on a connection that is already closed.
     server.pause();
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| engine.write(vec![put("a", "2")], Durability::Buffered));
@@ -420,9 +421,9 @@ fn an_answer_that_was_lost_is_found_out_about() {
     });
     assert_eq!(get(&engine, "a").as_deref(), Some("2"));
     // Either the batch was written by the second attempt, and the old value is known, or by the first, and it is not.
-    match view.get(Space::Records, b"a") {
+    match view.get(KeySpace::Records, b"a") {
         Ok(value) => assert_eq!(value.as_deref(), Some(&b"1"[..])),
-        Err(error) => assert!(error.0.is::<ViewGone>(), "{error}"),
+        Err(error) => assert!(error.0.is::<ViewExpired>(), "{error}"),
     }
     assert_eq!(get(&*view, "b").as_deref(), Some("1"));
 }

@@ -1,67 +1,68 @@
-//! Frozen views over a store that has none: the writer keeps, in this process's memory, what it replaced for as long as a
-//! view that is older is open.
+//! Point-in-time views on a store that has none. The writer keeps the values that it replaces in an in-memory undo log,
+//! for as long as an older view is open.
 //!
 //! ```text
-//! view of batch 7 asks for k:   Redis says "9's value"  ── then the overlay: replaced by batch 8, before it: X  ──▶ X
-//!                               Redis says "5's value"  ── then the overlay: nothing                            ──▶ that
+//! A view of batch 7 reads key k:
+//!   Redis has batch 9's value, and the undo log says that batch 8 replaced X  ──▶ X
+//!   Redis has batch 5's value, and the undo log has nothing for k             ──▶ the value from Redis
 //! ```
 //!
-//! Redis is asked first and the overlay second: whatever Redis had seen by then is in the overlay, or under way, and what
-//! is under way is waited for. Pure but for the lock that its owner holds.
+//! Redis is read first and the undo log second. Any batch that Redis had seen by then is either in the undo log or
+//! still in flight, and the reader waits for batches in flight. This module is pure; its owner does the locking.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::index::engine::Space;
+use crate::index::engine::KeySpace;
 
-/// Which row.
-pub type Place = (Space, Bytes);
+/// A row's key space and key.
+pub type RowAddress = (KeySpace, Bytes);
 
-/// Bookkeeping of one kept row beyond its bytes, about.
+/// The approximate bookkeeping overhead of one retained row, in bytes.
 const OVERHEAD: usize = 96;
 
-/// What a row was before it was replaced.
+/// The value of a row before it was replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Old {
-    /// This, or nothing.
+pub enum PreviousValue {
+    /// The previous value, or `None` if the row did not exist.
     Was(Option<Bytes>),
-    /// Not known: the answer to the batch that replaced it was lost.
+    /// The response to the batch that replaced the row was lost.
     Unknown,
 }
 
-/// What a view has to do about a row.
+/// Where a view finds the value of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Look {
-    /// Believe Redis.
+pub enum UndoLookup {
+    /// Use the value from Redis.
     Current,
-    /// Believe this.
+    /// Use this value from the undo log.
     Kept(Option<Bytes>),
-    /// Wait for the batch under way, and look again.
+    /// Wait for the batch in flight and try again.
     UnderWay,
-    /// Give up.
+    /// The value is no longer available, so the read fails.
     Gone,
 }
 
-/// Open views and what they need.
+/// The open views and the old values that they need.
 #[derive(Debug)]
 pub struct Undo {
     limit: usize,
     visible: u64,
     open: BTreeMap<u64, usize>,
-    /// Per row: by which batch it was replaced, and what it was; in order of batches.
-    kept: BTreeMap<Place, Vec<(u64, Old)>>,
+    /// For each row: the batches that replaced it, in order, with the previous values.
+    kept: BTreeMap<RowAddress, Vec<(u64, PreviousValue)>>,
     /// The rows of each batch, oldest first.
-    batches: VecDeque<(u64, Vec<Place>)>,
+    batches: VecDeque<(u64, Vec<RowAddress>)>,
     bytes: usize,
-    under_way: BTreeMap<Place, ()>,
-    /// Views of batches before this one are given up.
+    under_way: BTreeMap<RowAddress, ()>,
+    /// Views of batches before this one are no longer valid.
     given_up: u64,
 }
 
 impl Undo {
-    /// No views; batch `visible` is the newest. At most about `limit` bytes are kept.
+    /// Creates an undo log with no views, whose newest batch is `visible`. It retains about `limit` bytes at most.
     pub fn new(visible: u64, limit: usize) -> Self {
         Self {
             limit,
@@ -80,23 +81,22 @@ impl Undo {
         self.visible
     }
 
-    /// Bytes kept, about.
+    /// The approximate size of the undo log, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Opens a view of now.
+    /// Opens a view of the newest batch.
     pub fn open(&mut self) -> u64 {
         *self.open.entry(self.visible).or_default() += 1;
         self.visible
     }
 
-    /// Opens another view of the same.
+    /// Opens another view of batch `number`.
     pub fn reopen(&mut self, number: u64) {
         *self.open.entry(number).or_default() += 1;
     }
 
-    /// Closes a view.
     pub fn close(&mut self, number: u64) {
         let Some(count) = self.open.get_mut(&number) else { return };
         *count -= 1;
@@ -106,13 +106,13 @@ impl Undo {
         }
     }
 
-    /// A batch is about to be sent that changes these rows.
-    pub fn depart(&mut self, places: impl Iterator<Item = Place>) {
+    /// Records that a batch which changes these rows is about to be sent.
+    pub fn depart(&mut self, places: impl Iterator<Item = RowAddress>) {
         self.under_way = places.map(|place| (place, ())).collect();
     }
 
-    /// It has arrived as batch `number`, and this is what it replaced.
-    pub fn arrive(&mut self, number: u64, olds: Vec<(Place, Old)>) {
+    /// Records that the batch was written as `number` and replaced `olds`.
+    pub fn arrive(&mut self, number: u64, olds: Vec<(RowAddress, PreviousValue)>) {
         self.under_way.clear();
         self.visible = number;
         if self.open.is_empty() {
@@ -133,44 +133,44 @@ impl Undo {
         }
     }
 
-    /// What the view of batch `number` has to do about a row.
-    pub fn look(&self, number: u64, place: &Place) -> Look {
+    /// Determines where the view of batch `number` finds a row.
+    pub fn look(&self, number: u64, place: &RowAddress) -> UndoLookup {
         if number < self.given_up {
-            return Look::Gone;
+            return UndoLookup::Gone;
         }
         match self.kept.get(place).and_then(|olds| before(olds, number)) {
-            Some(Old::Was(value)) => Look::Kept(value.clone()),
-            Some(Old::Unknown) => Look::Gone,
-            None if self.under_way.contains_key(place) => Look::UnderWay,
-            None => Look::Current,
+            Some(PreviousValue::Was(value)) => UndoLookup::Kept(value.clone()),
+            Some(PreviousValue::Unknown) => UndoLookup::Gone,
+            None if self.under_way.contains_key(place) => UndoLookup::UnderWay,
+            None => UndoLookup::Current,
         }
     }
 
-    /// The rows from `from` to `to` about which the view of batch `number` must not believe Redis, in order.
+    /// The rows from `from` to `to`, in order, whose value in the view of batch `number` overrides the one in Redis.
     pub fn look_between(
         &self,
         number: u64,
-        from: &Place,
-        to: Bound<&Place>,
-    ) -> Result<Vec<(Bytes, Option<Bytes>)>, Look> {
+        from: &RowAddress,
+        to: Bound<&RowAddress>,
+    ) -> Result<Vec<(Bytes, Option<Bytes>)>, UndoLookup> {
         if number < self.given_up {
-            return Err(Look::Gone);
+            return Err(UndoLookup::Gone);
         }
         let range = (Bound::Included(from), to);
         if is_empty(from, to) {
             return Ok(Vec::new());
         }
         let mut rows = Vec::new();
-        for ((_, key), olds) in self.kept.range::<Place, _>(range) {
+        for ((_, key), olds) in self.kept.range::<RowAddress, _>(range) {
             match before(olds, number) {
-                Some(Old::Was(value)) => rows.push((key.clone(), value.clone())),
-                Some(Old::Unknown) => return Err(Look::Gone),
+                Some(PreviousValue::Was(value)) => rows.push((key.clone(), value.clone())),
+                Some(PreviousValue::Unknown) => return Err(UndoLookup::Gone),
                 None => {}
             }
         }
-        let undecided = |place: &Place| self.kept.get(place).and_then(|olds| before(olds, number)).is_none();
-        match self.under_way.range::<Place, _>(range).any(|(place, ())| undecided(place)) {
-            true => Err(Look::UnderWay),
+        let undecided = |place: &RowAddress| self.kept.get(place).and_then(|olds| before(olds, number)).is_none();
+        match self.under_way.range::<RowAddress, _>(range).any(|(place, ())| undecided(place)) {
+            true => Err(UndoLookup::UnderWay),
             false => Ok(rows),
         }
     }
@@ -196,7 +196,7 @@ impl Undo {
     }
 }
 
-fn is_empty(from: &Place, to: Bound<&Place>) -> bool {
+fn is_empty(from: &RowAddress, to: Bound<&RowAddress>) -> bool {
     match to {
         Bound::Included(to) => from > to,
         Bound::Excluded(to) => from >= to,
@@ -204,16 +204,16 @@ fn is_empty(from: &Place, to: Bound<&Place>) -> bool {
     }
 }
 
-/// What the first batch after `number` replaced.
-fn before(olds: &[(u64, Old)], number: u64) -> Option<&Old> {
+/// The value that the first batch after `number` replaced.
+fn before(olds: &[(u64, PreviousValue)], number: u64) -> Option<&PreviousValue> {
     let at = olds.partition_point(|(by, _)| *by <= number);
     olds.get(at).map(|(_, old)| old)
 }
 
-fn cost((_, key): &Place, old: &Old) -> usize {
+fn cost((_, key): &RowAddress, old: &PreviousValue) -> usize {
     let value = match old {
-        Old::Was(Some(value)) => value.len(),
-        Old::Was(None) | Old::Unknown => 0,
+        PreviousValue::Was(Some(value)) => value.len(),
+        PreviousValue::Was(None) | PreviousValue::Unknown => 0,
     };
     OVERHEAD + 2 * key.len() + value
 }
@@ -222,32 +222,32 @@ fn cost((_, key): &Place, old: &Old) -> usize {
 mod tests {
     use super::*;
 
-    fn place(key: &'static [u8]) -> Place {
-        (Space::Records, Bytes::from_static(key))
+    fn place(key: &'static [u8]) -> RowAddress {
+        (KeySpace::Records, Bytes::from_static(key))
     }
 
-    fn was(value: &'static [u8]) -> Old {
-        Old::Was(Some(Bytes::from_static(value)))
+    fn was(value: &'static [u8]) -> PreviousValue {
+        PreviousValue::Was(Some(Bytes::from_static(value)))
     }
 
     #[test]
     fn a_view_sees_what_the_first_batch_after_it_replaced() {
         let mut undo = Undo::new(7, 1 << 20);
         let early = undo.open();
-        undo.arrive(8, vec![(place(b"a"), was(b"7's")), (place(b"b"), Old::Was(None))]);
+        undo.arrive(8, vec![(place(b"a"), was(b"7's")), (place(b"b"), PreviousValue::Was(None))]);
         let late = undo.open();
         undo.arrive(9, vec![(place(b"a"), was(b"8's"))]);
-        assert_eq!(undo.look(early, &place(b"a")), Look::Kept(Some(Bytes::from_static(b"7's"))));
-        assert_eq!(undo.look(early, &place(b"b")), Look::Kept(None));
-        assert_eq!(undo.look(late, &place(b"a")), Look::Kept(Some(Bytes::from_static(b"8's"))));
-        assert_eq!(undo.look(late, &place(b"b")), Look::Current);
+        assert_eq!(undo.look(early, &place(b"a")), UndoLookup::Kept(Some(Bytes::from_static(b"7's"))));
+        assert_eq!(undo.look(early, &place(b"b")), UndoLookup::Kept(None));
+        assert_eq!(undo.look(late, &place(b"a")), UndoLookup::Kept(Some(Bytes::from_static(b"8's"))));
+        assert_eq!(undo.look(late, &place(b"b")), UndoLookup::Current);
         let rows = undo.look_between(early, &place(b""), Bound::Unbounded).unwrap();
         assert_eq!(
             rows,
             [(Bytes::from_static(b"a"), Some(Bytes::from_static(b"7's"))), (Bytes::from_static(b"b"), None)]
         );
         undo.close(early);
-        assert_eq!(undo.look(late, &place(b"a")), Look::Kept(Some(Bytes::from_static(b"8's"))));
+        assert_eq!(undo.look(late, &place(b"a")), UndoLookup::Kept(Some(Bytes::from_static(b"8's"))));
         undo.close(late);
         assert!(undo.bytes() == 0 && undo.kept.is_empty() && undo.batches.is_empty());
     }
@@ -259,22 +259,22 @@ mod tests {
         undo.arrive(2, vec![(place(b"a"), was(b"1's"))]);
         let newer = undo.open();
         undo.depart([place(b"a")].into_iter());
-        assert_eq!(undo.look(view, &place(b"a")), Look::Kept(Some(Bytes::from_static(b"1's"))));
-        assert_eq!(undo.look(newer, &place(b"a")), Look::UnderWay);
-        assert_eq!(undo.look_between(newer, &place(b""), Bound::Unbounded), Err(Look::UnderWay));
+        assert_eq!(undo.look(view, &place(b"a")), UndoLookup::Kept(Some(Bytes::from_static(b"1's"))));
+        assert_eq!(undo.look(newer, &place(b"a")), UndoLookup::UnderWay);
+        assert_eq!(undo.look_between(newer, &place(b""), Bound::Unbounded), Err(UndoLookup::UnderWay));
         assert_eq!(undo.look_between(newer, &place(b"b"), Bound::Unbounded), Ok(vec![]));
-        undo.arrive(3, vec![(place(b"a"), Old::Unknown)]);
-        assert_eq!(undo.look(newer, &place(b"a")), Look::Gone);
+        undo.arrive(3, vec![(place(b"a"), PreviousValue::Unknown)]);
+        assert_eq!(undo.look(newer, &place(b"a")), UndoLookup::Gone);
     }
 
     #[test]
     fn too_much_is_not_kept_and_older_views_are_told() {
         let mut undo = Undo::new(1, 1000);
         let view = undo.open();
-        undo.arrive(2, vec![(place(b"a"), Old::Was(Some(vec![0; 2000].into())))]);
-        assert_eq!(undo.look(view, &place(b"b")), Look::Gone);
+        undo.arrive(2, vec![(place(b"a"), PreviousValue::Was(Some(vec![0; 2000].into())))]);
+        assert_eq!(undo.look(view, &place(b"b")), UndoLookup::Gone);
         let newer = undo.open();
-        assert_eq!(undo.look(newer, &place(b"a")), Look::Current);
+        assert_eq!(undo.look(newer, &place(b"a")), UndoLookup::Current);
         assert_eq!(undo.bytes(), 0);
     }
 }

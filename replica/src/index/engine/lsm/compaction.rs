@@ -1,0 +1,320 @@
+//! The engine's two background threads: one flushes full write buffers to tables, and the other compacts tables.
+//!
+//! An error or panic stops both threads, fails every later write and terminates the node. A full disk is not treated as
+//! an error: the partial output is removed and the operation is retried until there is space, while writers wait.
+
+use std::any::Any;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread::{Builder, JoinHandle};
+use std::time::{Duration, Instant};
+
+use lsm_tree::compaction::Leveled;
+use lsm_tree::{AbstractTree, AnyTree};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use super::LsmShared;
+use super::obsolete_files::ObsoleteFiles;
+use super::reclaim::{self, Reclaim};
+use crate::index::engine::EngineError;
+
+/// Writers stall when more than this many buffers are waiting to be flushed.
+const WAITING: usize = 2;
+/// Flushing, and therefore writing, stalls when this many flushed runs are waiting for compaction.
+const UNMERGED: usize = 24;
+/// The number of flushed tables that triggers a compaction.
+const MERGED_AT: u8 = 6;
+/// The retry delay when the disk is full.
+const FULL: Duration = Duration::from_millis(200);
+
+/// What a writer waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteStall {
+    /// Room for another buffer.
+    Room,
+    /// Everything that is not in the active buffer is on disk.
+    Flushed,
+    /// Everything is flushed. Fails if the disk is full, because space may never be freed.
+    End,
+}
+
+/// Owns the flush thread and the compaction thread.
+pub struct Compactor {
+    pub(super) common: Arc<CompactorShared>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+pub(super) struct CompactorShared {
+    shared: Arc<LsmShared>,
+    litter: ObsoleteFiles,
+    state: Mutex<CompactorState>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct CompactorState {
+    stopped: bool,
+    /// A flush has finished since the last compaction began.
+    unmerged: bool,
+    failed: Option<String>,
+    /// A flush is in progress. Its buffer leaves the tree before the directory entries of its files are synced.
+    flushing: bool,
+    /// The last flush failed because the disk was full.
+    full: bool,
+    /// When the last flush ended, or the engine was opened.
+    flushed: Option<Instant>,
+    reclaim: Reclaim,
+}
+
+/// Why the threads have stopped.
+#[derive(Debug, thiserror::Error)]
+#[error("failed to flush the index: {0}")]
+struct CompactorStopped(String);
+
+impl Compactor {
+    pub fn start(shared: Arc<LsmShared>) -> io::Result<Self> {
+        let state =
+            Mutex::new(CompactorState { unmerged: true, flushed: Some(Instant::now()), ..CompactorState::default() });
+        let litter = ObsoleteFiles::of(&shared.tree)?;
+        let common = Arc::new(CompactorShared { shared, litter, state, changed: Condvar::new() });
+        let flushing = common.clone();
+        let merging = common.clone();
+        let threads = vec![
+            Builder::new().name("index-flush".into()).spawn(move || flushing.run(CompactorShared::flush))?,
+            Builder::new().name("index-merge".into()).spawn(move || merging.run(CompactorShared::merge))?,
+        ];
+        Ok(Self { common, threads: Mutex::new(threads) })
+    }
+
+    /// Triggers a flush of all sealed buffers and waits for the condition `wait`.
+    pub fn wait(&self, wait: WriteStall) -> Result<(), EngineError> {
+        let most = match wait {
+            WriteStall::Room => WAITING,
+            WriteStall::Flushed | WriteStall::End => 0,
+        };
+        let tree = &self.common.shared.tree;
+        // Notify under the lock, so that the flush thread cannot miss the wakeup between its check and its wait.
+        let mut state = self.common.state.lock();
+        self.common.changed.notify_all();
+        loop {
+            if let Some(failed) = &state.failed {
+                return Err(EngineError(Box::new(CompactorStopped(failed.clone()))));
+            }
+            if tree.sealed_memtable_count() <= most && (wait == WriteStall::Room || !state.flushing) {
+                return Ok(());
+            }
+            if state.full && wait == WriteStall::End {
+                return Err(EngineError(Box::new(CompactorStopped("the disk is full".into()))));
+            }
+            if state.stopped {
+                return Err(EngineError(Box::new(CompactorStopped("the engine is shutting down".into()))));
+            }
+            self.common.changed.wait(&mut state);
+        }
+    }
+
+    /// Reports removed bytes. Their space is reclaimed once enough have accumulated.
+    pub fn reclaim(&self, bytes: u64) {
+        let shared = &*self.common.shared;
+        if bytes > 0 {
+            // A compaction sees only tombstones that have been flushed.
+            let _writer = shared.writer.lock();
+            shared.tree.rotate_memtable();
+        }
+        self.common.state.lock().reclaim.add(bytes, &shared.tree);
+        self.common.changed.notify_all();
+    }
+
+    /// Why the threads have stopped, if they have.
+    pub fn failed(&self) -> Option<String> {
+        self.common.state.lock().failed.clone()
+    }
+
+    /// Stops both threads after their current operation.
+    pub fn stop(&self) {
+        self.common.shared.closing.store(true, Ordering::Relaxed);
+        self.common.state.lock().stopped = true;
+        self.common.changed.notify_all();
+        for thread in self.threads.lock().drain(..) {
+            thread.join().ok();
+        }
+    }
+}
+
+impl Drop for Compactor {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+impl CompactorShared {
+    pub(super) fn run(&self, work: impl FnOnce(&Self) -> lsm_tree::Result<()>) {
+        let failed = match catch_unwind(AssertUnwindSafe(|| work(self))) {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(panic) => format!("a background thread panicked: {}", said(&*panic)),
+        };
+        tracing::error!(error = failed, "the index engine has failed");
+        self.state.lock().failed = Some(failed);
+        self.changed.notify_all();
+    }
+
+    /// Waits until `ready` holds. Returns `false` if the thread should exit.
+    fn wait_until(&self, ready: impl Fn(&CompactorState) -> bool) -> bool {
+        let mut state = self.state.lock();
+        while !state.stopped && state.failed.is_none() && !ready(&state) {
+            // Poll, because there is no notification when a pass becomes due.
+            self.changed.wait_for(&mut state, Duration::from_secs(1));
+        }
+        !state.stopped && state.failed.is_none()
+    }
+
+    fn flush(&self) -> lsm_tree::Result<()> {
+        let tree = &self.shared.tree;
+        while self.wait_until(|_| tree.sealed_memtable_count() > 0 && tree.l0_run_count() < UNMERGED) {
+            self.state.lock().flushing = true;
+            let flushed = self.litter.without(tree, || {
+                let next = tree.next_table_id();
+                let flushed = tree.flush(&tree.get_flush_lock(), self.shared.watermark())?;
+                if tree.current_version().iter_tables().all(|table| table.id() < next) {
+                    // A compaction has already replaced the new table.
+                    self.litter.know_all()?;
+                }
+                Ok(flushed)
+            })?;
+            self.release()?;
+            let Some(flushed) = flushed else {
+                let mut state = self.state.lock();
+                (state.flushing, state.full) = (false, true);
+                self.changed.notify_all();
+                self.leave_alone(&mut state);
+                continue;
+            };
+            self.litter.sync_names()?;
+            self.shared.buffered.fetch_sub(flushed.unwrap_or(0), Ordering::AcqRel);
+            {
+                let mut state = self.state.lock();
+                (state.unmerged, state.flushed) = (true, Some(Instant::now()));
+                (state.flushing, state.full) = (false, false);
+            }
+            self.changed.notify_all();
+        }
+        Ok(())
+    }
+
+    /// Waits before retrying on a full disk.
+    fn leave_alone(&self, state: &mut MutexGuard<'_, CompactorState>) {
+        let until = Instant::now() + FULL;
+        while !state.stopped && !self.changed.wait_until(state, until).timed_out() {}
+    }
+
+    /// Releases the flushed buffers and compacted files that only older versions of the tree hold. Views that are
+    /// opened from now on do not need them.
+    fn release(&self) -> lsm_tree::Result<()> {
+        let shared = &*self.shared;
+        {
+            // No batch is being written, so every batch below the next number is complete.
+            let _writer = shared.writer.lock();
+            shared.visible.store(shared.numbers.next() + 1, Ordering::Release);
+        }
+        let path = &shared.tree.tree_config().path;
+        shared.tree.get_version_history_lock().maintenance(path, shared.watermark())
+    }
+
+    /// Runs one compaction step, if one is due.
+    fn compact(&self) -> lsm_tree::Result<()> {
+        let (tree, watermark) = (&self.shared.tree, self.shared.watermark());
+        let before = tree.current_version().id();
+        let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(tree));
+        tree.compact(Arc::new(usual), watermark)?;
+        if tree.current_version().id() == before && tree.l0_run_count() >= MERGED_AT.into() {
+            // The library does nothing if the fullest level has no table that fits into fifty of the next level, which
+            // happens with the larger tables of an earlier release. Writers would stall forever.
+            tree.compact(Arc::new(Leveled::default()), watermark)?;
+        }
+        Ok(())
+    }
+
+    /// Schedules a pass that drops all tombstones so far. It begins when they are flushed.
+    fn schedule_pass(&self) {
+        {
+            let _writer = self.shared.writer.lock();
+            self.shared.removed.store(0, Ordering::Relaxed);
+            self.shared.tree.rotate_memtable();
+        }
+        self.state.lock().reclaim.begin();
+        self.changed.notify_all();
+    }
+
+    /// Runs one compaction pass to free space.
+    fn reclaim(&self) -> lsm_tree::Result<()> {
+        let tree = &self.shared.tree;
+        self.state.lock().reclaim.due = None;
+        let completed = self.litter.without(tree, || reclaim::pass(&self.shared, table_bytes(tree)))?.is_some();
+        self.litter.sync_names()?;
+        self.release()?;
+        self.state.lock().reclaim.passed(completed, tree);
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    fn merge(&self) -> lsm_tree::Result<()> {
+        let tree = &self.shared.tree;
+        let flushed = |state: &CompactorState| !state.flushing && tree.sealed_memtable_count() == 0;
+        let reclaims =
+            |state: &CompactorState| state.reclaim.due.is_some_and(|due| due <= Instant::now()) && flushed(state);
+        let has_tombstones =
+            |state: &CompactorState| state.flushed.is_some_and(|at| reclaim::is_worth_a_pass(&self.shared, at));
+        while self.wait_until(|state| state.unmerged || reclaims(state) || has_tombstones(state)) {
+            if has_tombstones(&self.state.lock()) {
+                self.schedule_pass();
+                continue;
+            }
+            if !std::mem::take(&mut self.state.lock().unmerged) {
+                self.reclaim()?;
+                continue;
+            }
+            loop {
+                let before = tree.current_version().id();
+                let merged = self.litter.without(tree, || self.compact())?;
+                let merges = merged.is_some() && tree.current_version().id() != before;
+                if merges || merged.is_none() {
+                    self.release()?;
+                }
+                if merged.is_none() {
+                    let mut state = self.state.lock();
+                    state.unmerged = true;
+                    self.leave_alone(&mut state);
+                    break;
+                }
+                // Notify under the lock, so that the flush thread cannot miss the wakeup between check and wait.
+                let stopped = {
+                    let state = self.state.lock();
+                    self.changed.notify_all();
+                    state.stopped
+                };
+                if stopped || !merges {
+                    break;
+                }
+                self.litter.sync_names()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The target size of compacted tables. Every flushed table spans all groups, so compacting them rewrites the whole
+/// first level, which holds [`MERGED_AT`] tables of this size. Tables are therefore small, but large enough that their
+/// number stays within the 256 that the library keeps open.
+fn table_bytes(tree: &AnyTree) -> u64 {
+    let all: u64 = tree.current_version().iter_tables().map(|table| table.metadata.file_size).sum();
+    (all / 128).next_power_of_two().clamp(8 << 20, 64 << 20)
+}
+
+/// Extracts the message from a panic payload.
+fn said(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}

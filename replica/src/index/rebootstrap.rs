@@ -1,0 +1,100 @@
+//! Converts a group's index in place for use in a new cluster: new members, a new root state, and no objects whose data
+//! is lost. No group may be running on the index, and it must be reopened afterwards.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_wire::bucket::Bucket;
+
+use super::apply::{Draft, EntryChanges, EntryContext, offline};
+use super::engine::{Durability, KeySpace, Mutation};
+use super::key::{self, Table};
+use super::record::{self, ApplyProgress, RootRecord};
+use super::rows::GroupRows;
+use super::{Index, IndexError, chunk};
+use crate::position::Position;
+
+impl Index {
+    /// Moves the group to a later `position` with new `members`. In the root group, it applies `change` and cancels any
+    /// split in progress. Quota shares are dropped, to be distributed again. Atomic, idempotent and durable on return.
+    pub fn take_over(
+        &self,
+        position: Position,
+        members: &[u8],
+        change: impl FnOnce(&mut RootRecord),
+    ) -> Result<(), IndexError> {
+        let prefix = key::generation(self.0.group, self.0.state.read().generation);
+        let whole = |suffix: &[u8]| [&prefix[..], suffix].concat();
+        let put = |table, value| Mutation::Put(KeySpace::Records, whole(&key::table(table)), value);
+        let mut batch = vec![
+            put(Table::Membership, record::encode_opaque(members)),
+            put(Table::Applied, record::encode(&ApplyProgress { position: Some(position), hash: self.applied().hash })),
+        ];
+        if let Some(root) = self.root() {
+            let mut root = (*root).clone();
+            change(&mut root);
+            batch.push(put(Table::Root, record::encode(&root)));
+            batch.push(Mutation::Remove(KeySpace::Records, whole(&key::table(Table::Splits))));
+        }
+        for row in GroupRows::new(&*self.0.engine, prefix).under(&key::table(Table::Allowances)) {
+            batch.push(Mutation::Remove(KeySpace::Records, whole(&row?.0)));
+        }
+        for mut moving in self.reader().moves(None)? {
+            moving.start_over();
+            batch.push(Mutation::Put(
+                KeySpace::Records,
+                whole(&key::bucket(Table::Moves, moving.bucket)),
+                record::encode(&moving),
+            ));
+        }
+        Ok(self.0.engine.write(batch, Durability::Synced)?)
+    }
+
+    /// Changes rows outside the log, in one buffered batch. The applied position does not change.
+    pub(super) fn edit(
+        &self,
+        now_ms: u64,
+        change: impl FnOnce(&mut Draft<'_>) -> Result<(), IndexError>,
+    ) -> Result<(), IndexError> {
+        let inner = &*self.0;
+        let mut state = inner.state.write();
+        let prefix = key::generation(inner.group, state.generation);
+        let place = EntryContext { group: inner.group, position: state.progress.position.unwrap_or_default(), now_ms };
+        let mut draft = Draft::new(place, GroupRows::new(&*inner.engine, prefix), &state.resident);
+        change(&mut draft)?;
+        let EntryChanges { records, bodies, resident, .. } = draft.finish();
+        let records = records.into_iter().map(|(suffix, value)| (KeySpace::Records, suffix, value));
+        let bodies = bodies.into_iter().map(|(number, value)| (KeySpace::Bodies, key::body(number), value));
+        let batch = records.chain(bodies).map(|(space, suffix, value)| {
+            let key = [&prefix[..], &suffix].concat();
+            match value {
+                Some(value) => Mutation::Put(space, key, value),
+                None => Mutation::Remove(space, key),
+            }
+        });
+        inner.engine.write(batch.collect(), Durability::Buffered)?;
+        state.resident.adopt(resident);
+        Ok(())
+    }
+
+    /// Recreates a group that was lost entirely, with `buckets` and no objects, as if everything up to `position` had
+    /// been applied.
+    pub fn begin_empty(
+        &self,
+        position: Position,
+        members: &[u8],
+        buckets: &[Arc<Bucket>],
+        now_ms: u64,
+    ) -> Result<(), IndexError> {
+        let mut rows = chunk::begin(256);
+        let applied = record::encode(&ApplyProgress { position: Some(position), hash: 0 });
+        let mut put = |table, value: Bytes| chunk::put_row(&mut rows, KeySpace::Records, &key::table(table), &value);
+        put(Table::Membership, record::encode_opaque(members));
+        put(Table::Applied, applied);
+        let mut installer = self.install();
+        installer.push(rows.freeze())?;
+        installer.finish()?;
+        self.edit(now_ms, |draft| buckets.iter().try_for_each(|bucket| offline::install_bucket(draft, bucket)))?;
+        self.persist()
+    }
+}
