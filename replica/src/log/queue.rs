@@ -27,7 +27,6 @@ pub struct Op {
 pub enum OpKind {
     /// Consecutive entries.
     Entries(Vec<LogEntry>),
-    /// A vote.
     Ballot(Ballot),
     /// Removes the entries after this position.
     Truncate(Option<Position>),

@@ -94,7 +94,6 @@ pub enum RecordBody {
     Restated(GroupCheckpoint),
     /// An entry at this position; its payload fills the rest of the body.
     Entry(Position),
-    /// A vote.
     Ballot(Ballot),
     /// Removes all entries after this position.
     Truncate(Option<Position>),

@@ -14,7 +14,8 @@ use lsm_tree::{AbstractTree, AnyTree};
 use super::LsmShared;
 use crate::file::{Files, RealFiles};
 
-/// A full compaction starts once removed rows make up `1 / REMOVED_DIVISOR` of the tree. This bounds the work per byte freed.
+/// A full compaction starts once removed rows make up `1 / REMOVED_DIVISOR` of the tree. This bounds the work per byte
+/// freed.
 const REMOVED_DIVISOR: u64 = 8;
 /// Passes end when stale values make up less than `1 / STALE_DIVISOR` of the tree.
 const STALE_DIVISOR: u64 = 16;
@@ -23,7 +24,8 @@ const ABORT_AT_RUNS: usize = 16;
 /// The delay after a pass that was interrupted or ran out of disk space.
 const RETRY_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 120 });
 
-/// Individually removed rows trigger a pass once they are `1 / TOMBSTONE_DIVISOR` of all rows, and at least [`MIN_ROWS`].
+/// Individually removed rows trigger a pass once they are `1 / TOMBSTONE_DIVISOR` of all rows, and at least
+/// [`MIN_ROWS`].
 const TOMBSTONE_DIVISOR: u64 = 4;
 const MIN_ROWS: u64 = 1000;
 /// Such a pass waits until no buffer has filled up for this long. Under heavy writes, ordinary compactions drop the
