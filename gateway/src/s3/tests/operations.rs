@@ -54,12 +54,12 @@ fn every_operation_is_documented_as_it_is() {
         carried_out += usize::from(line.is_some());
         let actual = match line {
             None => OperationSupport::Refused,
-            Some((_, "=", what)) if !what.starts_with("inert") && !what.starts_with("unconfigured") => {
+            Some((_, "=", what)) if !what.starts_with("stubs") && !what.starts_with("unconfigured") => {
                 OperationSupport::Served
             }
             Some(_) => OperationSupport::Stub,
         };
-        assert_eq!(operation.row().fate, actual, "{name}: stubs, and only they, are in `inert` or `unconfigured`");
+        assert_eq!(operation.row().fate, actual, "{name}: stubs, and only they, are in `stubs` or `unconfigured`");
         let state = match actual {
             OperationSupport::Served => "yes",
             OperationSupport::Stub => "stub",
