@@ -33,6 +33,8 @@ pub struct ConnectionActivity {
     head_since: AtomicU64,
     written: AtomicU64,
     write_blocked: AtomicBool,
+    /// Responses whose last chunk has not been taken yet. On HTTP/2, flow control holds those back while the socket stays writable.
+    held_back: AtomicUsize,
     unread: AtomicBool,
     /// When a byte last moved in either direction, in milliseconds after `opened`.
     moved: AtomicU64,
@@ -65,11 +67,18 @@ impl ConnectionActivity {
             head_since: AtomicU64::new(0),
             written: AtomicU64::new(0),
             write_blocked: AtomicBool::new(false),
+            held_back: AtomicUsize::new(0),
             unread: AtomicBool::new(false),
             moved: AtomicU64::new(0),
             awaits_body: AtomicBool::new(false),
             shed: Notify::new(),
         }
+    }
+
+    /// Whether nothing can be sent until the client reads.
+    fn awaits_reader(&self) -> bool {
+        let held_back = self.held_back.load(Ordering::Relaxed);
+        self.write_blocked.load(Ordering::Relaxed) || held_back > 0 && held_back == self.active.load(Ordering::Relaxed)
     }
 
     fn now(&self) -> u64 {
@@ -81,7 +90,7 @@ impl ConnectionActivity {
         self.used.store(true, Ordering::Relaxed);
         self.active.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
-        ActiveRequest(self.clone())
+        ActiveRequest { pulse: self.clone(), held_back: false }
     }
 
     /// Records that a response is sent while the client is still sending. The connection will be read from for a while
@@ -114,7 +123,7 @@ impl ConnectionActivity {
 
     /// What the connection is waiting for from its client, and since when. `None` while the gateway is working.
     pub fn waiting(&self) -> Option<(ClientWait, Instant)> {
-        let wait = if self.write_blocked.load(Ordering::Relaxed) {
+        let wait = if self.awaits_reader() {
             ClientWait::Download
         } else if self.active.load(Ordering::Relaxed) == 0 {
             ClientWait::Request
@@ -146,12 +155,27 @@ impl ConnectionActivity {
 }
 
 /// A request in flight.
-pub struct ActiveRequest(Arc<ConnectionActivity>);
+pub struct ActiveRequest {
+    pulse: Arc<ConnectionActivity>,
+    held_back: bool,
+}
+
+impl ActiveRequest {
+    /// Records the result of a poll of the response body: after a chunk, the next poll shows that the client is reading.
+    pub fn polled(&mut self, gave_chunk: bool) {
+        match (std::mem::replace(&mut self.held_back, gave_chunk), gave_chunk) {
+            (false, true) => self.pulse.held_back.fetch_add(1, Ordering::Relaxed),
+            (true, false) => self.pulse.held_back.fetch_sub(1, Ordering::Relaxed),
+            _ => return,
+        };
+    }
+}
 
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
-        self.0.idle_since.store(self.0.now(), Ordering::Relaxed);
-        self.0.active.fetch_sub(1, Ordering::Relaxed);
+        self.polled(false);
+        self.pulse.idle_since.store(self.pulse.now(), Ordering::Relaxed);
+        self.pulse.active.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -185,7 +209,7 @@ impl ConnectionWatchdog {
     pub fn judge(&mut self, pulse: &ConnectionActivity, limits: &Limits) -> ConnectionAction {
         let written = pulse.written.load(Ordering::Relaxed);
         let floor = (limits.min_body_rate as f64 * self.tick.as_secs_f64()) as u64;
-        let blocked = pulse.write_blocked.load(Ordering::Relaxed);
+        let blocked = pulse.awaits_reader();
         let slow = blocked && written - self.written <= floor;
         if blocked || written != self.written {
             // The last bytes of a response are sent after its request has ended.

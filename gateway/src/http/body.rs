@@ -282,7 +282,11 @@ impl Body for ResponseBody {
             ResponseContent::Whole(bytes) => Some(Ok(Frame::data(std::mem::take(bytes)))).filter(|frame| {
                 frame.as_ref().is_ok_and(|frame: &Frame<Bytes>| frame.data_ref().is_some_and(|data| !data.is_empty()))
             }),
-            ResponseContent::Streamed(body) => ready!(Pin::new(body).poll_frame(cx)),
+            ResponseContent::Streamed(body) => {
+                let polled = Pin::new(body).poll_frame(cx);
+                this.completion.active.polled(polled.is_ready());
+                ready!(polled)
+            }
         };
         match &frame {
             Some(Ok(frame)) => this.completion.sent(frame.data_ref().map_or(0, Bytes::len) as u64),

@@ -47,7 +47,7 @@ pub struct Completion {
     /// Whether the request asks to bypass a retention.
     bypasses: bool,
     pub(super) permit: Option<AdmissionPermit>,
-    _active: ActiveRequest,
+    pub(super) active: ActiveRequest,
 }
 
 impl Completion {
@@ -72,7 +72,7 @@ impl Completion {
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
             permit: None,
-            _active: pulse.begin(),
+            active: pulse.begin(),
             shared,
         }
     }

@@ -72,13 +72,13 @@ pub async fn answer(
     scheduler::light();
     let active = way.pulse.begin();
     let response = front.answer(way, request).await;
-    Ok(response.map(|body| WatchedBody { body, _active: active }))
+    Ok(response.map(|body| WatchedBody { body, active }))
 }
 
 /// A body that reports when it ends.
 pub struct WatchedBody {
     body: FrontendBody,
-    _active: ActiveRequest,
+    active: ActiveRequest,
 }
 
 impl Body for WatchedBody {
@@ -86,7 +86,9 @@ impl Body for WatchedBody {
     type Error = s3s::StdError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        Pin::new(&mut self.body).poll_frame(cx)
+        let polled = Pin::new(&mut self.body).poll_frame(cx);
+        self.active.polled(polled.is_ready());
+        polled
     }
 
     fn is_end_stream(&self) -> bool {

@@ -180,7 +180,13 @@ impl S3 for Fake {
         let output = GetObjectOutput {
             content_length: Some(object.len() as i64),
             content_range: request.input.range.map(|range| range.to_header_string()),
-            body: Some(StreamingBlob::from(s3s::Body::from(object))),
+            body: Some(match request.input.key.as_str() {
+                "streamed" => {
+                    let chunks: Vec<_> = object.chunks(64 << 10).map(|chunk| object.slice_ref(chunk)).collect();
+                    StreamingBlob::wrap(futures::stream::iter(chunks).map(std::io::Result::Ok))
+                }
+                _ => StreamingBlob::from(s3s::Body::from(object)),
+            }),
             ..Default::default()
         };
         Ok(S3Response::new(output))

@@ -111,6 +111,26 @@ async fn a_client_that_does_not_read_is_cut() {
     assert_eq!(harness.send(&harness.request("GET", READY_PATH)).await.status, 200);
 }
 
+#[tokio::test]
+async fn an_http2_client_that_opens_no_window_is_cut() {
+    use hyper_util::rt::{TokioExecutor, TokioIo};
+
+    let harness = Harness::start(impatient()).await;
+    harness.fake.put("streamed", vec![7; 64 << 20]);
+    let stream = Seams::real().net.connect(&harness.host()).await.unwrap();
+    let (mut sender, connection) =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
+    let mut tasks = tokio::task::JoinSet::new();
+    tasks.spawn(connection);
+    let signed = harness.request("GET", "/bucket/streamed").presign(60);
+    let request = http::Request::get(format!("http://{}{}", harness.host(), signed.target));
+    let unread =
+        sender.send_request(request.body(http_body_util::Empty::<bytes::Bytes>::new()).unwrap()).await.unwrap();
+    assert_eq!(unread.status(), 200);
+    until("it is cut", || harness.metrics.refusals(RefusalCause::SlowRead) == 1).await;
+    until("its place is given back", || harness.metrics.in_flight() == 0 && harness.metrics.connections() == 0).await;
+}
+
 fn crowded() -> Limits {
     Limits { shed_after: Duration::from_millis(200), ..Limits::default() }
 }
