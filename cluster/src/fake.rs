@@ -257,6 +257,7 @@ impl FakeNode {
             hashes: Vec::new(),
             durable: Vec::new(),
             may_bootstrap: false,
+            quiescent: Vec::new(),
         }
     }
 

@@ -152,6 +152,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         zone: config.zone.clone(),
         weight: config.weight,
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
+        memory_limit: crate::config::cgroup::MemoryLimit::read(&crate::read).lowest,
         rests: Cooldowns::after(config.rebalance_rest),
         // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
         split_rows: if config.index.is_some() { 0 } else { config.split_rows },

@@ -297,6 +297,11 @@ pub fn nodes(counted: &[(String, NodeMetrics)]) -> String {
     for (node, counted) in counted {
         counted.log.took.render(&mut page.0, SYNC, &format!("node=\"{}\"", escape(node)));
     }
+    const APPLY: &str = "holdfast_apply_duration_seconds";
+    page.family(APPLY, "histogram", "Time to apply one log entry, during which its shard applies no other.");
+    for (node, counted) in counted {
+        counted.apply_times.render(&mut page.0, APPLY, &format!("node=\"{}\"", escape(node)));
+    }
     page.0
 }
 

@@ -57,6 +57,7 @@ pub fn healthy() -> ClusterView {
         hashes: Vec::new(),
         durable: Vec::new(),
         may_bootstrap: false,
+        quiescent: Vec::new(),
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

@@ -122,6 +122,10 @@ impl File for SlowFile {
         self.inner.set_len(len)
     }
 
+    fn forget_cached(&self) -> io::Result<()> {
+        self.inner.forget_cached()
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }

@@ -55,9 +55,6 @@ pub fn raft_config(timings: &Timings, guards: &Guards) -> Arc<Config> {
         election_timeout_min: timings.election_min_ms,
         election_timeout_max: timings.election_max_ms,
         enable_pre_vote: Some(true),
-        // A leader that has lost quorum pauses its heartbeats periodically, so that the followers it still reaches can
-        // vote for a candidate that has a quorum.
-        quorum_loss_probe_interval: Some(2 * timings.election_max_ms),
         enable_leader_restore: Some(!guards.elect_after_restart),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::Never,

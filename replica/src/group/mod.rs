@@ -3,9 +3,11 @@
 mod barrier;
 mod config;
 mod propose;
+mod quiescence;
 pub(crate) mod quorum;
 mod read_index;
 mod round;
+mod timers;
 mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +19,7 @@ use std::time::Duration;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
+use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 use holdfast_wire::transport::Client;
@@ -50,6 +53,7 @@ pub(crate) use barrier::{Holders, ProposalPermit};
 pub use config::{Guards, Timings, raft_config};
 use read_index::ReadIndex;
 pub use round::ReadRounds;
+use timers::RaftTimers;
 
 /// How many entries `ack=leader` may run ahead of the commit index. Beyond that, it waits like `majority`.
 pub(crate) const LEAD_MAX: u64 = 10_000;
@@ -73,6 +77,7 @@ pub struct RaftGroup {
     early: EarlyAcks,
     gate: BarrierGate,
     read_index: ReadIndex,
+    timers: Arc<RaftTimers>,
     commits: Arc<CommitTracker>,
     past: Option<FormerGroup>,
     /// When the last request from a leader arrived.
@@ -128,6 +133,8 @@ pub struct GroupParts<'a> {
     pub log_reads: Lane,
     /// Runs the blocking syncs of the index.
     pub index_syncs: Lane,
+    /// How long entries take to apply, in all groups of the node.
+    pub apply_times: Arc<Histogram>,
     /// The format version of the data directory.
     pub format: Arc<Format>,
     /// Called with the effects that applied entries have outside the index.
@@ -159,6 +166,7 @@ impl RaftGroup {
             on_effects,
             log_reads,
             index_syncs,
+            apply_times,
             format,
             shown,
             newborn,
@@ -183,6 +191,7 @@ impl RaftGroup {
             format.clone(),
             on_effects,
             index_syncs.clone(),
+            apply_times,
         );
         let network = GroupNetwork { group: id, client, peers, commits: commits.clone(), shown };
         let store = LogStore::new(group_log.clone(), commits.clone(), format, log_reads);
@@ -202,9 +211,16 @@ impl RaftGroup {
         let raft = Raft::new(own.0, config, network, store, machine)
             .await
             .map_err(|error| format!("failed to start group {id}: {error}"))?;
-        let lease = timings.silence();
-        let read_index =
-            ReadIndex::new(own, raft.clone(), group_log.clone(), applied.clone(), commits.clone(), rounds, lease);
+        let timers = Arc::new(RaftTimers::new(raft.clone(), timings));
+        let read_index = ReadIndex::new(
+            own,
+            raft.clone(),
+            group_log.clone(),
+            applied.clone(),
+            commits.clone(),
+            rounds,
+            timers.clone(),
+        );
         Ok(Arc::new(Self {
             id,
             own,
@@ -216,6 +232,7 @@ impl RaftGroup {
             early,
             gate: BarrierGate::default(),
             read_index,
+            timers,
             commits,
             past,
             heard: Mutex::new(Instant::now()),
@@ -292,7 +309,9 @@ impl RaftGroup {
     /// Sends the commit index to the followers immediately.
     pub(crate) async fn announce(&self) {
         // This fails on a member that is not the leader, which has nothing to send anyway.
-        let _ = self.raft.trigger().heartbeat().await;
+        if !self.timers.is_silent() {
+            let _ = self.raft.trigger().heartbeat().await;
+        }
     }
 
     /// Whether this member is the leader, as far as it knows.
@@ -361,14 +380,15 @@ impl RaftGroup {
 
     /// The membership and replication progress, if this member is the leader.
     pub fn member_facts(&self) -> Option<MemberFacts> {
-        let metrics = self.raft.metrics().borrow_watched().clone();
-        let replication = metrics.replication?;
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let replication = metrics.replication.as_ref()?;
         let membership = &metrics.membership_config;
         Some(MemberFacts {
             voters: membership.voter_ids().map(NodeId).collect(),
             members: membership.nodes().map(|(id, ())| NodeId(*id)).collect(),
             last: metrics.last_log_index.unwrap_or(0),
-            matched: replication.into_iter().map(|(id, at)| (NodeId(id), at.map_or(0, |at| at.index))).collect(),
+            matched: replication.iter().map(|(id, at)| (NodeId(*id), at.map_or(0, |at| at.index))).collect(),
         })
     }
 
@@ -389,7 +409,8 @@ impl RaftGroup {
 
     /// This member's role, log positions and voters.
     pub fn status(&self) -> GroupStatus {
-        let metrics = self.raft.metrics().borrow_watched().clone();
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
         GroupStatus {
             group: self.id,
             role: match metrics.state {
@@ -440,6 +461,7 @@ impl RaftGroup {
             };
             if seen != Some(now) {
                 seen = Some(now);
+                self.timers.reset();
                 tell();
             }
             if metrics.changed().await.is_err() {

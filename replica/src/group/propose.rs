@@ -59,6 +59,7 @@ impl RaftGroup {
         ack: AckMode,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
+        self.timers.wake().await;
         let now_ms = self.clock.unix_millis();
         let early = match (&command, request, ack) {
             (Command::Write(write), Some(request), AckMode::Leader) => self.early_outcome(write, now_ms, request),
@@ -110,6 +111,7 @@ impl RaftGroup {
         command: Command,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
+        self.timers.wake().await;
         let envelope = Envelope { request, now_ms: self.clock.unix_millis(), command };
         let (responder, completed) = ProgressResponder::complete_only();
         let proposal = self.raft.write(Proposal(envelope.encode())).with_leader(leadership).responder(responder);

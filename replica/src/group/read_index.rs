@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::quorum::{is_quorum, missing};
 use super::round::{ReadRounds, SLOW_THRESHOLD};
+use super::timers::RaftTimers;
 use crate::log::GroupLog;
 use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
@@ -34,7 +35,7 @@ use crate::raft::types::{Raft, StoredMembership, position};
 pub struct ReadIndex {
     raft: Raft,
     own: NodeId,
-    lease: Duration,
+    timers: Arc<RaftTimers>,
     log: GroupLog,
     applied: watch::Receiver<u64>,
     commits: Arc<CommitTracker>,
@@ -42,7 +43,6 @@ pub struct ReadIndex {
 }
 
 impl ReadIndex {
-    /// `lease` is the timeout for waiting on openraft.
     pub fn new(
         own: NodeId,
         raft: Raft,
@@ -50,9 +50,9 @@ impl ReadIndex {
         applied: watch::Receiver<u64>,
         commits: Arc<CommitTracker>,
         rounds: ReadRounds,
-        lease: Duration,
+        timers: Arc<RaftTimers>,
     ) -> Self {
-        Self { raft, own, lease, log, applied, commits, rounds }
+        Self { raft, own, timers, log, applied, commits, rounds }
     }
 
     /// Obtains the read index, whether this member or another one is the leader.
@@ -182,8 +182,11 @@ impl ReadIndex {
 
     /// Falls back to openraft's own method, a round of heartbeats.
     async fn by_heartbeats(&self) -> Result<u64, CallError> {
+        if self.timers.is_silent() {
+            return Err(CallError::NotFresh);
+        }
         // An acknowledgement requested before the read arrived proves nothing, so the maximum age is zero.
-        let option = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(self.lease);
+        let option = LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(self.timers.lease());
         match self.raft.get_read_linearizer(option).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {

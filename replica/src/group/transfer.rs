@@ -23,6 +23,7 @@ impl RaftGroup {
 
     /// Makes one transfer attempt and returns the elected leader.
     async fn offer(&self, to: NodeId, deadline: Instant) -> Result<NodeId, CallError> {
+        self.timers.wake().await;
         let metrics = self.raft.metrics().borrow_watched().clone();
         if metrics.current_leader != Some(self.own.0) {
             return Err(CallError::NotLeader { leader: metrics.current_leader.map(NodeId) });

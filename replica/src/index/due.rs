@@ -71,9 +71,9 @@ fn version(
         None if rows.under(&key::versions_of(bucket.id, bytes)).take(2).count() == 1 => DueKind::Marker(id),
         None => return Ok(None),
         Some(since_ms) => {
-            let newer = newer_than(rows, bucket, bytes, seq)?;
-            let tags = &found.detail.tags;
-            if !lifecycle.noncurrent(key.as_str(), &found.summary, tags, since_ms).any(|(_, keep)| newer >= keep) {
+            let rules = lifecycle.noncurrent(key.as_str(), &found.summary, &found.detail.tags, since_ms);
+            let Some(keep) = rules.map(|(_, keep)| keep).min() else { return Ok(None) };
+            if newer_than(rows, bucket, bytes, seq, keep)? < keep {
                 return Ok(None);
             }
             DueKind::Version(id)
@@ -84,13 +84,13 @@ fn version(
     Ok(Some(Due { due_ms, key: key.to_string(), what, size: found.summary.size, held }))
 }
 
-/// Counts the noncurrent versions of the key that are newer than `seq`.
-fn newer_than(rows: GroupRows<'_>, bucket: &Bucket, key: &[u8], seq: Seq) -> Result<u32, IndexError> {
+/// Counts the noncurrent versions of the key that are newer than `seq`, up to `limit`.
+fn newer_than(rows: GroupRows<'_>, bucket: &Bucket, key: &[u8], seq: Seq, limit: u32) -> Result<u32, IndexError> {
     let mut newer = 0;
     for row in rows.under(&key::versions_of(bucket.id, key)) {
         let (suffix, value) = row?;
         let above = read(&suffix, record::decode_object(&value))?;
-        if above.summary.seq == seq {
+        if newer == limit || above.summary.seq == seq {
             break;
         }
         newer += u32::from(above.detail.noncurrent_ms.is_some());

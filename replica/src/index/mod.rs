@@ -5,6 +5,7 @@
 //! contents are derived from the log, so entries that are lost in a power failure are applied again.
 
 pub mod apply;
+mod batch;
 mod checkpoints;
 mod chunk;
 pub mod command;
@@ -368,6 +369,11 @@ impl Index {
     /// The number and size of retained deleted objects.
     pub fn kept(&self) -> RetainedUsage {
         self.0.state.read().resident.kept
+    }
+
+    /// Whether many remembered requests are old enough to be forgotten. Only a new request makes the state machine forget any.
+    pub fn has_stale_requests(&self, now_ms: u64) -> bool {
+        self.0.writer.lock().requests.leaving(now_ms).count() == requests::EVICT_BATCH_SIZE
     }
 
     /// See [`IndexReader::object`].

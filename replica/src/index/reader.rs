@@ -14,6 +14,7 @@ use holdfast_wire::usage::QuotaShare;
 
 use super::IndexError;
 use super::apply::BATCH_SIZE;
+use super::batch;
 use super::consistency;
 use super::deleted;
 use super::due;
@@ -106,11 +107,21 @@ impl IndexReader {
         page::parts(self.rows(), bucket, key, upload, after, limit)
     }
 
-    /// Whether a lifecycle check is due at `now_ms`.
-    pub fn is_due(&self, now_ms: u64) -> Result<bool, IndexError> {
-        let to = key::expiry_from(now_ms.saturating_add(1));
-        let first = self.rows().range(KeySpace::Records, &key::table(Table::Expiry), &to).next();
-        Ok(first.transpose()?.is_some())
+    /// The limit for the next `Expire` command, at most `limit`; 0 if nothing is due. See [`batch`].
+    pub fn expiry_batch(&self, now_ms: u64, limit: u32) -> Result<u32, IndexError> {
+        batch::expiry(self.rows(), now_ms, limit)
+    }
+
+    /// The time for the next `Forget` command, at most `before_ms`; `None` if there is nothing to forget. See [`batch`].
+    pub fn forget_batch(&self, before_ms: u64) -> Result<Option<u64>, IndexError> {
+        batch::forget(self.rows(), before_ms)
+    }
+
+    /// Whether a `Collect` command with this time would remove a row.
+    pub fn is_collectable(&self, before_ms: u64) -> Result<bool, IndexError> {
+        let first =
+            |table| self.rows().range(KeySpace::Records, &key::table(table), &key::timed_from(table, before_ms)).next();
+        Ok(first(Table::Trash).or_else(|| first(Table::FinishedAt)).transpose()?.is_some())
     }
 
     /// Returns a bucket's next lifecycle expirations in time order, at most `limit`, and whether there are more.
@@ -126,13 +137,6 @@ impl IndexReader {
     /// Checks the tables for consistency and describes the first few problems. Scans all rows.
     pub fn unsound(&self) -> Result<Vec<String>, IndexError> {
         consistency::problems(self.rows())
-    }
-
-    /// Whether any retained object was deleted before `before_ms` (Unix milliseconds).
-    pub fn is_forgettable(&self, before_ms: u64) -> Result<bool, IndexError> {
-        let to = key::timed_from(Table::DeletedAt, before_ms);
-        let first = self.rows().range(KeySpace::Records, &key::table(Table::DeletedAt), &to).next();
-        Ok(first.transpose()?.is_some())
     }
 
     /// The deletion time before which retained objects must be purged, oldest first, to free `bytes`. Considers only as

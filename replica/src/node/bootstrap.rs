@@ -242,7 +242,10 @@ async fn finish_founding(
         for node in others {
             let hello = ask_hello(client, &node.address).await;
             if hello.is_ok_and(|hello| hello.begun && hello.cluster == Some(identity.cluster)) {
-                return stamp.begin().map_err(|_| IdentityError::Unreadable(config.data.clone()));
+                return stamp.begin().map_err(|error| IdentityError::Io {
+                    path: config.data.clone(),
+                    source: std::io::Error::other(error),
+                });
             }
         }
         stamp.wait(
@@ -262,7 +265,9 @@ async fn finish_founding(
             return Ok(());
         }
     }
-    stamp.begin().map_err(|_| IdentityError::Unreadable(config.data.clone()))?;
+    stamp
+        .begin()
+        .map_err(|error| IdentityError::Io { path: config.data.clone(), source: std::io::Error::other(error) })?;
     // Nodes that miss this message find out by polling.
     let begins = others.iter().map(|node| {
         let target = PeerTarget { address: node.address.clone(), cluster: Some(identity.cluster), node: Some(node.id) };

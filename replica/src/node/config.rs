@@ -75,6 +75,8 @@ pub struct NodeConfig {
     pub weight: u32,
     /// The CPU limit in millicores; 0 if unknown.
     pub cpu_millis: u32,
+    /// The memory limit of the process's cgroup in bytes, if it has one.
+    pub memory_limit: Option<u64>,
     /// The cooldowns between moves of groups.
     pub rests: Cooldowns,
     /// A shard with more objects and versions than this is split. 0 disables automatic splits.
@@ -112,6 +114,7 @@ impl Default for NodeConfig {
             zone: String::new(),
             weight: 100,
             cpu_millis: 0,
+            memory_limit: None,
             rests: Cooldowns::default(),
             split_rows: 4_000_000,
             faults: None,

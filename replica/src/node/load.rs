@@ -11,8 +11,6 @@ use crate::file::{Files, OpenMode};
 
 /// Kernel clock ticks per second in `/proc/PID/stat` (`USER_HZ`, 100 on every Linux port in use).
 const TICKS_PER_SECOND: u64 = 100;
-/// The page size in bytes, the unit of `/proc/PID/statm`.
-const PAGE: u64 = 4096;
 
 /// Counts requests in flight and samples resource usage.
 #[derive(Default)]
@@ -64,7 +62,7 @@ impl LoadMeter {
             });
             let space = files.space(data).ok();
             let load = Load {
-                memory: resident_bytes(files).unwrap_or(0),
+                memory: kib_field(files, "/proc/self/status", "VmRSS:").unwrap_or(0),
                 disk_free: space.map_or(0, |space| space.free),
                 disk_total: space.map_or(0, |space| space.total),
                 ..Load::default()
@@ -82,21 +80,22 @@ impl LoadMeter {
     }
 }
 
-/// The memory limit in bytes: that of the cgroup, or else the machine's total (`proc_meminfo(5)`).
-pub fn memory(files: &dyn Files) -> Option<u64> {
-    let bound = proc_file(files, "/sys/fs/cgroup/memory.max").and_then(|text| text.trim().parse().ok());
-    let total = || {
-        let text = proc_file(files, "/proc/meminfo")?;
-        let kib: u64 = text.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok()?;
-        Some(kib << 10)
-    };
-    bound.or_else(total)
+/// The machine's memory in bytes (`proc_meminfo(5)`).
+pub fn machine_memory(files: &dyn Files) -> Option<u64> {
+    kib_field(files, "/proc/meminfo", "MemTotal:")
 }
 
-/// `/proc` files have no length: one read of up to a page.
+/// A field of a `/proc` file that is given in KiB, whatever the page size, converted to bytes.
+fn kib_field(files: &dyn Files, path: &str, name: &str) -> Option<u64> {
+    let text = proc_file(files, path)?;
+    let kib: u64 = text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
+}
+
+/// `/proc` files have no length: the fields that are needed come with one read.
 fn proc_file(files: &dyn Files, path: &str) -> Option<String> {
     let file = files.open(Path::new(path), OpenMode::Read).ok()?;
-    let mut buffer = vec![0; PAGE as usize];
+    let mut buffer = vec![0; 4096];
     let count = file.read_at(&mut buffer, 0).ok()?;
     buffer.truncate(count);
     String::from_utf8(buffer).ok()
@@ -109,10 +108,4 @@ fn cpu_ticks(files: &dyn Files) -> Option<u64> {
     let user: u64 = fields.next()?.parse().ok()?;
     let system: u64 = fields.next()?.parse().ok()?;
     Some(user + system)
-}
-
-fn resident_bytes(files: &dyn Files) -> Option<u64> {
-    let text = proc_file(files, "/proc/self/statm")?;
-    let pages: u64 = text.split_whitespace().nth(1)?.parse().ok()?;
-    Some(pages * PAGE)
 }

@@ -4,11 +4,13 @@ use std::io;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use holdfast_wire::histogram::Histogram;
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use tokio::sync::watch;
 use tokio::task::yield_now;
+use tokio::time::Instant;
 
 use super::commit_tracker::CommitTracker;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
@@ -35,6 +37,7 @@ pub struct Machine {
     format: Arc<Format>,
     on_effects: OnEffects,
     syncs: Lane,
+    apply_times: Arc<Histogram>,
 }
 
 impl Machine {
@@ -47,8 +50,9 @@ impl Machine {
         format: Arc<Format>,
         on_effects: OnEffects,
         syncs: Lane,
+        apply_times: Arc<Histogram>,
     ) -> Self {
-        Self { index, applied, commits, format, on_effects, syncs }
+        Self { index, applied, commits, format, on_effects, syncs, apply_times }
     }
 
     fn publish(&self) {
@@ -97,7 +101,9 @@ impl RaftStateMachine<Types> for Machine {
             while self.index.get_ready_for(&what).map_err(io_error)? {
                 yield_now().await;
             }
+            let began = Instant::now();
             let (outcome, effects) = self.index.apply(position, what).map_err(io_error)?;
+            self.apply_times.record(began.elapsed());
             // Report effects before the entry counts as applied: a reader that sees the index must also see which blobs
             // are missing for it.
             if !effects.is_empty() {

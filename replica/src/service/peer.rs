@@ -156,6 +156,9 @@ async fn vote(host: Arc<Host>, head: Bytes) -> PeerResult {
         let reason = "this node has come back to the group, which had come further when it left than the candidate has";
         return Err(CallError::Unavailable { reason: reason.to_owned() });
     }
+    if !ask.transfer && group.timers().refuses_candidate() {
+        return Err(CallError::Unavailable { reason: "the group is quiescent and its leader is alive".to_owned() });
+    }
     let answer = match ask.pre {
         true => group.raft().pre_vote(ask.request()).await,
         false => group.raft().vote(ask.request()).await,
@@ -166,6 +169,10 @@ async fn vote(host: Arc<Host>, head: Bytes) -> PeerResult {
 async fn transfer(host: Arc<Host>, head: Bytes) -> PeerResult {
     let ask: LeadershipTransfer = decode(&head)?;
     let group = host.group(ask.group)?;
+    if !group.leads() {
+        // If the transfer fails, the followers have to elect a leader.
+        group.timers().reset();
+    }
     let answer = group.raft().handle_transfer_leader(ask.request()).await.map_err(super::unavailable)?;
     answer.map_err(super::unavailable)?;
     Ok((encode(&()), Body::empty()))

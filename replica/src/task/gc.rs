@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::id::{BlobId, GroupId, RequestId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::leader_transfer::is_full;
@@ -33,6 +34,8 @@ const FULL_STATE_TTL: Duration = Duration::from_secs(30);
 const ROUNDS_PER_RESCAN: u64 = 240;
 /// Rows and files looked at in one go.
 const PAGE: usize = 1000;
+/// Commands that are proposed together to displace stale requests, 64 each.
+const DISPLACING_COMMANDS: usize = 32;
 
 /// What can be brought back takes this part of the disk at most, one of so many: beyond, the oldest goes first.
 const UNDELETE_DISK_DIVISOR: u64 = 20;
@@ -108,13 +111,10 @@ pub async fn run(host: Arc<Host>) {
             if let Err(error) = orphans.entry(group.id()).or_default().collect(&host, &group, search, count).await {
                 tracing::warn!(group = %group.id(), error, "failed to remove orphaned blobs; will retry");
             }
-            if round.is_multiple_of(ORPHANS_INTERVAL) && group.leads() {
-                let before_ms = host.now_ms().saturating_sub(TRASH_MS);
-                let deadline = Instant::now() + Duration::from_secs(5);
-                let collected = group.propose(None, Command::Collect { before_ms }, AckMode::Majority, deadline).await;
-                if let Err(error) = collected {
-                    tracing::debug!(group = %group.id(), %error, "housekeeping has to wait");
-                }
+            if group.leads()
+                && let Err(error) = remove_old_records(&host, &group).await
+            {
+                tracing::debug!(group = %group.id(), error, "failed to remove old records; will retry");
             }
         }
     }
@@ -136,14 +136,32 @@ async fn forget(host: &Host, group: &RaftGroup, full: bool) -> Result<(), String
             excess => reader.crowding(excess).map_err(|error| error.to_string())?,
         };
         let before_ms = crowding.unwrap_or(0).max(overdue_ms);
-        if !reader.is_forgettable(before_ms).map_err(|error| error.to_string())? {
-            break;
-        }
+        let Some(before_ms) = reader.forget_batch(before_ms).map_err(|error| error.to_string())? else { break };
         let deadline = Instant::now() + Duration::from_secs(5);
         let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
         forgotten.map_err(|error| error.to_string())?;
         let gone = kept.objects.saturating_sub(group.index().kept().objects);
         host.tasks().collected.forgotten.fetch_add(gone, Ordering::Relaxed);
+        sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+/// Removes the records of old trash, completed uploads and requests. An idle group proposes nothing, so that it stays quiescent.
+async fn remove_old_records(host: &Host, group: &RaftGroup) -> Result<(), String> {
+    let (until, before_ms) = (Instant::now() + PURGE_TIME_BUDGET, host.now_ms().saturating_sub(TRASH_MS));
+    // With an id, because only a request displaces stale ones.
+    let collect = |_| {
+        let request = RequestId(host.seams().random.next_u128());
+        group.propose(Some(request), Command::Collect { before_ms }, AckMode::Majority, until + Duration::from_secs(5))
+    };
+    while Instant::now() < until {
+        let commands = match group.index().reader().is_collectable(before_ms).map_err(|error| error.to_string())? {
+            true => 1,
+            false if group.index().has_stale_requests(host.now_ms()) => DISPLACING_COMMANDS,
+            false => break,
+        };
+        try_join_all((0..commands).map(collect)).await.map_err(|error| error.to_string())?;
         sleep(PAUSE).await;
     }
     Ok(())

@@ -91,10 +91,11 @@ async fn look(host: &Host, group: &RaftGroup) -> Result<(), CallError> {
     }
     loop {
         let now_ms = host.now_ms();
-        if !group.index().reader().is_due(now_ms).map_err(failed)? {
+        let limit = group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(failed)?;
+        if limit == 0 {
             return Ok(());
         }
-        if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit: EXPIRE_BATCH_SIZE }).await? {
+        if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit }).await? {
             host.tasks().lifecycle.note(&expired, now_ms);
         }
         sleep(PAUSE).await;

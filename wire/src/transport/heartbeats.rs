@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
+//!               | quiescent groups
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -62,7 +63,12 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             durable: std::mem::take(&mut heartbeat.durable),
             may_bootstrap: heartbeat.may_bootstrap,
         };
-        let record = encode(&(&heartbeat, HeartbeatTrailer { full: heartbeat.full, layout_unchanged }, custody));
+        let record = encode(&(
+            &heartbeat,
+            HeartbeatTrailer { full: heartbeat.full, layout_unchanged },
+            custody,
+            &heartbeat.quiescent,
+        ));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
     (Bytes::new(), Body::streamed(records))
@@ -94,9 +100,11 @@ pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + 
 fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbeat> {
     let (heartbeat, rest) = postcard::take_from_bytes::<Heartbeat>(record).ok()?;
     let (HeartbeatTrailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let CustodyTrailer { custody, hashes, durable, may_bootstrap } = postcard::from_bytes(rest).unwrap_or_default();
+    let (CustodyTrailer { custody, hashes, durable, may_bootstrap }, rest) =
+        postcard::take_from_bytes(rest).unwrap_or_default();
+    let quiescent = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
-    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, layout, ..heartbeat })
+    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, quiescent, layout, ..heartbeat })
 }
 
 #[cfg(test)]
@@ -127,6 +135,7 @@ mod tests {
             hashes: Vec::new(),
             durable: Vec::new(),
             may_bootstrap: false,
+            quiescent: Vec::new(),
         }
     }
 
@@ -151,7 +160,14 @@ mod tests {
         let old = Heartbeat { full: true, ..heartbeat(1, 4) };
         let hashes = vec![AppliedHash { group: GroupId(1), index: 7, hash: u64::MAX }];
         let durable = vec![DurableMark { group: GroupId(1), term: 2, index: 6 }];
-        let new = Heartbeat { custody: true, hashes, durable, may_bootstrap: true, ..old.clone() };
+        let new = Heartbeat {
+            custody: true,
+            hashes,
+            durable,
+            may_bootstrap: true,
+            quiescent: vec![GroupId(1)],
+            ..old.clone()
+        };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 

@@ -460,5 +460,6 @@ fn heartbeat() -> Heartbeat {
         hashes: Vec::new(),
         durable: Vec::new(),
         may_bootstrap: false,
+        quiescent: Vec::new(),
     }
 }

@@ -195,10 +195,13 @@ fn expire_version(
         }
         return Ok(());
     };
+    // Counting beyond what any rule keeps would make the expiry of n versions quadratic.
+    let rules = lifecycle.noncurrent(key.as_str(), &object.summary, &object.detail.tags, since_ms);
+    let enough = rules.map(|(_, keep)| keep).max().unwrap_or(0);
     let mut newer = 0;
     for row in draft.under(&key::versions_of(home.id, key.as_str().as_bytes())) {
         let (found, value) = row?;
-        if found[..] == suffix[..] {
+        if newer == enough || found[..] == suffix[..] {
             break;
         }
         let above = read(&found, record::decode_object(&value))?;

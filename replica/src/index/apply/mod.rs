@@ -14,6 +14,7 @@ mod migration;
 mod multipart;
 mod object;
 pub(super) mod offline;
+mod overlay;
 mod quota;
 mod remote;
 mod root;

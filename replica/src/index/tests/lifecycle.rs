@@ -67,7 +67,7 @@ impl Shard {
     /// Expires everything that is due by `now_ms`, two rows at a time.
     fn expire(&mut self, now_ms: u64) -> (u32, u32, u32, u32) {
         let mut all = (0, 0, 0, 0);
-        while self.index.reader().is_due(now_ms).unwrap() {
+        while self.index.reader().expiry_batch(now_ms, 1).unwrap() > 0 {
             let CommandOutcome::Expired(Expired { objects, versions, markers, uploads, .. }) =
                 self.log.apply(&self.index, now_ms, Command::Expire { limit: 2 })
             else {
@@ -190,7 +190,7 @@ fn a_bucket_that_is_being_deleted_is_looked_at_again_a_minute_later() {
     shard.install(20);
     shard.log.apply(&shard.index, 2000, Command::Expire { limit: 9 });
     assert_eq!(shard.held(), ["a+"]);
-    let due = |now_ms| shard.index.reader().is_due(now_ms).unwrap();
+    let due = |now_ms| shard.index.reader().expiry_batch(now_ms, 1).unwrap() > 0;
     assert_eq!((due(61_999), due(62_000)), (false, true));
 }
 
@@ -268,7 +268,7 @@ fn locked_versions_wait_until_they_may_go() {
     hold(&mut shard, 5600, VersionId::Of(seq), true);
     shard.put(5700, "k");
     assert_eq!(shard.expire(50_000), (0, 0, 0, 0));
-    let due = |now_ms| shard.index.reader().is_due(now_ms).unwrap();
+    let due = |now_ms| shard.index.reader().expiry_batch(now_ms, 1).unwrap() > 0;
     assert_eq!((due(50_000 + DAY_MS - 1), due(50_000 + DAY_MS)), (false, true), "looked at again a day later");
     assert_eq!(shard.held(), ["k++"]);
 }
@@ -313,5 +313,5 @@ fn no_rows_are_left_of_what_went_otherwise() {
     assert!(shard.held().is_empty());
     // Only the marker's row is left, which was due when it was created.
     assert_eq!(shard.expire(41), (0, 0, 0, 0));
-    assert!(!shard.index.reader().is_due(u64::MAX - 1).unwrap());
+    assert!(shard.index.reader().expiry_batch(u64::MAX - 1, 1).unwrap() == 0);
 }

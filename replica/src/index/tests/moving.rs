@@ -173,7 +173,7 @@ proptest! {
         moving.bring_all(NAMES[0], &histories[0]);
         let left = if aborted { Usage::default() } else { model.index.usage(BucketId(1)) };
         prop_assert_eq!(moving.index.usage(BucketId(1)), left);
-        prop_assert!(!(aborted && moving.index.reader().is_forgettable(u64::MAX).unwrap()));
+        prop_assert!(!(aborted && moving.index.reader().forget_batch(u64::MAX).unwrap().is_some()));
     }
 }
 

@@ -92,7 +92,7 @@ fn what_was_kept_for_long_enough_is_let_go_of() {
     log.apply(&index, 4, delete(&["a"]));
     log.apply(&index, 6, delete(&["b"]));
     assert!(log.effects.released.is_empty());
-    assert!(!index.reader().is_forgettable(4).unwrap() && index.reader().is_forgettable(5).unwrap());
+    assert!(index.reader().forget_batch(4).unwrap().is_none() && index.reader().forget_batch(5).unwrap().is_some());
     log.apply(&index, 20, Command::Forget { before_ms: 5 });
     assert_eq!(log.effects.released, [BlobId(7)]);
     assert_eq!(index.reader().trash(None, 21, 10).unwrap(), [(20, BlobId(7))], "readers get their grace from now on");

@@ -89,6 +89,7 @@ impl Host {
             guards: self.config.guards,
             log_reads: self.log_reads.clone(),
             index_syncs: self.index_syncs.clone(),
+            apply_times: self.apply_times.clone(),
             format: self.format.clone(),
             on_effects,
             shown: self.shown(),

@@ -3,6 +3,7 @@
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::heartbeat::Heartbeat;
+use holdfast_wire::histogram::HistogramCounts;
 use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 
 use super::Host;
@@ -22,6 +23,8 @@ pub struct NodeMetrics {
     pub blobs: BlobStats,
     /// The engine's.
     pub engine: EngineStats,
+    /// How long log entries took to apply.
+    pub apply_times: HistogramCounts,
     /// Blobs that are waited for.
     pub missing_blobs: u64,
     /// Blobs fetched from other nodes since the start.
@@ -60,6 +63,7 @@ impl Host {
             log: self.log.stats(),
             blobs: self.blobs.stats(),
             engine: self.engine.stats(),
+            apply_times: self.apply_times.counts(),
             missing_blobs: self.groups().iter().map(|group| self.tasks.repair.missing(group.id())).sum(),
             repaired_blobs: self.tasks.repair.fetched(),
             kept: self.kept(),

@@ -18,6 +18,7 @@ use holdfast_cluster::router::Router;
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
+use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::{Clock, Seams};
 use holdfast_wire::transport::Client;
@@ -64,6 +65,7 @@ pub struct Host {
     log_reads: Lane,
     /// Waits for the index to be on disk, before a log is purged.
     index_syncs: Lane,
+    apply_times: Arc<Histogram>,
     blobs: BlobStore,
     client: Client,
     peers: Peers,
@@ -115,6 +117,7 @@ impl Host {
             seams,
             log_reads: files.lane("log-read"),
             index_syncs: files.lane("index-sync"),
+            apply_times: Arc::default(),
             files,
             format,
             engine,
@@ -334,6 +337,7 @@ impl Host {
         self.started.send_replace(true);
         // Not before the groups of the log run: a newer map may name shards that those have yet to bear.
         spawn(Box::pin(self.clone().follow_peers()));
+        spawn(Box::pin(self.clone().review_timers()));
         spawn(Box::pin(self.clone().watch_marks()));
         spawn(Box::pin(self.clone().watch_leaders()));
         spawn(Box::pin(self.clone().leave_groups(tasks.clone(), stop.clone())));

@@ -9,11 +9,23 @@ use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{GroupId, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::Host;
 
+/// The interval at which groups are quiesced and resumed. It adds to the failover time of a quiescent group.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
+
 impl Host {
+    /// Quiesces and resumes groups according to the peers' heartbeats.
+    pub(super) async fn review_timers(self: Arc<Self>) {
+        loop {
+            sleep(REVIEW_INTERVAL).await;
+            let view = self.heard();
+            self.groups().iter().for_each(|group| group.review_timers(&view));
+        }
+    }
+
     /// The cluster as its heartbeats tell it. This node's own come a moment late: it asks itself directly.
     pub(crate) fn heard(&self) -> Arc<MembershipView> {
         self.router.membership().view()

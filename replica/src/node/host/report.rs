@@ -63,18 +63,20 @@ impl Host {
     pub fn heartbeat(&self) -> Heartbeat {
         // Borrowed in a statement of its own: a second borrow during this one would deadlock with a waiting writer.
         let layout = self.layout.borrow().clone();
+        let groups = self.groups();
         Heartbeat {
             cluster: self.identity.cluster,
             node: self.info(),
             clock_ms: self.seams.clock.unix_millis(),
             not_ready: self.not_ready(),
             load: self.load.load(&*self.files, &self.config.data, self.sync_us()),
-            groups: self.groups().iter().map(|group| self.group_status(group)).collect(),
+            groups: groups.iter().map(|group| self.group_status(group)).collect(),
             full: self.full.load(Ordering::Relaxed),
             custody: true,
-            hashes: self.groups().iter().flat_map(|group| group.index().hashes()).collect(),
-            durable: self.groups().iter().filter_map(|group| durable_mark(group)).collect(),
+            hashes: groups.iter().flat_map(|group| group.index().hashes()).collect(),
+            durable: groups.iter().filter_map(|group| durable_mark(group)).collect(),
             may_bootstrap: self.may_bootstrap(&layout),
+            quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             layout,
         }
     }
@@ -114,7 +116,7 @@ impl Host {
             zone: self.config.zone.clone(),
             weight: self.config.weight,
             cpu_millis: self.config.cpu_millis,
-            memory: crate::node::load::memory(&*self.files).unwrap_or(0),
+            memory: self.config.memory_limit.or_else(|| crate::node::load::machine_memory(&*self.files)).unwrap_or(0),
             groups: held.collect(),
             index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
         }

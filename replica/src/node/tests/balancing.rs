@@ -12,6 +12,8 @@ async fn a_pause_outlives_a_power_cut_of_all_and_the_loss_of_who_was_told() {
     let told = cluster.leading(GroupId::ROOT).await;
     let host = cluster.host(told);
     assert!(host.tasks().balancing.answer(&host, Some(true)).await.unwrap().paused);
+    // Its Raft groups would otherwise outlive the power cut.
+    drop(host);
     (0..3).for_each(|at| cluster.cut_power(at));
     for at in (0..3).filter(|at| *at != told) {
         cluster.start_node(at).await;

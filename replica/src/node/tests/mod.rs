@@ -15,6 +15,7 @@ mod hazards;
 mod leaving;
 mod life;
 mod modes;
+mod quiescing;
 mod reads;
 mod replacing;
 mod restore;

@@ -8,6 +8,9 @@ use super::{COUNT_MISMATCH, PAGE, RedisShared, RedisWriter, SetMembers};
 use crate::index::engine::dump::{self, DumpHeader};
 use crate::index::engine::{EngineError, KeySpace};
 
+/// The reason that is expected at a first start.
+const EMPTY: &str = "it is empty";
+
 impl RedisShared {
     /// Keeps the rows if they match the stamp and are not older than the dump. Otherwise rebuilds them from the dump.
     pub(super) fn find_or_fill(&self, head: DumpHeader) -> Result<(), EngineError> {
@@ -16,7 +19,7 @@ impl RedisShared {
         match self.believe(&mut writer, head, &found)? {
             Ok(stamp) => writer.stamp = stamp,
             Err(reason) => {
-                if reason != "it is empty" || head.number > 0 {
+                if reason != EMPTY || head.number > 0 {
                     tracing::warn!(
                         redis = self.link.place(),
                         reason,
@@ -53,7 +56,7 @@ impl RedisShared {
     ) -> Result<Result<IndexStamp, &'static str>, EngineError> {
         let stamp = match &stamps[..] {
             [one] => IndexStamp::decode(one),
-            [] if *members == 0 => return Ok(Err("it is empty")),
+            [] if *members == 0 => return Ok(Err(EMPTY)),
             _ => None,
         };
         let Some(stamp) = stamp else { return Ok(Err("it does not contain a valid index")) };

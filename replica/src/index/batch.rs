@@ -1,0 +1,58 @@
+//! Sizes the commands of background work by looking at the rows that they will change. A command blocks its shard while it is
+//! applied, and its cost follows the number of pieces that it releases, of which one object can have 10,000.
+
+use super::IndexError;
+use super::apply::BATCH_SIZE;
+use super::engine::KeySpace;
+use super::key::{self, ExpiryKey, ExpiryKind, Table};
+use super::record;
+use super::rows::{GroupRows, read};
+
+/// A batch ends with the row that brings it to this many pieces.
+const PIECES: usize = 2000;
+
+/// How many of the expiry rows that are due at `now_ms` one command may handle, at most `limit`.
+pub fn expiry(rows: GroupRows<'_>, now_ms: u64, limit: u32) -> Result<u32, IndexError> {
+    let (mut count, mut pieces) = (0, 0);
+    let to = key::expiry_from(now_ms.saturating_add(1));
+    for row in rows.range(KeySpace::Records, &key::table(Table::Expiry), &to) {
+        let ExpiryKey { bucket, what, .. } =
+            key::read_expiry(&row?.0).ok_or(IndexError::Corrupt { table: Table::Expiry as u8 })?;
+        count += 1;
+        pieces += match what {
+            ExpiryKind::Upload(id) => rows.under(&key::by_upload(Table::Parts, id)).take(PIECES).count(),
+            ExpiryKind::Version(name, seq) => match pieces_at(rows, &key::version(bucket, &name, seq))? {
+                Some(pieces) => pieces,
+                None => pieces_at(rows, &key::object(bucket, &name))?.unwrap_or(0),
+            },
+        };
+        if count == limit || pieces >= PIECES {
+            break;
+        }
+    }
+    Ok(count)
+}
+
+fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexError> {
+    rows.get(suffix)?.map(|value| Ok(read(suffix, record::decode_object(&value))?.detail.pieces.len())).transpose()
+}
+
+/// The time before which one command may forget deleted objects, at most `before_ms`; `None` if there are none. Objects that
+/// were deleted in the same millisecond cannot be separated.
+pub fn forget(rows: GroupRows<'_>, before_ms: u64) -> Result<Option<u64>, IndexError> {
+    let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
+    let (mut end_ms, mut pieces) = (None, 0);
+    let to = key::timed_from(Table::DeletedAt, before_ms);
+    for row in rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(BATCH_SIZE) {
+        let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
+        let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
+        let suffix = key::deleted(bucket, &name, seq);
+        let value = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
+        end_ms = Some(time_ms + 1);
+        pieces += read(&suffix, record::decode_deleted(&value))?.1.detail.pieces.len();
+        if pieces >= PIECES {
+            break;
+        }
+    }
+    Ok(end_ms)
+}
