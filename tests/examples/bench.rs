@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{meter, peers, scale};
+use holdfast_tests::bench::{meter, peers, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -64,6 +64,9 @@ struct Arguments {
     /// Rounds per binary or store in a comparison.
     #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
     turns: usize,
+    /// Rows that are created and deleted for the second table of `scale`.
+    #[arg(long, default_value_t = 1_000_000)]
+    deleted: u64,
 }
 
 /// What is shown.
@@ -195,6 +198,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
             for shape in scale::SHAPES.iter().filter(|shape| asked(shape.name)) {
                 scale::print(shape, span, arguments.turns, &options).await?;
             }
+            println!("\n{}", used::HEAD);
+            for history in used::HISTORIES.into_iter().filter(|(name, _)| asked(name)) {
+                used::print(history, arguments.deleted, arguments.turns, &options).await?;
+            }
             return Ok(());
         }
     };
@@ -215,7 +222,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let mut bench = Bench::new(cluster, &arguments, largest).await?;
 
-    let (before, span) = (bench.subject.usage()?, Duration::from_secs(3));
+    // Groups quiesce a few seconds after their last write.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let (before, span) = (bench.subject.usage()?, Duration::from_secs(10));
     tokio::time::sleep(span).await;
     let idle = Idle::new(&before, &bench.subject.usage()?, span);
     println!("{idle}\n{HEAD}");

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
 use holdfast_tests::prove::ledger::Ledger;
 use holdfast_tests::prove::seeds::Wanted;
-use holdfast_tests::prove::{HarnessError, fuzz, page, planted_bugs, real, seeds};
+use holdfast_tests::prove::{HarnessError, fuzz, page, planted_bugs, real, seeds, soak};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -14,6 +15,7 @@ enum Part {
     Teeth,
     Real,
     Fuzz,
+    Soak,
 }
 
 #[derive(Parser)]
@@ -48,6 +50,9 @@ struct Arguments {
     /// Plant these bugs only
     #[arg(long)]
     planted: Vec<String>,
+    /// Length of the soak test; below 60 minutes, the warm-up is too short for it to pass
+    #[arg(long, default_value_t = 60)]
+    soak_minutes: u64,
     /// Markdown page to write the results into
     #[arg(long)]
     write: Option<PathBuf>,
@@ -106,6 +111,20 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
         let outcomes = fuzz::run(program, arguments.fuzz_seconds)?;
         sound &= outcomes.iter().all(|outcome| outcome.broken.is_none());
         show("fuzz", page::fuzz(&outcomes, arguments.fuzz_seconds))?;
+    }
+    if wanted(Part::Soak) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
+        match runtime.block_on(soak::run(Duration::from_secs(60 * arguments.soak_minutes))) {
+            Ok(soak) => {
+                sound &= soak.is_steady();
+                show("soak", soak.table())?;
+                arguments.write.as_ref().map_or(Ok(()), |page| page::draw(page, "soak.svg", &soak.plot()))?;
+            }
+            Err(error) => {
+                sound = false;
+                show("soak", format!("The soak test **failed**: {error}\n"))?;
+            }
+        }
     }
     Ok(sound)
 }

@@ -29,13 +29,13 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Says what became of a fault of these rows of the fault table.
+/// Reports the outcome of a fault. `kinds` has comma-separated names, as `prove::real::SUITES` requires them.
 ///
 /// # Errors
 /// If nobody can tell whether it was there: then nothing else about the run counts.
 #[track_caller]
-pub fn state(rows: &str, what: &str, outcome: &Outcome) -> Result<(), Failure> {
-    println!("{MARK}{rows} | {what} | {outcome}");
+pub fn state(kinds: &str, what: &str, outcome: &Outcome) -> Result<(), Failure> {
+    println!("{MARK}{kinds} | {what} | {outcome}");
     match outcome {
         Outcome::Indeterminate(reason) => {
             Err(Failure::harness(format!("{what}: it cannot be told whether it was there: {reason}")))
@@ -46,17 +46,17 @@ pub fn state(rows: &str, what: &str, outcome: &Outcome) -> Result<(), Failure> {
 
 /// A fault that was there if it happened at least once, as counted.
 #[track_caller]
-pub fn counted(rows: &str, what: &str, times: u64, unit: &str) -> Result<(), Failure> {
+pub fn counted(kinds: &str, what: &str, times: u64, unit: &str) -> Result<(), Failure> {
     let outcome = match times {
         0 => Outcome::Indeterminate(format!("no {unit}")),
         times => Outcome::Installed(format!("{times} {unit}")),
     };
-    state(rows, what, &outcome)
+    state(kinds, what, &outcome)
 }
 
 /// A fault that could not be installed because `need` failed: a [`skip`], and no pass for `prove`.
 #[track_caller]
-pub fn skipped(need: Need, rows: &str, what: &str, reason: &dyn fmt::Display) {
-    println!("{MARK}{rows} | {what} | {}", Outcome::Skipped(reason.to_string()));
+pub fn skipped(need: Need, kinds: &str, what: &str, reason: &dyn fmt::Display) {
+    println!("{MARK}{kinds} | {what} | {}", Outcome::Skipped(reason.to_string()));
     skip(need, what, reason);
 }

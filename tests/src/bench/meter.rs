@@ -9,6 +9,8 @@ use std::path::Path;
 pub struct Usage {
     /// User and system time, ms (in steps of 10).
     pub cpu_ms: u64,
+    /// CPU time of the threads that are alive, in microseconds. It is precise enough for an idle process.
+    pub cpu_us: u64,
     /// Resident memory, bytes.
     pub rss: u64,
     /// Highest resident memory since [`reset_peak`], bytes.
@@ -26,7 +28,11 @@ pub fn read(pid: u32) -> io::Result<Usage> {
         let line = text.lines().find_map(|line| line.strip_prefix(name))?;
         line.split_whitespace().next()?.parse::<u64>().ok()
     };
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    let run_ns =
+        threads.filter_map(|thread| named(&std::fs::read_to_string(thread.path().join("schedstat")).ok()?, ""));
     Ok(Usage {
+        cpu_us: run_ns.sum::<u64>() / 1000,
         cpu_ms: (ticks(11) + ticks(12)) * 10,
         rss: named(&status, "VmRSS:").unwrap_or(0) * 1024,
         peak_rss: named(&status, "VmHWM:").unwrap_or(0) * 1024,

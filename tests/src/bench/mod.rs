@@ -12,6 +12,7 @@ pub mod peers;
 pub mod report;
 pub mod scale;
 pub mod subject;
+pub mod used;
 
 /// What a measurement gives.
 pub type Measured<T> = Result<T, Box<dyn std::error::Error>>;

@@ -121,7 +121,8 @@ async fn p99_ms<T>(target: &mut Target, event: impl Future<Output = Measured<T>>
     Ok(try_join(putting, async { event.await.map(|_| over.set(true)) }).await?.0)
 }
 
-async fn medians(turns: usize, mut measure: impl AsyncFnMut(usize) -> Measured<f64>) -> Measured<[f64; 2]> {
+/// The median of `turns` measurements of each of two sides, taken alternately.
+pub(super) async fn medians(turns: usize, mut measure: impl AsyncFnMut(usize) -> Measured<f64>) -> Measured<[f64; 2]> {
     let mut figures = [Vec::new(), Vec::new()];
     for at in [0, 1, 1, 0].into_iter().cycle().take(2 * turns) {
         figures[at].push(measure(at).await?);

@@ -361,11 +361,16 @@ impl Cluster {
 
     /// The sum of the samples of all metrics whose names are chosen; `None` if there are none.
     pub async fn metrics(&self, at: usize, choose: impl Fn(&str) -> bool) -> Result<Option<f64>, ClusterError> {
+        self.samples(at, |sample| sample.split('{').next().is_some_and(&choose)).await
+    }
+
+    /// The sum of the samples that are chosen by their name with labels; `None` if there are none.
+    pub async fn samples(&self, at: usize, choose: impl Fn(&str) -> bool) -> Result<Option<f64>, ClusterError> {
         let ops = self.nodes[at].at(self.nodes[at].ports.ops);
         let (_, page) = plain::get(&ops, "/metrics", None).await?;
         let samples = page.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
             let (metric, value) = line.rsplit_once(' ')?;
-            metric.split('{').next().is_some_and(&choose).then(|| value.parse::<f64>().ok())?
+            choose(metric).then(|| value.parse::<f64>().ok())?
         });
         Ok(samples.fold(None, |sum, value| Some(sum.unwrap_or(0.0) + value)))
     }

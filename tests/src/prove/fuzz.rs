@@ -43,7 +43,9 @@ pub fn run(program: &Path, seconds: u64) -> Result<Vec<Fuzzed>, HarnessError> {
     std::thread::scope(|scope| {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
-                while let Some(name) = queue.lock().expect("nobody panics").pop_front() {
+                // A function, because a guard in the loop's head would be held during its body.
+                let next = || queue.lock().expect("nobody panics").pop_front();
+                while let Some(name) = next() {
                     let outcome = one(program, &name, seconds);
                     done.lock().expect("nobody panics").push(outcome);
                 }

@@ -13,6 +13,7 @@ pub mod page;
 pub mod planted_bugs;
 pub mod real;
 pub mod seeds;
+pub mod soak;
 
 /// Why nothing was proven: neither a pass nor a failure of the product.
 #[derive(Debug, thiserror::Error)]

@@ -103,11 +103,11 @@ fn gap(figure: &str) -> Option<String> {
     Some(format!("{what} {p50} / {p99}"))
 }
 
-/// Which faults were not there, as far as tests said so, and of which rows nobody said anything.
+/// The faults that tests reported as not installed, and the required ones that no test mentioned.
 fn lacking(outcome: &Outcome) -> Vec<String> {
     let said = outcome.missing.iter().map(|fault| format!("not installed: {fault}"));
-    let rows: Vec<_> = outcome.absent().iter().map(|row| format!("row {row}")).collect();
-    said.chain((!rows.is_empty()).then(|| format!("missing faults: {}", rows.join(", ")))).collect()
+    let kinds = outcome.absent();
+    said.chain((!kinds.is_empty()).then(|| format!("missing faults: {}", kinds.join(", ")))).collect()
 }
 
 /// Lines in one cell of a table.
@@ -136,6 +136,12 @@ pub fn write(path: &Path, part: &str, text: &str) -> Result<(), HarnessError> {
     let page = std::fs::read_to_string(path).map_err(file)?;
     let page = replaced(&page, part, text).ok_or_else(|| HarnessError::Markers(path.display().to_string()))?;
     std::fs::write(path, page).map_err(file)
+}
+
+/// Writes a picture into the directory of the page at `path`.
+pub fn draw(path: &Path, name: &str, svg: &str) -> Result<(), HarnessError> {
+    let path = path.with_file_name(name);
+    std::fs::write(&path, svg).map_err(|source| HarnessError::File { path: path.display().to_string(), source })
 }
 
 fn replaced(page: &str, part: &str, text: &str) -> Option<String> {
@@ -169,16 +175,19 @@ mod tests {
             rounds: 1,
             status: Status::Passed,
             installed: BTreeMap::new(),
-            rows: [4, 5].into(),
-            missing: vec!["5 | cuts on Xfs | skipped: no".to_owned()],
+            kinds: ["power-cut", "cluster-power-cut"].map(str::to_owned).into(),
+            missing: vec!["power-cut | cuts on Xfs | skipped: no".to_owned()],
             acknowledged: 0,
             figures: Vec::new(),
         };
-        assert!(real(&[outcome.clone()]).contains("| **incomplete**: not installed: 5 / cuts on Xfs / skipped: no |"));
+        assert!(
+            real(&[outcome.clone()])
+                .contains("| **incomplete**: not installed: power-cut / cuts on Xfs / skipped: no |")
+        );
         outcome.missing.clear();
         assert!(real(&[outcome.clone()]).contains("| passed |"));
-        outcome.rows.clear();
-        assert!(real(&[outcome]).contains("| **incomplete**: missing faults: row 4, row 5 |"));
+        outcome.kinds.clear();
+        assert!(real(&[outcome]).contains("| **incomplete**: missing faults: power-cut, cluster-power-cut |"));
     }
 
     #[test]

@@ -16,8 +16,8 @@ pub struct Suite {
     pub what: &'static str,
     /// Its module in `tests/tests/e2e`.
     pub module: &'static str,
-    /// Rows of the fault table that it must have installed.
-    pub rows: &'static [u8],
+    /// The kinds of fault that the suite must install.
+    pub kinds: &'static [&'static str],
     /// Rounds for one of ours.
     pub scale: f64,
     /// Whether it does everything once: more rounds only make what it does larger.
@@ -26,32 +26,47 @@ pub struct Suite {
     pub optimized: bool,
 }
 
-const fn suite(what: &'static str, module: &'static str, rows: &'static [u8]) -> Suite {
-    Suite { what, module, rows, scale: 1.0, once: false, optimized: false }
+const fn suite(what: &'static str, module: &'static str, kinds: &'static [&'static str]) -> Suite {
+    Suite { what, module, kinds, scale: 1.0, once: false, optimized: false }
 }
 
-const fn once(what: &'static str, module: &'static str, rows: &'static [u8]) -> Suite {
-    Suite { once: true, ..suite(what, module, rows) }
+const fn once(what: &'static str, module: &'static str, kinds: &'static [&'static str]) -> Suite {
+    Suite { once: true, ..suite(what, module, kinds) }
 }
 
 /// All of them.
 pub const SUITES: [Suite; 16] = [
-    suite("kills and pauses", "faults", &[1, 2, 21, 27]),
-    Suite { scale: 0.5, ..suite("partitions, slow and reset connections", "network", &[16, 17, 18, 19, 20, 42]) },
-    suite("packet loss and link failures", "packets", &[16, 17, 19, 20]),
-    suite("power cuts on real file systems", "power", &[4, 5]),
-    Suite { optimized: true, ..suite("crash images at any flush", "images", &[6]) },
-    Suite { scale: 0.5, ..suite("full disks and bit rot", "disk", &[9, 12, 13, 14]) },
-    suite("failing and slow system calls", "syscalls", &[3, 10, 11, 15, 35]),
-    suite("clock jumps and low memory", "hosts", &[22, 23, 32]),
-    suite("failing and slow clients or gateways", "clients", &[24, 25, 33]),
-    once("membership changes", "members", &[26, 30]),
-    Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &[30, 31]) },
-    once("scrub and repair", "scrub", &[12]),
-    once("fault injection API", "fault_api", &[15, 16]),
-    once("thousands of connections", "crowd", &[32, 33]),
-    once("Redis data loss", "redis", &[29]),
-    once("mixed versions", "upgrade", &[28]),
+    suite("kills and pauses", "faults", &["leader-kill", "follower-kill", "pause", "cluster-kill"]),
+    Suite {
+        scale: 0.5,
+        ..suite(
+            "partitions, slow and reset connections",
+            "network",
+            &["partition", "one-way-partition", "gateway-partition", "lossy-network", "silent-peer", "duplicate"],
+        )
+    },
+    suite(
+        "packet loss and link failures",
+        "packets",
+        &["partition", "one-way-partition", "lossy-network", "silent-peer"],
+    ),
+    suite("power cuts on real file systems", "power", &["power-cut", "cluster-power-cut"]),
+    Suite { optimized: true, ..suite("crash images at any flush", "images", &["crash-image"]) },
+    Suite { scale: 0.5, ..suite("full disks and bit rot", "disk", &["disk-full", "blob-rot", "log-rot", "index-rot"]) },
+    suite(
+        "failing and slow system calls",
+        "syscalls",
+        &["mid-write-kill", "sync-error", "read-error", "slow-disk", "hostile-key"],
+    ),
+    suite("clock jumps and low memory", "hosts", &["clock-jump", "clock-offset", "low-resources"]),
+    suite("failing and slow clients or gateways", "clients", &["gateway-kill", "client-disconnect", "slow-client"]),
+    once("membership changes", "members", &["disk-loss", "membership"]),
+    Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &["membership", "split"]) },
+    once("scrub and repair", "scrub", &["blob-rot"]),
+    once("fault injection API", "fault_api", &["slow-disk", "partition"]),
+    once("thousands of connections", "crowd", &["low-resources", "slow-client"]),
+    once("Redis data loss", "redis", &["redis"]),
+    once("mixed versions", "upgrade", &["mixed-versions"]),
 ];
 
 /// Whether the tests of a suite passed.
@@ -108,8 +123,8 @@ pub struct Outcome {
     pub status: Status,
     /// Faults that were there.
     pub installed: BTreeMap<String, Installed>,
-    /// Rows of the fault table that these are of.
-    pub rows: BTreeSet<u8>,
+    /// The kinds of the installed faults.
+    pub kinds: BTreeSet<String>,
     /// Faults that were not: what they would prove is not proven.
     pub missing: Vec<String>,
     /// Acknowledged writes that were read again.
@@ -124,9 +139,9 @@ impl Outcome {
         self.status == Status::Passed && self.missing.is_empty() && self.absent().is_empty()
     }
 
-    /// Rows of the fault table that it must have installed, and that nothing says were.
-    pub fn absent(&self) -> Vec<u8> {
-        self.suite.rows.iter().copied().filter(|row| !self.rows.contains(row)).collect()
+    /// The required kinds of fault that no test reported as installed.
+    pub fn absent(&self) -> Vec<&'static str> {
+        self.suite.kinds.iter().copied().filter(|kind| !self.kinds.contains(*kind)).collect()
     }
 }
 
@@ -184,10 +199,10 @@ fn read(suite: Suite, rounds: u64, passed: bool, said: &str) -> Outcome {
     for fault in said.lines().filter_map(|line| after(line, fault::MARK)) {
         let parts: Vec<&str> = fault.splitn(3, " | ").collect();
         match parts[..] {
-            [rows, what, outcome] => match outcome.strip_prefix("installed: ") {
+            [kinds, what, outcome] => match outcome.strip_prefix("installed: ") {
                 Some(evidence) => {
-                    there.extend(rows.split(", ").filter_map(|row| row.parse::<u8>().ok()));
-                    installed.entry(format!("{what} ({rows})")).or_insert_with(Installed::default).add(evidence)
+                    there.extend(kinds.split(", ").map(str::to_owned));
+                    installed.entry(format!("{what} ({kinds})")).or_insert_with(Installed::default).add(evidence)
                 }
                 None => missing.push(fault),
             },
@@ -208,7 +223,7 @@ fn read(suite: Suite, rounds: u64, passed: bool, said: &str) -> Outcome {
         false => Status::Failed,
     };
     let acknowledged = acknowledged.sum();
-    Outcome { suite, rounds, status, installed, rows: there, missing, acknowledged, figures }
+    Outcome { suite, rounds, status, installed, kinds: there, missing, acknowledged, figures }
 }
 
 /// Whether every test that failed did so because it did not work itself: that is what its own panic says.
@@ -228,8 +243,9 @@ fn only_the_harness(said: &str) -> bool {
 mod tests {
     use super::*;
 
-    const SAID: &str = "test a ... FAULT 4, 5 | power cuts on Xfs | skipped: no\nFAULT 1 | kill | installed: 2 kills\n\
-                        FAULT 1 | kill | installed: 3 kills\nFAULT – | a clock | installed: 1986\n\
+    const SAID: &str = "test a ... FAULT power-cut | power cuts on Xfs | skipped: no\n\
+                        FAULT leader-kill | kill | installed: 2 kills\n\
+                        FAULT leader-kill | kill | installed: 3 kills\nFAULT other | a clock | installed: 1986\n\
                         9 operations, 5 acknowledged writes, 0 unknown\nFIGURE p99 5 ms\n\
                         leader killed: 6 times, write gap p50 400 ms, p99 600 ms\ntest result: ok";
 
@@ -238,23 +254,23 @@ mod tests {
         let outcome = read(SUITES[3], 7, true, SAID);
         assert_eq!((outcome.acknowledged, outcome.rounds), (5, 7));
         assert_eq!(outcome.figures, ["leader killed: 6 times, write gap p50 400 ms, p99 600 ms", "p99 5 ms"]);
-        assert_eq!(outcome.missing, ["4, 5 | power cuts on Xfs | skipped: no"]);
+        assert_eq!(outcome.missing, ["power-cut | power cuts on Xfs | skipped: no"]);
         let installed = outcome.installed.iter().map(|(fault, times)| format!("{fault}: {times}"));
-        assert_eq!(installed.collect::<Vec<_>>(), ["a clock (–): 1986", "kill (1): 2 times, 5 kills"]);
+        assert_eq!(installed.collect::<Vec<_>>(), ["a clock (other): 1986", "kill (leader-kill): 2 times, 5 kills"]);
         assert!(!outcome.proven(), "a fault was not there");
     }
 
     #[test]
     fn a_suite_without_one_of_its_faults_has_proven_nothing() {
         for suite in SUITES {
-            let outcome = |rows: &[u8]| {
+            let outcome = |kinds: &[&str]| {
                 let faults: String =
-                    rows.iter().map(|row| format!("FAULT {row}, 99 | x | installed: 1 time\n")).collect();
+                    kinds.iter().map(|kind| format!("FAULT {kind}, other | x | installed: 1 time\n")).collect();
                 read(suite, 1, true, &(faults + "test result: ok"))
             };
-            assert!(outcome(suite.rows).proven(), "{}", suite.module);
-            assert_eq!(outcome(&[]).absent(), suite.rows, "{}", suite.module);
-            assert!(!outcome(&[]).proven() && !outcome(&suite.rows[1..]).proven(), "{}", suite.module);
+            assert!(outcome(suite.kinds).proven(), "{}", suite.module);
+            assert_eq!(outcome(&[]).absent(), suite.kinds, "{}", suite.module);
+            assert!(!outcome(&[]).proven() && !outcome(&suite.kinds[1..]).proven(), "{}", suite.module);
         }
     }
 

@@ -44,7 +44,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
     let disks: Vec<Disk> = match made.collect() {
         Ok(disks) => disks,
         Err(error) => {
-            fault::skipped(Need::Loop("ext4"), "30", "disks of their own", &error);
+            fault::skipped(Need::Loop("ext4"), "membership", "disks of their own", &error);
             Vec::new()
         }
     };
@@ -85,7 +85,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
             grown = growing => grown,
             never = watch(&disks, began, &seen) => never,
         };
-        fault::counted("30", "nodes added under load", moved?, "replicas on new nodes")?;
+        fault::counted("membership", "nodes added under load", moved?, "replicas on new nodes")?;
         let p99 = [&before, &after].map(|asked| percentile(&asked.puts(), 99));
         println!(
             "FIGURE three nodes become six: {} of {} requests failed, p99 of a PUT {:.1?} (before {:.1?})",

@@ -227,7 +227,7 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
                 before = orphans(cluster).await?;
             }
         }
-        fault::counted("24", "a gateway killed in uploads", uploads as u64, "uploads under way")?;
+        fault::counted("gateway-kill", "a gateway killed in uploads", uploads as u64, "uploads under way")?;
         println!("FIGURE a gateway killed in uploads: {uploads}, {unsent} of them not sent whole; {whole} objects whole, 0 partial");
         println!("FIGURE a gateway killed in uploads: {nameless} blobs that nothing names, left to the collector");
         Ok(())
@@ -338,9 +338,9 @@ async fn clients_that_leave_stall_or_crawl_hold_nobody_up_and_take_everything_wi
         let mut signer = Raw::new(&address, cluster.keys().clone(), Duration::from_secs(15));
         let (well, idle) = (served(cluster).await?, held(cluster).await?);
         let (left, stalled) = leave(&mut signer, &address, &body).await?;
-        fault::counted("25", "clients that leave in the middle", left, "clients left")?;
+        fault::counted("client-disconnect", "clients that leave in the middle", left, "clients left")?;
         let mut crawling = crawl(&mut signer, &address, &body, EACH).await?;
-        fault::counted("33", "clients that crawl", crawling.len() as u64, "connections")?;
+        fault::counted("slow-client", "clients that crawl", crawling.len() as u64, "connections")?;
         // Their bodies begin all at once, on the disks of three nodes, while the first of these are served.
         let (beginning, among) = (served(cluster).await?, served(cluster).await?);
         println!(

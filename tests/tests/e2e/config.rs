@@ -256,10 +256,10 @@ fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
                 let env = clock.env();
                 let env: Vec<_> = env.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
                 refused(&env, "clock", "the system clock is wrong (198")?;
-                fault::state("–", "a clock forty years behind at a start", &Outcome::Installed("1986".to_owned()))?;
+                fault::state("other", "a clock forty years behind at a start", &Outcome::Installed("1986".to_owned()))?;
             }
             Err(error) => {
-                fault::skipped(Need::Package("faketime"), "–", "a clock forty years behind at a start", &error)
+                fault::skipped(Need::Package("faketime"), "other", "a clock forty years behind at a start", &error)
             }
         }
         match Disk::make(dir.path(), "full", Kind::Ext4, 16 << 20) {
@@ -267,9 +267,9 @@ fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
                 let filled = fill(&disk.path().join("ballast"))?;
                 refused(&[], "full/data", "No space left on device")?;
                 let evidence = Outcome::Installed(format!("{filled} bytes fill it"));
-                fault::state("–", "a full disk at a first start", &evidence)?;
+                fault::state("other", "a full disk at a first start", &evidence)?;
             }
-            Err(error) => fault::skipped(Need::Loop("ext4"), "–", "a full disk at a first start", &error),
+            Err(error) => fault::skipped(Need::Loop("ext4"), "other", "a full disk at a first start", &error),
         }
         Ok(())
     };

@@ -79,7 +79,7 @@ async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
         served(cluster, 0).await?;
         let quiet = open(cluster).await?;
         assert!(quiet >= IDLE as u64, "{quiet} of {IDLE} connections are open");
-        fault::counted("32", "idle connections", quiet, "connections open")?;
+        fault::counted("low-resources", "idle connections", quiet, "connections open")?;
 
         // Heads that never end: cut after ten seconds, with an answer or without one.
         let mut slow = Vec::with_capacity(SLOW);
@@ -89,7 +89,7 @@ async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
             slow.push(stream);
         }
         let heads = open(cluster).await?.saturating_sub(quiet);
-        fault::counted("33", "heads that never end", heads, "connections more")?;
+        fault::counted("slow-client", "heads that never end", heads, "connections more")?;
         served(cluster, 0).await?;
         let cut = async {
             for stream in &mut slow {

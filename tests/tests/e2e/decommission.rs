@@ -87,7 +87,7 @@ async fn all_old_nodes_are_drained_across_a_split_and_their_disks_destroyed() {
             run(cluster, 5, &format!("cluster remove n{}", at + 1)).await?;
             destroy(cluster, at)?;
         }
-        fault::counted("30, 31", "disks destroyed after a drain and a split", 3, "disks")?;
+        fault::counted("membership, split", "disks destroyed after a drain and a split", 3, "disks")?;
         // A majority has every blob, so one more node may fail.
         cluster.node(3).kill();
         read_all(cluster, 5).await
@@ -119,7 +119,7 @@ async fn nodes_are_replaced_and_shards_split_under_load_while_another_node_dies(
             cluster.node_ready(victim).await?;
             run(cluster, stayer, &format!("cluster remove {name}")).await?;
             destroy(cluster, at)?;
-            fault::counted("30, 31", "a disk destroyed after its node was removed", 1, "disks")?;
+            fault::counted("membership, split", "a disk destroyed after its node was removed", 1, "disks")?;
             read_all(cluster, stayer).await?;
         }
         storm.judge(cluster).await

@@ -99,7 +99,7 @@ async fn a_rotten_block_is_served_from_elsewhere_and_repaired() {
             let counted = cluster.metrics(at, |name| name.contains("corrupt") || name.contains("repair")).await?;
             assert!(counted.is_some_and(|count| count >= 1.0), "no counter of n{} moved: {counted:?}", at + 1);
         }
-        fault::counted("12", "bits of a blob flipped", flipped, "copies that had it no more")
+        fault::counted("blob-rot", "bits of a blob flipped", flipped, "copies that had it no more")
     })
     .await;
 }
@@ -137,7 +137,7 @@ async fn a_node_with_a_corrupt_log_refuses_to_start_and_the_others_go_on() {
             }
         }
         assert!(damaged > 0, "no log file holds the entry: {logs:?} of {:?}", cluster.node(2).files());
-        fault::counted("13", "bits of the log flipped", damaged, "files")?;
+        fault::counted("log-rot", "bits of the log flipped", damaged, "files")?;
         cluster.node(2).start()?;
         let status = cluster.node(2).ended(Duration::from_secs(20)).await?;
         assert!(!status.success());
@@ -184,7 +184,7 @@ impl Drop for Small {
 async fn full_disks_refuse_writes_and_recover() {
     let disks: Vec<Small> = (0..3).filter_map(|_| Small::mount(320).ok().flatten()).collect();
     if disks.len() < 3 {
-        return fault::skipped(Need::Mount, "9", "all disks full", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "disk-full", "all disks full", &"mounting a tmpfs takes root");
     }
     let data = disks.iter().enumerate().map(|(at, disk)| (at, disk.0.path().join("data"))).collect();
     on_cluster(Options { data, shards: 1, ..Options::default() }, async |cluster| -> Test {
@@ -201,7 +201,7 @@ async fn full_disks_refuse_writes_and_recover() {
             }
             stored += 1;
         };
-        fault::counted("9", "all disks full", stored, "objects of 1 MiB until they were full")?;
+        fault::counted("disk-full", "all disks full", stored, "objects of 1 MiB until they were full")?;
         assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE, "{}", refused.text());
         assert_eq!(cluster.running().len(), 3, "a full disk is no reason to end");
         told(cluster, 4, "full: no writes since 20").await?;
@@ -238,7 +238,7 @@ async fn full_disks_refuse_writes_and_recover() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_without_inodes_is_full_and_deleting_makes_room() {
     let Some(disk) = Small::mount_with("size=4g,nr_inodes=500").ok().flatten() else {
-        return fault::skipped(Need::Mount, "9", "no inodes", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "disk-full", "no inodes", &"mounting a tmpfs takes root");
     };
     let data = vec![(0, disk.0.path().join("data"))];
     on_cluster(Options { data, nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
@@ -250,7 +250,7 @@ async fn a_disk_without_inodes_is_full_and_deleting_makes_room() {
             stored += 1;
             assert!(stored < 500, "more files than inodes");
         }
-        fault::counted("9", "no inodes", stored, "objects until there were none")?;
+        fault::counted("disk-full", "no inodes", stored, "objects until there were none")?;
         told(cluster, 4, "has run out of inodes").await?;
         for number in 0..stored {
             expect(&mut s3, Call::object(Method::DELETE, "full", &number.to_string()), StatusCode::NO_CONTENT).await?;
@@ -282,7 +282,7 @@ async fn told(cluster: &Cluster, code: i32, text: &str) -> Test {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_full_disk_stops_nobody() {
     let Some(disk) = Small::mount(256).ok().flatten() else {
-        return fault::skipped(Need::Mount, "9", "one full disk", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "disk-full", "one full disk", &"mounting a tmpfs takes root");
     };
     let data = vec![(0, disk.0.path().join("data"))];
     on_cluster(Options { data, ..Options::default() }, async |cluster| -> Test {
@@ -306,7 +306,7 @@ async fn one_full_disk_stops_nobody() {
             cluster.ready().await?;
             println!("FIGURE one full disk: whole again {} ms after space was made", freed.elapsed().as_millis());
         }
-        fault::counted("9", "one full disk", filled, "bytes until it was full")?;
+        fault::counted("disk-full", "one full disk", filled, "bytes until it was full")?;
         println!("{}", line("one full disk", &gaps));
         storm.judge(cluster).await?;
         assert!(gaps.iter().all(|gap| *gap < GAP), "{gaps:?}");
@@ -392,7 +392,7 @@ async fn rot(cluster: &mut Cluster, places: impl Fn(&[u8]) -> Vec<usize>) -> Res
             flipped += 1;
         }
     }
-    fault::counted("14", "bits of the index flipped", flipped, "bytes")?;
+    fault::counted("index-rot", "bits of the index flipped", flipped, "bytes")?;
     node.start()?;
     let Ok(status) = node.ended(Duration::from_secs(5)).await else { return Ok(None) };
     let said = node.log_tail(1);

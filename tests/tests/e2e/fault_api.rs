@@ -98,7 +98,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
             assert!(refused.text().contains("injected through the fault API"), "{}", refused.text());
             refusals += 1;
         }
-        fault::counted("–", "a node crashed by order", refusals, "requests refused by it")?;
+        fault::counted("other", "a node crashed by order", refusals, "requests refused by it")?;
         let visible = || async {
             let (_, status) =
                 cluster.holdfast(0, &["cluster", "status", "-o", "json"]).await.map_err(|e| e.to_string())?;
@@ -200,7 +200,7 @@ async fn a_partitioned_node_serves_nothing_strong_and_a_slow_disk_stops_nobody()
         expect(&mut s3, Call::object(Method::PUT, "bkt", "k").body("after"), StatusCode::OK).await?;
         let mut cut_off = raw(cluster, 1);
         expect(&mut cut_off, Call::object(Method::GET, "bkt", "k"), StatusCode::SERVICE_UNAVAILABLE).await?;
-        fault::counted("16", "a node cut off by order", 1, "read refused by it")?;
+        fault::counted("partition", "a node cut off by order", 1, "read refused by it")?;
         order(cluster, 0, &["restore", "n2"]).await?;
         cluster.ready().await?;
         let got = expect(&mut cut_off, Call::object(Method::GET, "bkt", "k"), StatusCode::OK).await?;
@@ -254,7 +254,7 @@ async fn a_leader_with_a_slow_disk_hands_over_and_gets_nothing_back_while_it_is_
             assert!(began.elapsed() < Duration::from_secs(30), "a slow disk still leads, or nobody says why: {now}");
         }
         let sync = cluster.metric(slow as usize - 1, "holdfast_disk_slow_microseconds").await?.unwrap_or(0.0);
-        fault::counted("15", "a leader's disk slow by order", (sync / 1000.0) as u64, "ms for a sync (p99)")?;
+        fault::counted("slow-disk", "a leader's disk slow by order", (sync / 1000.0) as u64, "ms for a sync (p99)")?;
         // Nothing goes to and fro. What writes take then depends on the machine: it is told, not judged.
         let quick = Instant::now();
         for number in 0..20 {

@@ -59,7 +59,7 @@ async fn leaders_are_killed_under_load() {
             let leader = cluster.leader(1 + round as u32 % SHARDS, GAP * 3).await?;
             gaps.push(kill_one(cluster, &storm, leader).await?);
         }
-        fault::counted("1", "leaders killed", gaps.len() as u64, "nodes killed")?;
+        fault::counted("leader-kill", "leaders killed", gaps.len() as u64, "nodes killed")?;
         println!("{}", line("leader killed", &gaps));
         storm.judge(cluster).await?;
         assert!(percentile(&gaps, 99) < GAP, "{gaps:?}");
@@ -82,7 +82,7 @@ async fn followers_are_killed_under_load() {
             let follower = (0..3).filter(|&at| at != leader).min_by_key(|&at| (leads[at], (at + round) % 3));
             gaps.push(kill_one(cluster, &storm, follower.unwrap_or(0)).await?);
         }
-        fault::counted("2", "followers killed", gaps.len() as u64, "nodes killed")?;
+        fault::counted("follower-kill", "followers killed", gaps.len() as u64, "nodes killed")?;
         println!("{}", line("follower killed", &gaps));
         storm.judge(cluster).await?;
         assert!(percentile(&gaps, 99) < GAP, "{gaps:?}");
@@ -136,7 +136,7 @@ async fn a_node_that_leads_nothing_is_killed_and_no_request_fails_or_waits() {
         // Beside other tests the two cannot be compared. A node is given up after a second of silence: nobody may wait for that.
         let bound = if rounds(1) > 1 { 2 * p99[0].max(USUAL) } else { Duration::from_secs(1) };
         assert!(p99[1] <= bound, "{p99:?}");
-        fault::counted("2", "followers killed that lead nothing", rounds(2) as u64, "nodes killed")
+        fault::counted("follower-kill", "followers killed that lead nothing", rounds(2) as u64, "nodes killed")
     })
     .await;
 }
@@ -156,7 +156,12 @@ async fn all_nodes_are_killed_at_once_under_load() {
             storm.goes_on(killed + Duration::from_millis(100), 100).await?;
             gaps.push(storm.gaps(killed).into_values().max().unwrap_or_default());
         }
-        fault::counted("1, 2, 27", "all nodes killed at once", 3 * gaps.len() as u64, "nodes killed")?;
+        fault::counted(
+            "leader-kill, follower-kill, cluster-kill",
+            "all nodes killed at once",
+            3 * gaps.len() as u64,
+            "nodes killed",
+        )?;
         println!("{}", line("all killed", &gaps));
         storm.judge(cluster).await?;
         assert!(percentile(&gaps, 99) < Duration::from_secs(10), "{gaps:?}");
@@ -196,7 +201,7 @@ async fn a_paused_leader_serves_nothing_stale_when_it_wakes() {
             gaps.push(storm.gaps(paused).into_values().max().unwrap_or_default());
             cluster.ready().await?;
         }
-        fault::counted("21", "leaders paused", gaps.len() as u64, "nodes paused")?;
+        fault::counted("pause", "leaders paused", gaps.len() as u64, "nodes paused")?;
         println!("{}", line("leader paused", &gaps));
         storm.judge(cluster).await?;
         assert!(percentile(&gaps, 99) < Duration::from_secs(10), "{gaps:?}");

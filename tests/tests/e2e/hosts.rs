@@ -43,7 +43,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
     let home = tempfile::TempDir::with_prefix("holdfast-clock-").unwrap_or_else(|error| panic!("{error}"));
     let clock = match Clock::make(home.path()) {
         Ok(clock) => clock,
-        Err(error) => return fault::skipped(Need::Package("faketime"), "22", "wall clock jump", &error),
+        Err(error) => return fault::skipped(Need::Package("faketime"), "clock-jump", "wall clock jump", &error),
     };
     let env = vec![("HOLDFAST_LIFECYCLE_DAY_SECONDS".to_owned(), DAY.as_secs().to_string())];
     let mut options = Options { env, ..Options::default() };
@@ -52,7 +52,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
             let wrap = ["unshare", "--time", "--monotonic", "86400", "--"].map(str::to_owned).to_vec();
             options.wraps.push((2, wrap));
         }
-        Err(error) => fault::skipped(Need::TimeNamespace, "23", "a monotonic clock of another host", &error),
+        Err(error) => fault::skipped(Need::TimeNamespace, "clock-offset", "a monotonic clock of another host", &error),
     }
     let mut cluster = Cluster::lay_out(options).unwrap_or_else(|error| panic!("{error}"));
     cluster.node(0).env.extend(clock.env());
@@ -82,7 +82,7 @@ async fn clocks_that_jump_decide_nothing() {
         // Where it could not have one, that was said.
         if !cluster.node(2).wrap.is_empty() {
             let ahead = u64::from(space(other)? != space(std::process::id())?);
-            fault::counted("23", "a monotonic clock of another host", ahead, "node a day ahead")?;
+            fault::counted("clock-offset", "a monotonic clock of another host", ahead, "node a day ahead")?;
         }
         let mut s3 = raw(cluster, 1);
         expect(&mut s3, Call::bucket(Method::PUT, "kept"), StatusCode::OK).await?;
@@ -111,7 +111,7 @@ async fn clocks_that_jump_decide_nothing() {
             }
             clock.jump(0)?;
         }
-        fault::counted("22", "a wall clock that jumps an hour", skews, "requests out of its time")?;
+        fault::counted("clock-jump", "a wall clock that jumps an hour", skews, "requests out of its time")?;
         println!("{}", line("wall clock jump", &gaps));
         cluster.ready().await?;
         storm.judge(cluster).await
@@ -170,7 +170,7 @@ async fn a_leader_whose_clock_is_ahead_expires_nothing_early() {
         assert!(own > 0, "whose clock is ahead leads nothing");
         let left = listed(&mut s3, "kept").await?;
         assert_eq!(left.len(), OBJECTS, "expired too early; {own} were led by whose clock is ahead");
-        fault::counted("22", "a leader whose clock is an hour ahead", own as u64, "objects that it leads")?;
+        fault::counted("clock-jump", "a leader whose clock is an hour ahead", own as u64, "objects that it leads")?;
         println!("FIGURE a leader whose clock is an hour ahead: 0 of {OBJECTS} objects expired too early");
         Ok(clock.jump(0)?)
     })
@@ -186,12 +186,12 @@ async fn scarce_memory_kills_nobody_and_elects_nobody() {
         (0..3).map(|at| Cgroup::make(&format!("holdfast-test-{}-{at}", std::process::id()), MEMORY)).collect();
     let groups = match groups {
         Ok(groups) => groups,
-        Err(error) => return fault::skipped(Need::Cgroup, "32", "256 MiB of memory", &error),
+        Err(error) => return fault::skipped(Need::Cgroup, "low-resources", "256 MiB of memory", &error),
     };
     let wraps = groups.iter().map(Cgroup::wrap).enumerate().collect();
     on_cluster(Options { shards: 1, wraps, ..Options::default() }, async |cluster| -> Test {
         let members = groups.iter().map(|group| group.members().unwrap_or(0) as u64).sum();
-        fault::counted("32", "256 MiB of memory", members, "processes in control groups")?;
+        fault::counted("low-resources", "256 MiB of memory", members, "processes in control groups")?;
         expect(&mut raw(cluster, 0), Call::bucket(Method::PUT, "scarce"), StatusCode::OK).await?;
         // A leader whose disk is slow hands over by an election that it asked for: no want of memory.
         let elections = async |cluster: &Cluster| -> Result<u64, Failure> {

@@ -216,7 +216,7 @@ async fn images(kind: Kind, count: usize) -> Test {
     let recorder = match Recorder::make(home.path(), kind, BYTES) {
         Ok(recorder) => recorder,
         Err(error) => {
-            fault::skipped(Need::Fuse(kind.name()), "6", &what, &error);
+            fault::skipped(Need::Fuse(kind.name()), "crash-image", &what, &error);
             return Ok(());
         }
     };
@@ -235,7 +235,7 @@ async fn images(kind: Kind, count: usize) -> Test {
     cluster.node(0).kill();
     let recorder = Arc::into_inner(recorder).ok_or_else(|| Failure::harness("a writer goes on"))?.into_inner();
     let recording = recorder.finish()?;
-    fault::counted("6", &what, recording.flushes() as u64, "flushes recorded")?;
+    fault::counted("crash-image", &what, recording.flushes() as u64, "flushes recorded")?;
     let (writes, flushes) = (recording.len(), recording.flushes());
     let acknowledged: usize = lives.values().map(|life| life.put.iter().chain(&life.gone).count()).sum();
     let looked = Images { recording, lives, first };

@@ -22,7 +22,7 @@ async fn a_fourth_node_joins_and_an_old_one_leaves() {
         storm.goes_on(Instant::now(), 200).await?;
         cluster.remove("n1", 1).await?;
         let changed = cluster.joined("n4", old, 1).await?;
-        fault::counted("30", "a node replaced under load", changed, "groups with another member")?;
+        fault::counted("membership", "a node replaced under load", changed, "groups with another member")?;
         cluster.node(0).kill();
         storm.goes_on(Instant::now(), 200).await?;
         // Any one of the new three may die now.
@@ -72,7 +72,7 @@ async fn a_smaller_stateful_set_is_drained_first_and_forgotten_afterwards() {
         let status = cluster.status(0).await?;
         let names: Vec<_> = status.nodes.iter().map(|node| &node.name[..]).collect();
         assert_eq!(names, ["holdfast-0", "holdfast-1", "holdfast-2"]);
-        fault::counted("30", "nodes drained under load", (five - names.len()) as u64, "nodes that left")?;
+        fault::counted("membership", "nodes drained under load", (five - names.len()) as u64, "nodes that left")?;
         cluster.ready().await?;
         storm.judge(cluster).await
     })
@@ -89,7 +89,7 @@ async fn a_wiped_node_comes_back_as_another() {
         storm.goes_on(Instant::now(), 200).await?;
         cluster.node(2).start()?;
         let changed = cluster.joined("n3", old, 0).await?;
-        fault::counted("26, 30", "a node wiped under load", changed, "groups with another member")?;
+        fault::counted("disk-loss, membership", "a node wiped under load", changed, "groups with another member")?;
         cluster.ready().await?;
         // It is a full member: another one may die.
         let killed = Instant::now();
@@ -193,7 +193,7 @@ async fn a_wiped_node_has_everything_again_and_can_read_it() {
         redundant(cluster, Duration::from_secs(600)).await?;
         cluster.ready().await?;
         let took = began.elapsed();
-        fault::counted("26", "a disk wiped", mib, "MiB to be copied")?;
+        fault::counted("disk-loss", "a disk wiped", mib, "MiB to be copied")?;
         let rate = mib as f64 / took.as_secs_f64();
         println!(
             "FIGURE a disk wiped: {mib} MiB on three nodes again after {:.1} s, {rate:.0} MiB/s",

@@ -63,7 +63,7 @@ async fn terms(cluster: &Cluster, through: usize) -> Result<u64, Failure> {
 /// Installs a fault, waits until every group takes writes all the same, and heals. `through` must not be cut off.
 async fn spell(
     (cluster, proxy, storm): (&mut Cluster, &Proxy, &Storm),
-    (rows, what): (&str, &str),
+    (kinds, what): (&str, &str),
     through: usize,
     install: impl FnOnce(&Proxy),
 ) -> Result<Spell, Failure> {
@@ -77,7 +77,7 @@ async fn spell(
     let heals = Instant::now();
     cluster.ready().await?;
     let healed = heals.elapsed();
-    fault::counted(rows, what, proxy.counts().kept() - kept, "times something was kept back")?;
+    fault::counted(kinds, what, proxy.counts().kept() - kept, "times something was kept back")?;
     println!("{what}: gap {gap:?}, whole {healed:?} after healing, {terms} terms in {lasted:?}");
     Ok(Spell { gap, healed, terms, lasted })
 }
@@ -111,18 +111,18 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
                 let cut = |proxy: &Proxy| {
                     others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], Weather::SHUT));
                 };
-                whole.push(spell((cluster, proxy, &storm), ("16", "full partition"), others[0], cut).await?);
+                whole.push(spell((cluster, proxy, &storm), ("partition", "full partition"), others[0], cut).await?);
             }
             // All six in the long form, each node deaf and mute once in the short one.
             let directions = [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)];
             for (from, to) in directions.into_iter().take(if rounds(1) > 1 { 6 } else { 3 }) {
                 let cut = |proxy: &Proxy| proxy.set(NODES[from], NODES[to], Weather::SHUT);
                 let what = format!("{} is not heard by {}", NODES[from], NODES[to]);
-                one_way.push(spell((cluster, proxy, &storm), ("17", &what), from, cut).await?);
+                one_way.push(spell((cluster, proxy, &storm), ("one-way-partition", &what), from, cut).await?);
             }
             let (left, right) = (round % 3, (round + 1) % 3);
             let cut = |proxy: &Proxy| proxy.set_both(NODES[left], NODES[right], Weather::SHUT);
-            let what = ("17", "partial partition");
+            let what = ("one-way-partition", "partial partition");
             bridges.push(spell((cluster, proxy, &storm), what, (round + 2) % 3, cut).await?);
         }
         assert!(in_minority > 0 && in_majority > 0);
@@ -159,7 +159,7 @@ async fn a_node_that_dies_without_a_word_keeps_no_request_for_ever() {
             proxy.heal();
             cluster.node(victim).start()?;
             cluster.ready().await?;
-            fault::counted("20", "unresponsive peer", proxy.counts().kept() - kept, "ends kept back")?;
+            fault::counted("silent-peer", "unresponsive peer", proxy.counts().kept() - kept, "ends kept back")?;
             spells.push(Spell { gap, healed: heals.elapsed(), terms: 0, lasted: began.elapsed() });
         }
         sum_up("unresponsive peer", &spells)?;
@@ -192,7 +192,7 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
                 proxy.set_all(&NODES, weather);
                 storm.goes_on(began + Duration::from_secs(2), operations).await?;
                 gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
-                fault::counted("19", what, count(proxy.counts()) - before, unit)?;
+                fault::counted("lossy-network", what, count(proxy.counts()) - before, unit)?;
                 proxy.heal();
             }
             println!("{}", line(what, &gaps));
@@ -206,7 +206,12 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
             }
             storm.goes_on(began + Duration::from_secs(2), 100).await?;
             gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
-            fault::counted("19, 42", "connection resets", proxy.counts().reset() - before, "were reset")?;
+            fault::counted(
+                "lossy-network, duplicate",
+                "connection resets",
+                proxy.counts().reset() - before,
+                "were reset",
+            )?;
         }
         println!("{}", line("connection resets", &gaps));
         cluster.ready().await?;
@@ -283,7 +288,12 @@ async fn a_gateway_cut_off_from_one_shard_answers_for_the_others_and_lists_nothi
                 longest = longest.max(took??);
             }
         }
-        fault::counted("18", "a gateway cut off from one shard", proxy.counts().kept() - kept, "times kept back")?;
+        fault::counted(
+            "gateway-partition",
+            "a gateway cut off from one shard",
+            proxy.counts().kept() - kept,
+            "times kept back",
+        )?;
         println!(
             "FIGURE gateway cut off from one shard for {:?}: longest answer {longest:?}, short lists 0",
             cut.elapsed()

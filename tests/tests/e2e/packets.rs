@@ -33,7 +33,7 @@ fn raw(cluster: &Cluster, at: usize) -> Raw {
 /// Installs a fault, waits until every group takes writes all the same, and heals; the longest pause of writes.
 async fn spell(
     (cluster, network, storm): (&mut Cluster, &Network, &Storm),
-    (rows, what): (&str, &str),
+    (kinds, what): (&str, &str),
     install: impl FnOnce(&Network) -> std::io::Result<()>,
 ) -> Result<Duration, Failure> {
     let began = Instant::now();
@@ -45,7 +45,7 @@ async fn spell(
     let heals = Instant::now();
     cluster.ready().await?;
     println!("{what}: gap {gap:?}, whole {:?} after healing", heals.elapsed());
-    fault::counted(rows, what, dropped, "packets were dropped")?;
+    fault::counted(kinds, what, dropped, "packets were dropped")?;
     Ok(gap)
 }
 
@@ -54,7 +54,12 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
     let network = match Network::make(3) {
         Ok(network) => network,
         Err(error) => {
-            return fault::skipped(Need::NetworkNamespace, "16, 17, 19, 20", "packets lost between namespaces", &error);
+            return fault::skipped(
+                Need::NetworkNamespace,
+                "partition, one-way-partition, lossy-network, silent-peer",
+                "packets lost between namespaces",
+                &error,
+            );
         }
     };
     let options = Options { hosts: network.hosts(), wraps: network.wraps(), ..Options::default() };
@@ -70,14 +75,16 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
                     network.drop_from(other, leader)
                 })
             };
-            cut.push(spell((cluster, &network, &storm), ("16", "packets dropped both ways"), both_ways).await?);
+            cut.push(spell((cluster, &network, &storm), ("partition", "packets dropped both ways"), both_ways).await?);
             let leader = cluster.leader(1 + (round % SHARDS) as u32, GAP * 3).await?;
             let deaf = |network: &Network| network.drop_from((leader + 1) % 3, leader);
-            one_way.push(spell((cluster, &network, &storm), ("17", "packets dropped one way"), deaf).await?);
+            one_way.push(
+                spell((cluster, &network, &storm), ("one-way-partition", "packets dropped one way"), deaf).await?,
+            );
             let percent = [5, 1, 20][round % 3];
             let lose = |network: &Network| (0..3).try_for_each(|at| network.lose(at, percent));
             let what = format!("{percent} % of packets lost");
-            lossy.push(spell((cluster, &network, &storm), ("19", &what), lose).await?);
+            lossy.push(spell((cluster, &network, &storm), ("lossy-network", &what), lose).await?);
         }
         // Whoever asks a gateway that vanishes waits as long as a client likes: from here on those count that ask the
         // others.
@@ -100,7 +107,7 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
             network.plug(victim, true)?;
             cluster.node(victim).start()?;
             cluster.ready().await?;
-            fault::counted("20", "link and power lost", 1, "node gone without a word")?;
+            fault::counted("silent-peer", "link and power lost", 1, "node gone without a word")?;
         }
         for (what, gaps) in [
             ("packets dropped both ways", &cut),

@@ -43,7 +43,12 @@ async fn power_cuts(kind: Kind) -> Test {
     let mut disks = match disks {
         Ok(disks) => disks,
         Err(error) => {
-            fault::skipped(Need::Loop(kind.name()), "4, 5", &format!("power cuts on {kind:?}"), &error);
+            fault::skipped(
+                Need::Loop(kind.name()),
+                "power-cut, cluster-power-cut",
+                &format!("power cuts on {kind:?}"),
+                &error,
+            );
             return Ok(());
         }
     };
@@ -65,7 +70,12 @@ async fn power_cuts(kind: Kind) -> Test {
         one.push(cut(&mut cluster, &mut disks, &storm, &[victim]).await?);
         all.push(cut(&mut cluster, &mut disks, &storm, &[0, 1, 2]).await?);
     }
-    fault::counted("4, 5", &format!("power cuts on {kind:?}"), (one.len() + 3 * all.len()) as u64, "disks cut")?;
+    fault::counted(
+        "power-cut, cluster-power-cut",
+        &format!("power cuts on {kind:?}"),
+        (one.len() + 3 * all.len()) as u64,
+        "disks cut",
+    )?;
     println!("{}", line(&format!("power of one node cut on {kind:?}"), &one));
     println!("{}", line(&format!("power of all nodes cut on {kind:?}"), &all));
     storm.judge(&mut cluster).await?;

@@ -69,7 +69,7 @@ async fn every_redis_may_die_or_forget_everything_even_all_at_once() {
         for server in &servers {
             lost += emptied(server)?;
         }
-        fault::counted("29", "Redis emptied", lost, "rows lost")?;
+        fault::counted("redis", "Redis emptied", lost, "rows lost")?;
         for at in 0..3 {
             cluster.node(at).start()?;
         }
@@ -100,7 +100,7 @@ async fn a_node_steps_aside_while_its_redis_hangs_and_goes_on_without_a_restart(
         wait::until("the node to step aside", Duration::from_secs(10), probe).await?;
         storm.goes_on(Instant::now(), 50).await?;
         let hung = paused.elapsed();
-        fault::counted("29", "a Redis that hangs", hung.as_millis() as u64, "ms until others led and told of it")?;
+        fault::counted("redis", "a Redis that hangs", hung.as_millis() as u64, "ms until others led and told of it")?;
         println!("Redis hung for {hung:?}: gaps {:?}", storm.gaps(paused));
         servers[leader].resume();
         cluster.ready().await?;

@@ -112,7 +112,7 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
         for told in ["here, up to 20", "nobody can name it", "start it, and then the other nodes"] {
             assert!(said.contains(told) && !said.contains("lost:"), "{told}: {said}");
         }
-        fault::counted("26", "a majority of disks lost for good", 2, "disks")?;
+        fault::counted("disk-loss", "a majority of disks lost for good", 2, "disks")?;
         cluster.node(0).start()?;
         cluster.node_ready(0).await?;
         put(cluster, 0, "d0/new", "of one node").await?;

@@ -67,7 +67,7 @@ async fn what_rots_is_found_and_repaired() {
         let (code, printed) = verify(cluster, 1).await?;
         assert_eq!(code, Some(1), "{printed}");
         assert_eq!(printed.lines().count(), harmed + 1, "a line for each, and the verdict: {printed}");
-        fault::counted("12", "blobs on a node spoilt", harmed as u64, "copies flipped, cut or removed")?;
+        fault::counted("blob-rot", "blobs on a node spoilt", harmed as u64, "copies flipped, cut or removed")?;
         let (code, printed) = cluster.holdfast(1, &["verify", "--data", "/nowhere"]).await?;
         assert_eq!(code, Some(2), "{printed}");
 

@@ -27,10 +27,10 @@ fn raw(cluster: &Cluster, at: usize) -> Raw {
 }
 
 /// Traces node number `at`; `None` where that cannot be, which is said.
-fn trace(cluster: &mut Cluster, at: usize, (rows, what): (&str, &str), arguments: &[&str]) -> Option<Strace> {
+fn trace(cluster: &mut Cluster, at: usize, (kinds, what): (&str, &str), arguments: &[&str]) -> Option<Strace> {
     let log = cluster.dir().join(format!("strace-{at}-{}", what.replace(' ', "-")));
     let pid = cluster.node(at).pid().unwrap_or(0);
-    Strace::attach(pid, arguments, &log).inspect_err(|error| fault::skipped(Need::Ptrace, rows, what, error)).ok()
+    Strace::attach(pid, arguments, &log).inspect_err(|error| fault::skipped(Need::Ptrace, kinds, what, error)).ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,7 +39,7 @@ async fn a_node_whose_sync_fails_ends_at_once_and_what_it_said_holds() {
         let storm = Storm::through(Through::Every, cluster, SHARDS, |plan| plan.seed = 71).await?;
         let mut gaps = Vec::new();
         for round in 0..rounds(1) {
-            let (rows, what) = ("10", "a sync fails");
+            let (kinds, what) = ("sync-error", "a sync fails");
             let victim = match round % 2 {
                 0 => cluster.leader(1 + (round % SHARDS) as u32, GAP * 3).await?,
                 _ => round % 3,
@@ -47,7 +47,7 @@ async fn a_node_whose_sync_fails_ends_at_once_and_what_it_said_holds() {
             let inject = format!("inject=fdatasync,fsync:error=EIO:when={}", 1 + round % 7);
             let began = Instant::now();
             let arguments = ["-e", "trace=fdatasync,fsync", "-e", &inject];
-            let Some(tracer) = trace(cluster, victim, (rows, what), &arguments) else { break };
+            let Some(tracer) = trace(cluster, victim, (kinds, what), &arguments) else { break };
             let failed = wait::until("a sync to fail", Duration::from_secs(20), async || match tracer.injected() {
                 Ok(0) => Err("none".to_owned()),
                 Ok(_) => Ok(Instant::now()),
@@ -56,7 +56,7 @@ async fn a_node_whose_sync_fails_ends_at_once_and_what_it_said_holds() {
             let failed = failed.await?;
             let status = cluster.node(victim).ended(Duration::from_secs(5)).await?;
             let lived = failed.elapsed();
-            fault::counted(rows, what, tracer.injected()?, "syncs failed")?;
+            fault::counted(kinds, what, tracer.injected()?, "syncs failed")?;
             drop(tracer);
             println!("FIGURE a sync fails: the node ended after {} ms with {status}", lived.as_millis());
             assert!(!status.success(), "it ends as if all were well");
@@ -98,12 +98,12 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
             let seed = 72 + round as u64;
             let storm = Storm::through(Through::Every, cluster, SHARDS, |plan| plan.seed = seed).await?;
             for (at, step) in STEPS.into_iter().take(steps).enumerate() {
-                let (rows, what) = ("3", format!("killed at {step}"));
+                let (kinds, what) = ("mid-write-kill", format!("killed at {step}"));
                 let victim = (round + at) % 3;
                 let inject = format!("inject={step}:signal=SIGKILL:when={}", 1 + round * 3);
                 let trace_only = format!("trace={step}");
                 let began = Instant::now();
-                let Some(tracer) = trace(cluster, victim, (rows, &what), &["-e", &trace_only, "-e", &inject]) else {
+                let Some(tracer) = trace(cluster, victim, (kinds, &what), &["-e", &trace_only, "-e", &inject]) else {
                     skipped = true;
                     break;
                 };
@@ -115,7 +115,7 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
                     continue;
                 }
                 reached.insert(step);
-                fault::counted(rows, &what, 1, "node killed")?;
+                fault::counted(kinds, &what, 1, "node killed")?;
                 let data = cluster.node(victim).data.display().to_string();
                 let (code, said) = cluster.holdfast(victim, &["verify", "--data", &data]).await?;
                 assert_eq!(code, Some(0), "{what}: {said}");
@@ -169,7 +169,7 @@ async fn a_slow_disk_makes_nothing_fail_and_nobody_stand_for_election() {
         println!("FIGURE puts with fast disks: p99 {} ms", well.as_millis());
         for (what, victim) in [("a follower's disk is slow", (leader + 1) % 3), ("the leader's disk is slow", leader)] {
             let arguments = ["-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=200000"];
-            let Some(tracer) = trace(cluster, victim, ("15", what), &arguments) else { return Ok(()) };
+            let Some(tracer) = trace(cluster, victim, ("slow-disk", what), &arguments) else { return Ok(()) };
             let mut slow = puts(cluster).await?;
             // The others may be done before the slow disk has synced once.
             for _ in 0..SLOW_ROUNDS {
@@ -179,7 +179,7 @@ async fn a_slow_disk_makes_nothing_fail_and_nobody_stand_for_election() {
                 slow = slow.max(puts(cluster).await?);
             }
             println!("FIGURE {what} (200 ms a sync): p99 {} ms", slow.as_millis());
-            fault::counted("15", what, tracer.injected()?, "syncs delayed")?;
+            fault::counted("slow-disk", what, tracer.injected()?, "syncs delayed")?;
             drop(tracer);
             cluster.ready().await?;
         }
@@ -215,16 +215,16 @@ async fn what_a_disk_cannot_read_is_served_from_elsewhere() {
                 return Err(Failure::new(format!("n{} has none", at + 1)));
             };
             let path = path.display().to_string();
-            let (rows, what) = ("11", "reads of a blob fail");
+            let (kinds, what) = ("read-error", "reads of a blob fail");
             let arguments = ["-P", &path, "-e", "inject=pread64,preadv2,read:error=EIO"];
-            let Some(tracer) = trace(cluster, at, (rows, what), &arguments) else { return Ok(()) };
+            let Some(tracer) = trace(cluster, at, (kinds, what), &arguments) else { return Ok(()) };
             for mode in ["eventual", "strong"] {
                 let mut s3 = raw(cluster, at);
                 let got = s3.call(Call::object(Method::GET, "unread", "d/k").header("x-holdfast-read", mode)).await?;
                 assert_eq!(got.status, StatusCode::OK, "{mode} through n{}: {}", at + 1, got.text());
                 assert_eq!(body::verify(3, &got.body), Ok(()), "{mode} through n{}", at + 1);
             }
-            fault::counted(rows, what, tracer.injected()?, "reads failed")?;
+            fault::counted(kinds, what, tracer.injected()?, "reads failed")?;
             assert!(cluster.node(at).is_running(), "a block that cannot be read is no reason to end");
             drop(tracer);
             let counted = cluster.metrics(at, |name| name.contains("corrupt") || name.contains("repair")).await?;
@@ -266,9 +266,9 @@ async fn hostile_keys_are_never_paths() {
     on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = raw(cluster, 0);
         s3.call(Call::bucket(Method::PUT, "hostile")).await?;
-        let (rows, what) = ("35", "system calls recorded");
+        let (kinds, what) = ("hostile-key", "system calls recorded");
         let arguments = ["-e", "trace=%file"];
-        let Some(tracer) = trace(cluster, 0, (rows, what), &arguments) else { return Ok(()) };
+        let Some(tracer) = trace(cluster, 0, (kinds, what), &arguments) else { return Ok(()) };
         let mut stored = 0;
         for (number, key) in hostile().into_iter().enumerate() {
             for size in [100, 70_000] {
@@ -291,7 +291,7 @@ async fn hostile_keys_are_never_paths() {
         let quoted = lines.iter().flat_map(|line| line.split('"').skip(1).step_by(2));
         // An empty one stands for a file that is open already.
         let paths: Vec<&str> = quoted.filter(|path| !path.is_empty()).collect();
-        fault::counted(rows, what, paths.len() as u64, "paths were recorded")?;
+        fault::counted(kinds, what, paths.len() as u64, "paths were recorded")?;
         let outside: Vec<&&str> = paths.iter().filter(|path| !path.starts_with(&data)).collect();
         let system = ["/proc/", "/sys/", "/etc/resolv.conf", "/etc/hosts", "/etc/localtime", "/dev/"];
         let odd: Vec<_> = outside.iter().filter(|path| !system.iter().any(|of| path.starts_with(of))).collect();

@@ -176,7 +176,7 @@ async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
         );
         let nodes = cluster.status(0).await?.nodes;
         let replaced = nodes.iter().filter(|node| node.version == "0.2.0").count() as u64;
-        fault::counted("28", "mixed versions", replaced, "nodes replaced by the other release")?;
+        fault::counted("mixed-versions", "mixed versions", replaced, "nodes replaced by the other release")?;
 
         // The old release leaves the new one's data alone.
         let ended = cluster.node(0).terminate(Duration::from_secs(30)).await?;

@@ -163,7 +163,7 @@ async fn a_move_goes_on_from_a_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_a_full_disk_reads_are_served_and_not_stored() {
     let Ok(Some(disk)) = Small::mount(320) else {
-        return fault::skipped(Need::Mount, "9", "a full disk during a move", &"mounting a tmpfs takes root");
+        return fault::skipped(Need::Mount, "disk-full", "a full disk during a move", &"mounting a tmpfs takes root");
     };
     on_cluster(Options { data: vec![(0, disk.0.path().join("data"))], ..one() }, async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
