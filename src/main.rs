@@ -1,4 +1,4 @@
-//! The `holdfast` program; everything is in the library beside it, so that a test can make a program of the next release.
+//! The `holdfast` binary. All logic is in the library, so that a test can build a binary that acts as the next release.
 
 use std::process::ExitCode;
 
@@ -8,16 +8,17 @@ use holdfast::Release;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// glibc, linked statically, would load what `/etc/nsswitch.conf` names beyond files and DNS as libraries, and those of another
-/// version of glibc bring the process down. Search domains and `ndots` count as ever.
+/// Restricts name resolution to files and DNS. A statically linked glibc would load other sources in
+/// `/etc/nsswitch.conf` as libraries, and crash if they belong to another version of glibc. Search domains and `ndots`
+/// still apply.
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 fn resolve_without_libraries() {
     unsafe extern "C" {
         fn __nss_configure_lookup(database: *const std::ffi::c_char, services: *const std::ffi::c_char) -> i32;
     }
-    // SAFETY: both are strings that end with a zero, and no other thread runs yet.
+    // SAFETY: both strings are NUL-terminated, and no other thread is running yet.
     let failed = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
-    assert_eq!(failed, 0, "glibc knows files and DNS");
+    assert_eq!(failed, 0, "glibc supports files and DNS");
 }
 
 fn main() -> ExitCode {

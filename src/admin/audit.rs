@@ -1,4 +1,4 @@
-//! What the audit log is told of the admin API: every request that changes something, and every one that is turned away.
+//! Records admin API requests in the audit log: every change, and every request that fails authentication.
 
 use std::net::IpAddr;
 
@@ -7,45 +7,45 @@ use holdfast_gateway::audit::{AuditRecord, AuditSink, result};
 use http::{Method, Response};
 use serde_json::Value;
 
-use super::route::{Route, RouteRequest};
-use crate::access::Access;
+use super::context::Admin;
+use super::route::{RouteRequest, RouteSpec};
 use crate::http::HttpBody;
 
-/// Asked by POST, and changes nothing.
+/// Commands that use POST but change nothing.
 const READ_ONLY_POSTS: [&str; 1] = ["explain"];
-/// Fields of bodies that name what a request is about.
+/// Fields of a request body that identify its subject.
 const NAMES: [&str; 5] = ["node", "access_key", "bucket", "name", "user"];
 
-/// Who asks from where, on which request.
+/// The origin of a request.
 #[derive(Clone, Debug)]
 pub struct AdminCaller {
-    /// Their ARN; `admin` for whoever has the token.
+    /// The caller's ARN, or `admin` for the holder of the admin token.
     pub who: String,
-    /// The key that they signed in with.
+    /// The access key with which the caller signed in to the console.
     pub access_key: Option<String>,
     /// The client's address.
     pub source: Option<IpAddr>,
-    /// Drawn for this request.
+    /// A random request id.
     pub id: String,
 }
 
-/// Whether a route's requests belong into the log.
-pub fn concerns(route: &Route) -> bool {
-    route.method != Method::GET && !READ_ONLY_POSTS.contains(&route.command)
+/// Whether requests to this route are audited.
+pub fn concerns(spec: &RouteSpec) -> bool {
+    spec.method != Method::GET && !READ_ONLY_POSTS.contains(&spec.command)
 }
 
-/// What a request is about: what its path names, or its body.
-pub fn resource(ask: &RouteRequest) -> String {
-    let named = ask.parameter(0);
+/// The subject of a request, from its path or else from its body.
+pub fn resource(request: &RouteRequest) -> String {
+    let named = request.parameter(0);
     if !named.is_empty() {
         return named.to_owned();
     }
-    let body: Value = ask.body().unwrap_or_default();
+    let body: Value = request.body().unwrap_or_default();
     NAMES.iter().find_map(|name| Some(body.get(name)?.as_str()?.to_owned())).unwrap_or_default()
 }
 
-/// Writes down what became of a request.
-pub fn record(access: &Access, asker: &AdminCaller, what: &str, resource: &str, response: &Response<HttpBody>) {
+/// Records the outcome of a request.
+pub fn record(admin: &Admin, caller: &AdminCaller, what: &str, resource: &str, response: &Response<HttpBody>) {
     let status = response.status();
     let body = match response.body() {
         HttpBody::Whole(bytes) => said(bytes),
@@ -53,11 +53,11 @@ pub fn record(access: &Access, asker: &AdminCaller, what: &str, resource: &str, 
     };
     let why = if status.is_success() { None } else { body["error"].as_str().map(str::to_owned) };
     let write = |resource: &str| {
-        access.audit().record(&AuditRecord {
-            time_ms: access.seams().clock.unix_millis(),
+        admin.audit.record(&AuditRecord {
+            time_ms: admin.seams.clock.unix_millis(),
             interface: "admin",
-            who: &asker.who,
-            access_key: asker.access_key.as_deref(),
+            who: &caller.who,
+            access_key: caller.access_key.as_deref(),
             what,
             resource,
             result: result(status),
@@ -65,11 +65,11 @@ pub fn record(access: &Access, asker: &AdminCaller, what: &str, resource: &str, 
             code: None,
             why: why.clone(),
             needed: None,
-            source: asker.source,
-            request_id: &asker.id,
+            source: caller.source,
+            request_id: &caller.id,
         });
     };
-    // One line for each thing that a whole file changed.
+    // A provision file gets one record for each change.
     match body["changed"].as_array() {
         Some(changed) => changed.iter().filter_map(Value::as_str).for_each(write),
         None => write(resource),

@@ -1,45 +1,57 @@
-//! One resource of the admin API: how it is asked for, what it answers, and who answers.
+//! A route of the admin API. Dispatch, authorization in the console and the OpenAPI document all derive from it.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::{Method, Response};
+use http::{Method, Response, StatusCode};
 use percent_encoding::percent_decode_str;
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::AdminContext;
-use crate::http::HttpBody;
+use super::context::Admin;
+use super::error::{AdminError, InvalidInput};
+use crate::http::{HttpBody, error, json};
 
-/// Makes the JSON schema of a type: `SchemaGenerator::subschema_for::<T>`.
-pub type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
-/// Answers a request.
-pub type RouteHandler = fn(Arc<AdminContext>, RouteRequest) -> BoxFuture<'static, Response<HttpBody>>;
+type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+type Handler = Box<dyn Fn(Arc<Admin>, RouteRequest) -> BoxFuture<'static, Response<HttpBody>> + Send + Sync>;
 
-/// One resource and method.
-pub struct Route {
-    /// The method.
+/// A method and a path with their documentation. One of `json`, `empty` and `stream` turns it into a [`Route`].
+pub struct RouteSpec {
     pub method: Method,
-    /// The path; a segment in braces is a parameter, as in OpenAPI.
+    /// A segment in braces is a parameter, as in OpenAPI.
     pub path: &'static str,
-    /// What somebody needs who comes by the console. Whoever has the API's token may do everything.
-    pub right: Right,
-    /// One line for the documentation.
-    pub about: &'static str,
-    /// The command that uses it, without `holdfast`.
+    /// The command that uses the route, without `holdfast`. The audit log records it as the action.
     pub command: &'static str,
-    /// Parameters of the query: name and what it does. All may be left out.
+    /// One line for the OpenAPI document.
+    pub about: &'static str,
+    /// The permission that a console user needs. The admin token allows everything.
+    pub right: Right,
+    /// The name and description of each query parameter. All are optional.
     pub query: &'static [(&'static str, &'static str)],
-    /// The schema of the request's body.
+    /// The schema of the request body.
     pub body: Option<SchemaOf>,
-    /// What comes back with 200.
-    pub answer: ResponseKind,
-    /// Answers it.
-    pub handle: RouteHandler,
 }
 
-/// What somebody must be allowed who has no token.
+/// A specification with its handler.
+pub struct Route {
+    pub spec: RouteSpec,
+    pub returns: Returns,
+    pub handler: Handler,
+}
+
+/// The body of a successful response.
+pub enum Returns {
+    Json(SchemaOf),
+    /// The empty JSON object.
+    Nothing,
+    /// A stream with this content type.
+    Stream(&'static str),
+}
+
+/// The permission that a caller without the admin token needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
     /// `admin:Read`.
@@ -48,25 +60,73 @@ pub enum Right {
     Write,
     /// All these actions on the bucket that the path names.
     Bucket(&'static [&'static str]),
-    /// The same with the query's `prefix` as `s3:prefix`. Only for routes that show no key outside that prefix.
+    /// Like `Bucket`, with the query's `prefix` as `s3:prefix`. Only for routes that return no key outside that prefix.
     Prefix(&'static [&'static str]),
     /// All these actions on every key that the body names, in the bucket that the path names.
     Keys(&'static [&'static str]),
-    /// Nobody is allowed.
+    /// Only the admin token gives access.
     Nobody,
 }
 
-/// What a route answers with 200.
-pub enum ResponseKind {
-    /// JSON of this schema.
-    Json(SchemaOf),
-    /// `{}`.
-    Nothing,
-    /// A stream of this content type.
-    Stream(&'static str),
-}
+impl RouteSpec {
+    /// By default, GET requires `admin:Read` and all other methods require `admin:Write`.
+    pub fn new(method: Method, path: &'static str, command: &'static str, about: &'static str) -> Self {
+        let right = if method == Method::GET { Right::Read } else { Right::Write };
+        Self { method, path, command, about, right, query: &[], body: None }
+    }
 
-impl Route {
+    pub fn right(self, right: Right) -> Self {
+        Self { right, ..self }
+    }
+
+    pub fn query(self, query: &'static [(&'static str, &'static str)]) -> Self {
+        Self { query, ..self }
+    }
+
+    pub fn body<T: JsonSchema>(self) -> Self {
+        Self { body: Some(SchemaGenerator::subschema_for::<T>), ..self }
+    }
+
+    /// Responds with the handler's result as JSON.
+    pub fn json<T: Serialize + JsonSchema + 'static, F>(self, handler: fn(Arc<Admin>, RouteRequest) -> F) -> Route
+    where
+        F: Future<Output = Result<T, AdminError>> + Send + 'static,
+    {
+        self.route(Returns::Json(SchemaGenerator::subschema_for::<T>), handler, |body| json(StatusCode::OK, &body))
+    }
+
+    /// Responds with `{}`, and discards the handler's result.
+    pub fn empty<T: 'static, F>(self, handler: fn(Arc<Admin>, RouteRequest) -> F) -> Route
+    where
+        F: Future<Output = Result<T, AdminError>> + Send + 'static,
+    {
+        self.route(Returns::Nothing, handler, |_| json(StatusCode::OK, &serde_json::json!({})))
+    }
+
+    /// Responds with the stream that the handler has opened.
+    pub fn stream<F>(self, content_type: &'static str, handler: fn(Arc<Admin>, RouteRequest) -> F) -> Route
+    where
+        F: Future<Output = Result<Response<HttpBody>, AdminError>> + Send + 'static,
+    {
+        self.route(Returns::Stream(content_type), handler, |response| response)
+    }
+
+    fn route<T: 'static, F>(
+        self,
+        returns: Returns,
+        handler: fn(Arc<Admin>, RouteRequest) -> F,
+        respond: fn(T) -> Response<HttpBody>,
+    ) -> Route
+    where
+        F: Future<Output = Result<T, AdminError>> + Send + 'static,
+    {
+        let reject = |problem: AdminError| error(problem.status(), &problem.to_string());
+        let handler = move |admin, request| {
+            handler(admin, request).map(move |result| result.map_or_else(reject, respond)).boxed()
+        };
+        Route { spec: self, returns, handler: Box::new(handler) }
+    }
+
     /// The values of the path's parameters, in order, if `path` is this route's.
     pub fn matches(&self, path: &str) -> Option<Vec<String>> {
         let mut found = Vec::new();
@@ -84,7 +144,6 @@ impl Route {
     }
 }
 
-/// A request to a route.
 pub struct RouteRequest {
     parameters: Vec<String>,
     query: String,
@@ -92,17 +151,17 @@ pub struct RouteRequest {
 }
 
 impl RouteRequest {
-    /// Of its parts; `query` as it stands in the URL.
+    /// `query` is still percent-encoded.
     pub fn new(parameters: Vec<String>, query: String, body: Bytes) -> Self {
         Self { parameters, query, body }
     }
 
-    /// The path's parameter number `at`, from 0.
+    /// The path parameter with the zero-based index `at`.
     pub fn parameter(&self, at: usize) -> &str {
         self.parameters.get(at).map_or("", String::as_str)
     }
 
-    /// A parameter of the query.
+    /// The decoded value of a query parameter.
     pub fn query(&self, name: &str) -> Option<String> {
         self.query.split('&').find_map(|pair| {
             let (found, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -110,11 +169,14 @@ impl RouteRequest {
         })
     }
 
-    /// The body, read strictly.
-    ///
-    /// # Errors
-    /// What is wrong with it, in words, for a 400.
-    pub fn body<T: DeserializeOwned>(&self) -> Result<T, String> {
-        serde_json::from_slice(&self.body).map_err(|problem| problem.to_string())
+    /// Parses the body as JSON.
+    pub fn body<T: DeserializeOwned>(&self) -> Result<T, InvalidInput> {
+        serde_json::from_slice(&self.body).map_err(|problem| InvalidInput::Body(problem.to_string()))
+    }
+
+    /// The `limit` parameter of the query.
+    pub fn limit(&self, default: u32) -> Result<u32, InvalidInput> {
+        let Some(value) = self.query("limit") else { return Ok(default) };
+        value.parse().map_err(|_| InvalidInput::Value { what: "limit".to_owned(), value, expected: "a whole number" })
     }
 }

@@ -1,15 +1,28 @@
-//! The API from the outside: who may ask, what is answered, and that its description is whole.
+//! The API from the outside: authentication, responses, and the completeness of the OpenAPI document.
 
-use super::*;
-use crate::cluster::tests::{access, cluster};
-use crate::status::tests::healthy;
+use bytes::Bytes;
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::heartbeat::ClusterView;
+use holdfast_wire::seam::Seams;
+use http::{Method, Request};
 
-fn admin(token: Option<&str>) -> Admin {
-    Admin::new(Api::new(cluster(Some(healthy())), access(cluster(Some(healthy()))), None), token.map(Secret::new))
+use super::Admin;
+use super::route::{RouteRequest, RouteSpec};
+use super::server::{AdminServer, Api};
+use crate::cluster::status::tests::healthy;
+use crate::cluster::tests::cluster;
+use crate::config::Secret;
+use crate::http::HttpHandler;
+use crate::resource::routes;
+
+/// The admin API of a cluster of which only the view exists.
+pub fn server(view: Option<ClusterView>, token: Option<&str>) -> AdminServer {
+    let admin = Admin::new(cluster(view), &ClusterSecret::new(""), Seams::real());
+    AdminServer::new(Api::new(admin, routes()), token.map(Secret::new))
 }
 
 async fn ask(
-    admin: &Admin,
+    admin: &AdminServer,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
@@ -25,16 +38,16 @@ async fn ask(
 
 #[tokio::test]
 async fn the_status_is_json() {
-    let (status, body) = ask(&admin(None), "GET", "/v1/cluster", &[], "").await;
+    let (status, body) = ask(&server(Some(healthy()), None), "GET", "/v1/cluster", &[], "").await;
     assert_eq!((status, &body["health"]), (200, &"ok".into()));
     assert_eq!(body["nodes"][1]["name"], "n2");
-    let silent = Admin::new(Api::new(cluster(None), access(cluster(None)), None), None);
+    let silent = server(None, None);
     assert_eq!(ask(&silent, "GET", "/v1/cluster", &[], "").await.0, 503);
 }
 
 #[tokio::test]
 async fn a_token_is_asked_for_if_there_is_one() {
-    let guarded = admin(Some("sixteen-letters!"));
+    let guarded = server(Some(healthy()), Some("sixteen-letters!"));
     for headers in [&[][..], &[("authorization", "Bearer sixteen-letters?")], &[("authorization", "sixteen-letters!")]]
     {
         assert_eq!(ask(&guarded, "GET", "/v1/cluster", headers, "").await.0, 401);
@@ -45,7 +58,7 @@ async fn a_token_is_asked_for_if_there_is_one() {
 
 #[tokio::test]
 async fn without_a_token_web_pages_are_refused() {
-    let open = admin(None);
+    let open = server(Some(healthy()), None);
     assert_eq!(ask(&open, "GET", "/v1/cluster", &[("origin", "http://evil.example")], "").await.0, 403);
     let rebound = Request::get("/v1/cluster").header("host", "evil.example:9001").body(Bytes::new()).unwrap();
     assert_eq!(open.handle(rebound).await.status(), 403);
@@ -55,7 +68,7 @@ async fn without_a_token_web_pages_are_refused() {
 
 #[tokio::test]
 async fn operations_are_parsed_strictly_and_answered_in_words() {
-    let open = admin(None);
+    let open = server(Some(healthy()), None);
     let transfer = "/v1/cluster/transfer-leader";
     assert_eq!(ask(&open, "POST", transfer, &[], r#"{"group":1,"node":"n2"}"#).await.0, 200);
     assert_eq!(ask(&open, "POST", transfer, &[], r#"{"group":9,"node":"n2"}"#).await.0, 404);
@@ -64,21 +77,21 @@ async fn operations_are_parsed_strictly_and_answered_in_words() {
     assert_eq!(ask(&open, "GET", transfer, &[], "").await.0, 405);
     assert_eq!(ask(&open, "GET", "/v1/nothing", &[], "").await.0, 404);
     let (status, body) = ask(&open, "POST", "/v1/cluster/remove-node", &[], r#"{"node":"n9"}"#).await;
-    assert_eq!((status, body["error"].as_str().unwrap()), (404, "there is no node n9"));
+    assert_eq!((status, body["error"].as_str().unwrap()), (404, "node n9 does not exist"));
 }
 
 #[tokio::test]
 async fn every_route_is_described_and_belongs_to_a_command() {
-    let (status, document) = ask(&admin(None), "GET", "/v1/openapi.json", &[], "").await;
+    let (status, document) = ask(&server(Some(healthy()), None), "GET", "/v1/openapi.json", &[], "").await;
     assert_eq!((status, &document["openapi"]), (200, &"3.1.0".into()));
     let mut seen = std::collections::BTreeSet::new();
-    for route in routes() {
+    for route in routes().into_iter().map(|route| route.spec) {
         let method = route.method.as_str().to_lowercase();
         assert!(seen.insert((route.path, method.clone())), "{method} {} stands twice", route.path);
         let described = &document["paths"][route.path][&method];
         assert_eq!(described["summary"], route.about, "{method} {}", route.path);
         assert_eq!(described["requestBody"].is_null(), route.body.is_none(), "{method} {}", route.path);
-        let mut command = crate::cli::command();
+        let mut command = crate::cli::definition();
         for word in route.command.split(' ') {
             command = match command.find_subcommand(word) {
                 Some(found) => found.clone(),
@@ -95,7 +108,7 @@ async fn every_route_is_described_and_belongs_to_a_command() {
 
 #[test]
 fn a_path_matches_by_segments() {
-    let route = Route { path: "/v1/things/{thing}/parts", ..cluster_route() };
+    let route = RouteSpec::new(Method::GET, "/v1/things/{thing}/parts", "", "");
     assert_eq!(route.matches("/v1/things/a%2Fb/parts"), Some(vec!["a/b".to_owned()]));
     for other in ["/v1/things//parts", "/v1/things/a", "/v1/things/a/parts/b", "/v1/things/a/part", "v1"] {
         assert_eq!(route.matches(other), None, "{other}");
@@ -107,18 +120,4 @@ fn a_query_is_decoded() {
     let ask = RouteRequest::new(vec![], "a=1&b=x%20y&c".to_owned(), Bytes::new());
     assert_eq!(ask.query("b").as_deref(), Some("x y"));
     assert_eq!((ask.query("c").as_deref(), ask.query("d")), (Some(""), None));
-}
-
-fn cluster_route() -> Route {
-    Route {
-        method: Method::GET,
-        path: "",
-        right: route::Right::Nobody,
-        about: "",
-        command: "",
-        query: &[],
-        body: None,
-        answer: route::ResponseKind::Nothing,
-        handle: |_, _| futures::future::ready(error(StatusCode::NOT_FOUND, "")).boxed(),
-    }
 }

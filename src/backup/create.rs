@@ -18,11 +18,12 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 use super::manifest::{self, Manifest, ManifestGroup};
+use super::routes::{HoldRequest, INDEX};
 use super::store::BackupStore;
 use super::trailer::TrailerHasher;
-use super::{BackupError, hold, progress, remove};
-use crate::admin::backup::{HoldRequest, INDEX};
-use crate::command::client::{AdminClient, ClientError};
+use super::{BackupError, hold, remove};
+use crate::admin::client::{AdminClient, ClientError};
+use crate::command::progress;
 
 /// Blobs under way at once.
 const PARALLEL: usize = 8;
@@ -144,7 +145,7 @@ async fn cut(
 ) -> Result<GroupSnapshot, BackupError> {
     let (headers, mut stream) = client.stream(&format!("/v1/backup/groups/{id}")).await?;
     let index = headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
-    let index = index.ok_or_else(|| client.not_ours())?;
+    let index = index.ok_or_else(|| client.unexpected_response())?;
     let mut writer = store.create(&manifest::group_path(name, id)).await?;
     let (mut trailer, mut blobs, mut chunks) = (TrailerHasher::default(), Vec::new(), ChunkDecoder::default());
     let (mut form, mut ranges) = (1, None);

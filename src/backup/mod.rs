@@ -11,15 +11,17 @@
 //! Every file of rows and every blob ends with a trailer: the SHA-256 of what is before it, its length, and eight bytes
 //! that say so. Nothing is restored that does not match.
 
+pub mod command;
 mod create;
 mod directory;
 mod hold;
 mod manifest;
 mod order;
-pub mod progress;
 mod remove;
 mod restore;
+pub mod routes;
 mod s3;
+pub mod source;
 mod store;
 mod trailer;
 
@@ -29,7 +31,7 @@ use holdfast_replica::index::IndexError;
 use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::node::RestoreError;
 
-use crate::command::client::ClientError;
+use crate::admin::client::ClientError;
 use crate::process::lock::LockError;
 
 pub use create::create;

@@ -15,7 +15,8 @@ use super::create::ChunkDecoder;
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::trailer::CheckedFile;
-use super::{BackupError, order, progress};
+use super::{BackupError, order};
+use crate::command::progress;
 
 /// There while something is removed.
 const MARK: &str = "removing";

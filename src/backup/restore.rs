@@ -17,7 +17,8 @@ use super::create::ChunkDecoder;
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::trailer::CheckedFile;
-use super::{BackupError, order, progress};
+use super::{BackupError, order};
+use crate::command::progress;
 use crate::process::lock::DataLock;
 
 /// Blobs under way at once.

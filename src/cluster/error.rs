@@ -1,88 +1,82 @@
-//! Why an operation on the cluster was not carried out.
+//! Errors of operations on the cluster.
 
 use holdfast_replica::custody::UpgradePending;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Refusal, RootRefusal};
 
-use crate::status::removal::RemovalRisk;
-
-/// Why an operation on the cluster was not carried out.
+/// An operation on the cluster failed or was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
-    /// Nobody has been heard yet.
-    #[error("this process has not heard from the cluster yet: its log and `holdfast health` say for whom it waits")]
+    #[error(
+        "this process has not received a heartbeat from the cluster yet: its log and `holdfast health` show \
+     which nodes it is waiting for"
+    )]
     NoView,
-    /// No such group.
-    #[error("there is no group {0}")]
+    #[error("group {0} does not exist")]
     NoSuchGroup(GroupId),
-    /// Neither an id nor a name of a node.
-    #[error("there is no node {0}")]
+    #[error("node {0} does not exist")]
     NoSuchNode(String),
-    /// Only voters lead.
-    #[error("node {node} is no voter of group {group}")]
-    NotAVoter {
-        /// The node.
-        node: NodeId,
-        /// The group.
-        group: GroupId,
-    },
-    /// Nobody leads the group at the moment.
-    #[error("group {0} has no leader at the moment")]
+    /// Only a voter can become the leader.
+    #[error("node {node} is not a voter of group {group}")]
+    NotAVoter { node: NodeId, group: GroupId },
+    #[error("group {0} currently has no leader")]
     NoLeader(GroupId),
-    /// Root refuses.
     #[error("{0}")]
     Refused(RootRefusal),
-    /// The node is needed.
     #[error(transparent)]
-    Costs(#[from] RemovalRisk),
+    RemovalRisk(#[from] RemovalRisk),
     /// A node runs a release with which the operation is not safe.
     #[error(transparent)]
     Upgrade(#[from] UpgradePending),
-    /// The member asked did not carry it out.
     #[error("group {group}: {error}")]
-    Call {
-        /// The group.
-        group: GroupId,
-        /// Its answer.
-        error: CallError,
-    },
-    /// The node was not started for it.
-    #[error("node {0} refuses: it was started without --enable-faults")]
+    Call { group: GroupId, error: CallError },
+    #[error("node {0} does not allow fault injection: it was started without --enable-faults")]
     FaultsOff(String),
-    /// A node did not do as it was told.
-    #[error("node {node} answered: {error}")]
-    NodeCall {
-        /// The node.
-        node: String,
-        /// Its answer.
-        error: CallError,
-    },
-    /// It is not where the key lives.
-    #[error("node {node} has no copy of group {group}, where this key is")]
-    NoCopy {
-        /// The node.
-        node: String,
-        /// The group.
-        group: GroupId,
-    },
-    /// A shard refuses a write.
+    #[error("node {node} returned an error: {error}")]
+    NodeCall { node: String, error: CallError },
+    #[error("node {node} has no replica of group {group}, which stores this key")]
+    NoCopy { node: String, group: GroupId },
     #[error("{0}")]
     Write(Refusal),
-    /// A write got no answer.
+    /// A write got no response, so it may or may not have been applied.
     #[error("{0}")]
     Unanswered(String),
-    /// The leader answered something that makes no sense.
-    #[error("the leader gave an answer of another kind")]
-    OtherAnswer,
+    #[error("the leader sent an unexpected response")]
+    UnexpectedResponse,
 }
 
 impl OperationError {
-    /// For a request to a group that ended so.
-    pub(super) fn of(group: GroupId, error: CallError) -> Self {
+    /// Converts the error of a request to `group`.
+    pub fn of(group: GroupId, error: CallError) -> Self {
         match error {
             CallError::NotLeader { leader: None } => Self::NoLeader(group),
             error => Self::Call { group, error },
         }
     }
+}
+
+/// The reason why a node cannot be removed, or only with confirmation. Each message includes the remedy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RemovalRisk {
+    /// A group would lose quorum, and could then neither accept writes nor change its members.
+    #[error(
+        "cannot remove {node}: only {living} of {staying} remaining voters of {group} are alive, so it \
+         would lose quorum and reject writes. {instead}"
+    )]
+    Majority {
+        node: String,
+        group: String,
+        /// The remaining voters that are alive.
+        living: usize,
+        /// All remaining voters.
+        staying: usize,
+        instead: String,
+    },
+    /// A group would keep its quorum, but lose it with the next failure.
+    #[error(
+        "without {node}, {group} cannot tolerate another failure: the next node that fails stops writes. \
+         Add a node first, or confirm the removal with --yes"
+    )]
+    LastSpare { node: String, group: String },
 }

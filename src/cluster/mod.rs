@@ -1,11 +1,7 @@
-//! The cluster as an operator handles it, from any process of it: look, move a leader, remove a node.
+//! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
-mod backup;
-mod balance;
-mod decommission;
 mod error;
-mod fault;
-mod nodes;
+pub mod status;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,34 +23,31 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::status::clusters::Utilization;
-use crate::status::since::ConditionTimes;
-use crate::status::{ClusterStatus, Health};
+use self::status::history::StatusHistory;
+use self::status::{ClusterStatus, Health};
 
-pub use decommission::Removal;
-pub use error::OperationError;
+pub use self::error::{OperationError, RemovalRisk};
 
-/// Between looks at the cluster as a whole.
+/// How often the status history is updated.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// A change, which may go through every shard and meet an election.
-const ROOT_TIMEOUT: Duration = Duration::from_secs(9);
-/// A question.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Allows for a change that involves every shard and waits for an election.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A handle on the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
-    router: Router,
+    pub(crate) router: Router,
     client: Client,
-    random: Arc<dyn Random>,
+    pub(crate) random: Arc<dyn Random>,
     clock: Arc<dyn Clock>,
-    since: Arc<Mutex<ConditionTimes>>,
-    /// Other stores that this process's gateway asks.
+    since: Arc<Mutex<StatusHistory>>,
+    /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
 }
 
 impl Cluster {
-    /// A handle that goes by what `membership` hears. `client` reaches single nodes, also those that the fault API has cut off.
+    /// Creates a handle that follows `membership`. `client` reaches individual nodes, even across injected partitions.
     pub fn new(membership: Arc<Membership>, client: Client, seams: &Seams) -> Self {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let (random, clock) = (seams.random.clone(), seams.clock.clone());
@@ -66,7 +59,7 @@ impl Cluster {
         &self.router
     }
 
-    /// That tells what is wrong with other stores, too.
+    /// Includes the errors of these remotes in the status.
     pub fn with_remotes(self, remotes: Option<Arc<RemoteRegistry>>) -> Self {
         Self { remotes, ..self }
     }
@@ -76,7 +69,7 @@ impl Cluster {
         self.router.view()
     }
 
-    /// How it stands, and since when as far as this process has looked.
+    /// The current status, with the times at which this process first saw each problem.
     pub fn status(&self) -> Option<ClusterStatus> {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
@@ -86,7 +79,7 @@ impl Cluster {
         Some(status)
     }
 
-    /// Looks for ever, so that [`status`](Self::status) knows since when something is so.
+    /// Updates the history from which [`status`](Self::status) knows when a problem began. Never returns.
     pub async fn watch(&self) {
         loop {
             if let Some(status) = self.status() {
@@ -99,12 +92,14 @@ impl Cluster {
         }
     }
 
-    /// Why no member answers at a peer address; `None` if one does.
+    /// Diagnoses why no cluster member responds at a peer address. Returns `None` if one does.
     async fn unreachable(&self, address: &str) -> Option<String> {
         let error = match self.client.identify(address).await.map(|found| found.cluster) {
-            Ok(None) => return Some("it runs on an empty data directory; check that its volume is mounted".to_owned()),
+            Ok(None) => {
+                return Some("it is running on an empty data directory; check that its volume is mounted".to_owned());
+            }
             Ok(Some(other)) if Some(other) != self.router.cluster() => {
-                return Some(format!("a node of another cluster ({other}) answers at this address"));
+                return Some(format!("a node of another cluster ({other}) is listening at this address"));
             }
             Ok(Some(_)) => return None,
             Err(error) => error,
@@ -113,33 +108,27 @@ impl Cluster {
         Some(reason.strip_prefix(&format!("{address}: ")).unwrap_or(&reason).to_owned())
     }
 
-    /// How much of what it has this cluster uses; `None`: this process has not heard of it.
-    pub async fn used(&self) -> Option<Utilization> {
-        let status = self.status()?;
-        Some(Utilization::of(&status, self.balance(None).await.ok().as_ref()))
-    }
-
-    /// Asks root's leader something and gives its answer, refusals included.
+    /// Sends a request to the leader of the root group. A rejection is returned as a response.
     pub async fn root(&self, request: RootRequest) -> Result<Response, OperationError> {
         let group = GroupId::ROOT;
         self.led(group)?;
-        let asked = self.router.ask_leader(group, &Request::Root(request), Instant::now() + ROOT_TIMEOUT).await;
+        let asked = self.router.ask_leader(group, &Request::Root(request), Instant::now() + WRITE_TIMEOUT).await;
         asked.map_err(|error| OperationError::of(group, error))
     }
 
-    /// Asks the leader of every shard the same; their answers, as of now.
+    /// Sends the same read to the leader of every shard.
     pub async fn every_shard(&self, read: &Read) -> Result<Vec<Response>, OperationError> {
         self.heard()?;
-        self.router.every_shard(read, REQUEST_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
+        self.router.every_shard(read, READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
     }
 
-    /// Writes a key as a gateway does.
+    /// Writes a key in the same way as a gateway.
     pub async fn write(&self, bucket: &Bucket, key: &ObjectKey, write: &Write) -> Result<WriteOutcome, OperationError> {
-        let deadline = Instant::now() + ROOT_TIMEOUT;
+        let deadline = Instant::now() + WRITE_TIMEOUT;
         loop {
             return match self.router.write_by(deadline, bucket, key, RequestModes::default(), write.clone()).await {
                 Ok(written) => Ok(written.outcome),
-                // The shard has got more of the quota meanwhile.
+                // The shard has meanwhile received a larger share of the quota.
                 Err(RouteError::Refused(Refusal::ShareUsedUp { .. })) => continue,
                 Err(RouteError::Refused(refusal)) => Err(OperationError::Write(refusal)),
                 Err(RouteError::NoSuchBucket) => Err(OperationError::Write(Refusal::NoSuchBucket)),
@@ -155,18 +144,18 @@ impl Cluster {
         heartbeats.find(|heartbeat| !heartbeat.custody).map(|heartbeat| heartbeat.node.name.clone())
     }
 
-    /// The view, once it has a map.
-    fn heard(&self) -> Result<Arc<MembershipView>, OperationError> {
+    /// The membership view, once it includes a shard map.
+    pub fn heard(&self) -> Result<Arc<MembershipView>, OperationError> {
         Some(self.router.membership().view()).filter(|view| !view.map().groups.is_empty()).ok_or(OperationError::NoView)
     }
 
-    /// An operator waits for an election, but not for a group that cannot hold one.
-    fn led(&self, group: GroupId) -> Result<(), OperationError> {
+    /// Fails at once if the group has no quorum, so that an operator waits only for elections that can succeed.
+    pub fn led(&self, group: GroupId) -> Result<(), OperationError> {
         self.heard()?.can_lead(group, Instant::now()).then_some(()).ok_or(OperationError::NoLeader(group))
     }
 
-    /// Asks one node something that is no request of a gateway's.
-    async fn ask_node<Q: Serialize, A: DeserializeOwned>(
+    /// Sends a request to one node on an internal path, bypassing the router.
+    pub async fn ask_node<Q: Serialize, A: DeserializeOwned>(
         &self,
         node: NodeId,
         path: &'static str,
@@ -179,8 +168,8 @@ impl Cluster {
     }
 }
 
-/// A node by id or name.
-fn node_of(view: &ClusterView, text: &str) -> Result<NodeId, OperationError> {
+/// Finds a node by name, or else by id.
+pub fn node_of(view: &ClusterView, text: &str) -> Result<NodeId, OperationError> {
     let nodes = &view.layout.nodes;
     let by_name = nodes.iter().find(|node| node.name == text);
     let by_id = || text.parse::<NodeId>().ok().and_then(|id| nodes.iter().find(|node| node.id == id));
@@ -195,11 +184,12 @@ pub mod tests {
     use holdfast_wire::seam::MemoryNet;
 
     use super::*;
-    use crate::status::is_alive;
-    use crate::status::removal::RemovalRisk;
-    use crate::status::tests::healthy;
 
-    /// A handle on a cluster of which only the view exists. Who is alive there stays so for an hour.
+    use crate::cluster::status::is_alive;
+
+    use crate::cluster::status::tests::healthy;
+
+    /// A handle on a cluster of which only the view exists. Its live nodes stay alive for an hour.
     pub fn cluster(view: Option<ClusterView>) -> Cluster {
         let seams = Seams { net: MemoryNet::default().host("operator"), ..Seams::real() };
         let client = Client::new(seams.clone(), ClusterSecret::new(""));
@@ -212,30 +202,5 @@ pub mod tests {
             }
         }
         Cluster::new(membership, client, &seams)
-    }
-
-    /// Whom that cluster knows.
-    pub fn access(cluster: Cluster) -> crate::access::Access {
-        crate::access::Access::new(cluster, &ClusterSecret::new(""), Seams::real(), None, Default::default())
-    }
-
-    #[tokio::test]
-    async fn operations_are_checked_against_the_view_first() {
-        let shard = GroupId(1);
-        assert_eq!(cluster(None).transfer_leader(shard, "n1").await, Err(OperationError::NoView));
-        let well = cluster(Some(healthy()));
-        assert_eq!(well.transfer_leader(GroupId(9), "n1").await, Err(OperationError::NoSuchGroup(GroupId(9))));
-        assert_eq!(well.transfer_leader(shard, "n9").await, Err(OperationError::NoSuchNode("n9".to_owned())));
-        assert_eq!(well.transfer_leader(shard, "n2").await, Ok(()), "it leads already");
-        assert_eq!(well.transfer_leader(shard, "2").await, Ok(()), "by id");
-        let mut view = healthy();
-        view.layout.map.groups[1].voters.pop();
-        let refused = cluster(Some(view)).transfer_leader(shard, "n3").await;
-        assert_eq!(refused, Err(OperationError::NotAVoter { node: NodeId(3), group: shard }));
-        let mut view = healthy();
-        view.heartbeats.drain(..2);
-        assert_eq!(cluster(Some(view)).drain_node("n3", true).await, Err(OperationError::NoLeader(GroupId::ROOT)));
-        let asked = well.remove_node("n3", Removal::default()).await;
-        assert!(matches!(asked, Err(OperationError::Costs(RemovalRisk::LastSpare { .. }))), "{asked:?}");
     }
 }

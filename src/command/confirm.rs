@@ -1,8 +1,8 @@
-//! Questions before what cannot be taken back: asked on a terminal, answered by a flag in scripts.
+//! Confirmation of irreversible actions. Scripts pass a flag instead.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
-/// Asks whether to go on. Without a terminal nobody answers, and that is a no.
+/// Asks whether to continue. Without a terminal, the answer is no.
 pub fn confirm(question: &str) -> bool {
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
         return false;

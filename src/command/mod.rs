@@ -1,78 +1,87 @@
-//! What each command does: it reads its settings, asks or works, prints, and ends with an exit code.
+//! What all commands share: exit codes, flags for settings, the connection to the admin API, input and output.
 
-pub mod access;
-pub mod backup;
-pub mod certs;
-pub mod client;
-pub mod cluster;
-pub mod config;
+pub mod api;
 pub mod confirm;
-pub mod doctor;
-pub mod drain;
-pub mod fit;
-pub mod health;
-pub mod import;
-pub mod manual;
-pub mod migrate;
-pub mod minio;
-pub mod remove;
-pub mod salvage;
-pub mod scrub;
-mod split;
-pub mod trace;
-pub mod verify;
+pub mod flags;
+pub mod input;
+pub mod output;
+pub mod progress;
+pub mod table;
 
+use std::fmt;
 use std::process::ExitCode;
-use std::sync::Arc;
 
-use holdfast_wire::seam::TcpNet;
 use tokio::runtime::Builder;
 
-use crate::cli::Flags;
-use crate::config::ClientConfig;
-use crate::{AnyError, FAILED, USAGE_ERROR, settings, sources};
-use client::AdminClient;
+use crate::admin::client::ClientError;
+use crate::release::Release;
+use crate::text::TextFileError;
 
-/// What a command ends with.
+/// The exit code of a command that was rejected or did not succeed.
+pub const FAILED: u8 = 1;
+/// The exit code for invalid arguments or settings.
+pub const USAGE_ERROR: u8 = 2;
+
+pub type AnyError = Box<dyn std::error::Error>;
 pub type CommandResult = Result<ExitCode, CommandError>;
 
-/// Why a command ends early.
+/// A parsed command.
+pub trait Run {
+    fn run(self, program: &Program) -> CommandResult;
+}
+
+/// What a command may need to know about the program as a whole.
+pub struct Program {
+    pub release: Release,
+    /// Builds the definition of all commands.
+    pub definition: fn() -> clap::Command,
+}
+
+/// Ends a command with an exit code and one line on stderr.
 #[derive(Debug)]
 pub struct CommandError {
-    /// The exit code that says so.
     pub code: u8,
-    /// One line that says why.
     pub error: AnyError,
 }
 
-/// It was called wrongly, or its settings are wrong.
-pub fn misused(error: impl Into<AnyError>) -> CommandError {
+impl From<ClientError> for CommandError {
+    fn from(error: ClientError) -> Self {
+        failed(error)
+    }
+}
+
+impl From<TextFileError> for CommandError {
+    fn from(error: TextFileError) -> Self {
+        usage_error(error)
+    }
+}
+
+/// The arguments or settings are invalid.
+pub fn usage_error(error: impl Into<AnyError>) -> CommandError {
     CommandError { code: USAGE_ERROR, error: error.into() }
 }
 
-/// It was refused, or did not work.
+/// The operation was rejected or did not succeed.
 pub fn failed(error: impl Into<AnyError>) -> CommandError {
     CommandError { code: FAILED, error: error.into() }
 }
 
-/// Asks the admin API that the settings name.
-fn admin(flags: Flags) -> Result<AdminClient, CommandError> {
-    let config = ClientConfig::new(&settings(flags).map_err(misused)?, &crate::read).map_err(misused)?;
-    AdminClient::new(Arc::new(TcpNet), config, &sources()).map_err(misused)
+/// Prints the error to stderr and returns the exit code.
+pub fn complain(code: u8, error: &dyn fmt::Display) -> ExitCode {
+    eprintln!("holdfast: {error}");
+    ExitCode::from(code)
 }
 
-fn on_one_thread(work: impl Future<Output = CommandResult>) -> CommandResult {
+/// Formats command lines for the end of a command's help. A test checks that they parse.
+pub fn examples(lines: &[&str]) -> String {
+    format!("Examples:\n  {}", lines.join("\n  "))
+}
+
+pub fn on_one_thread(work: impl Future<Output = CommandResult>) -> CommandResult {
     Builder::new_current_thread().enable_all().build().map_err(failed)?.block_on(work)
 }
 
-/// For work that moves many bytes.
-fn on_two_threads(work: impl Future<Output = CommandResult>) -> CommandResult {
+/// Runs a command that transfers a lot of data.
+pub fn on_two_threads(work: impl Future<Output = CommandResult>) -> CommandResult {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(failed)?.block_on(work)
-}
-
-fn print<T: serde::Serialize>(json: bool, value: &T, text: impl Fn(&T) -> String) {
-    match json {
-        true => println!("{}", serde_json::to_string_pretty(value).expect("it is always serializable")),
-        false => print!("{}", text(value)),
-    }
 }

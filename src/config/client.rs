@@ -5,8 +5,27 @@ use std::path::PathBuf;
 use super::key::CommandRole;
 use super::layer::Layer;
 use super::{ConfigError, ConfigReader, RootCredentials, SECRET_MIN, Secret};
-use crate::command::health::ProbeAddress;
 use crate::text::{ReadFile, pem};
+
+/// The address at which a local client reaches a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProbeAddress {
+    /// `host:port`, never a wildcard.
+    pub address: String,
+    /// Whether the listener uses TLS.
+    pub secure: bool,
+}
+
+impl ProbeAddress {
+    /// The address of a listener that is configured as `listen`.
+    pub fn of(listen: &str, secure: bool) -> Self {
+        let address = match listen.rsplit_once(':') {
+            Some(("0.0.0.0" | "[::]", port)) => format!("127.0.0.1:{port}"),
+            _ => listen.to_owned(),
+        };
+        Self { address, secure }
+    }
+}
 
 /// The address of the ops listener in this configuration.
 pub fn ops(layer: &Layer) -> Result<ProbeAddress, ConfigError> {
@@ -58,5 +77,17 @@ impl ClientConfig {
         let token = from.secret("admin-token", SECRET_MIN, 1024)?;
         let name = from.set("name").map(|(_, name)| name.to_owned());
         Ok(ClientConfig { name, admin: from.text("admin"), token, ca: from.path("ca") })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_is_reached_on_loopback() {
+        assert_eq!(ProbeAddress::of("0.0.0.0:9002", false).address, "127.0.0.1:9002");
+        assert_eq!(ProbeAddress::of("[::]:9002", true).address, "127.0.0.1:9002");
+        assert_eq!(ProbeAddress::of("10.0.0.7:9002", true).address, "10.0.0.7:9002");
     }
 }

@@ -34,7 +34,7 @@ use holdfast_replica::node::Bootstrap;
 use holdfast_wire::id::BucketName;
 
 pub use cache::{CacheConfigError, CacheTier};
-pub use client::{ClientConfig, ImportConfig, ops};
+pub use client::{ClientConfig, ImportConfig, ProbeAddress, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use error::ConfigError;
 pub use example::example;

@@ -9,10 +9,10 @@ use http::{Response, StatusCode};
 use serde::Serialize;
 
 use super::reply::ConsoleError;
-use crate::access::limits::UsageView;
-use crate::access::view::{self, BucketView};
-use crate::admin::Api;
+use crate::admin::server::Api;
 use crate::http::{HttpBody, json};
+use crate::resource::bucket::quota::UsageView;
+use crate::resource::bucket::{self, BucketView};
 
 #[derive(Serialize)]
 struct BucketSummary {
@@ -26,7 +26,7 @@ struct BucketSummary {
 
 /// Lists the buckets in which `asker` may list at least one prefix.
 pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Response<HttpBody>, ConsoleError> {
-    let (buckets, usage) = tokio::join!(api.access().buckets(), api.access().usage(None));
+    let (buckets, usage) = tokio::join!(api.admin().buckets(), bucket::quota::usage(api.admin(), None));
     let buckets = buckets.map_err(|_| ConsoleError::busy())?;
     let usage = usage.unwrap_or_default().into_iter().map(|usage| (usage.bucket.clone(), usage));
     let mut usage: HashMap<String, UsageView> = usage.collect();
@@ -35,7 +35,7 @@ pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Re
         let place = ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() };
         let whole = rights.may(asker, "s3:ListBucket", place, None).await.unwrap_or(false);
         if whole || rights.may_list_something(asker, bucket).await {
-            let BucketView { name, owner, created, versioning, .. } = view::bucket(bucket);
+            let BucketView { name, owner, created, versioning, .. } = bucket::view(bucket);
             shown.push(BucketSummary {
                 usage: usage.remove(&name).filter(|_| whole),
                 name,
@@ -51,7 +51,7 @@ pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Re
 /// The versioning state of a bucket: `off`, `enabled` or `suspended`.
 pub async fn versioning(buckets: &dyn BucketSource, name: &str) -> Option<String> {
     match buckets.find(name).await {
-        BucketLookup::Found(bucket) => Some(view::bucket(&bucket).versioning),
+        BucketLookup::Found(bucket) => Some(bucket::view(&bucket).versioning),
         BucketLookup::Missing | BucketLookup::Unknown => None,
     }
 }

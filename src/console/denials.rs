@@ -10,11 +10,11 @@ use http::{Response, StatusCode};
 use serde_json::{Map, Value, json as object};
 
 use super::reply::ConsoleError;
-use crate::access::activity::{AuditExchange, AuditSearchResult};
-use crate::access::explain::ExplainRequest;
-use crate::admin::Api;
 use crate::admin::route::RouteRequest;
+use crate::admin::server::Api;
+use crate::audit::activity::{AuditExchange, AuditSearchResult};
 use crate::http::{HttpBody, json};
+use crate::resource::explain::{self, ExplainRequest};
 
 /// Maximum number of records in a response.
 const LINES: usize = 200;
@@ -60,7 +60,7 @@ pub async fn explain(
         }
         who if limited_key(who).is_some() => wanted.key.as_deref() == limited_key(who),
         CallerIdentity::User { name, .. } => {
-            let now = api.access().identities().await.map_err(|_| ConsoleError::busy())?;
+            let now = api.admin().identities().await.map_err(|_| ConsoleError::busy())?;
             wanted.key.as_ref().and_then(|key| now.keys.get(key)).is_some_and(|key| *key.user == **name)
         }
         CallerIdentity::Root { .. } | CallerIdentity::Anonymous => false,
@@ -73,7 +73,7 @@ pub async fn explain(
         )));
     }
     let mut explained =
-        api.access().explain(&wanted).await.map_err(|problem| ConsoleError::bad(problem.to_string()))?;
+        explain::explain(api.admin(), &wanted).await.map_err(|problem| ConsoleError::bad(problem.to_string()))?;
     let path = wanted.resource.strip_prefix("arn:aws:s3:::").unwrap_or(&wanted.resource);
     let bucket = path.split('/').next().unwrap_or_default();
     let place = ResourceRef { bucket, ..ResourceRef::default() };

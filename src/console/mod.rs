@@ -48,8 +48,10 @@ use self::reply::{ConsoleError, harden, reply};
 use self::session::{ConsoleSessions, Session, SignInMethod, cookie_name};
 use self::site::Site;
 use self::ticket::{TICKET, Ticket};
-use crate::access::activity::AuditExchange;
-use crate::admin::{self, Api, route::RouteRequest};
+use crate::admin::AdminCaller;
+use crate::admin::route::RouteRequest;
+use crate::admin::server::Api;
+use crate::audit::activity::AuditExchange;
 use crate::config::{ConsoleConfig, WebAddress};
 use crate::http::{HttpBody, json};
 
@@ -111,7 +113,7 @@ impl Console {
     pub fn new(parts: ConsoleParts) -> Self {
         let ConsoleParts { config, s3_listen, region, version, keyring, buckets, api, activity, oidc, secret, stop } =
             parts;
-        let random = api.access().seams().random.clone();
+        let random = api.admin().seams.random.clone();
         // Without a cluster secret, use a random key. Sessions then end when the process does.
         let drawn = || {
             let mut bytes = [0; 32];
@@ -271,7 +273,7 @@ impl ConsoleInner {
         refused: Option<&ConsoleError>,
     ) {
         let status = refused.map_or(StatusCode::OK, |refused| refused.0);
-        self.api.access().audit().record(&AuditRecord {
+        self.api.admin().audit.record(&AuditRecord {
             time_ms: self.sessions.now_ms(),
             interface: "console",
             who: &who.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
@@ -284,7 +286,7 @@ impl ConsoleInner {
             why: refused.map(|refused| refused.1.clone()),
             needed: None,
             source: Some(call.origin.address),
-            request_id: &format!("{:016X}", self.api.access().seams().random.next_u64()),
+            request_id: &format!("{:016X}", self.api.admin().seams.random.next_u64()),
         });
     }
 
@@ -346,23 +348,23 @@ impl ConsoleInner {
         path: &str,
         body: Bytes,
     ) -> Result<Response<HttpBody>, ConsoleError> {
-        let (route, parameters) = match admin::find(&call.parts.method, &format!("/{path}")) {
+        let (route, parameters) = match self.api.find(&call.parts.method, &format!("/{path}")) {
             Ok(found) => found,
             Err(refusal) => return Ok(*refusal),
         };
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
         let ask = RouteRequest::new(parameters, query, body);
-        if let Err(refused) = rights::admit(&self.rights, call.asker(&session.who), route.right, &ask).await {
-            self.audit(call, Some(&session.who), route.command, ask.parameter(0), Some(&refused));
+        if let Err(refused) = rights::admit(&self.rights, call.asker(&session.who), route.spec.right, &ask).await {
+            self.audit(call, Some(&session.who), route.spec.command, ask.parameter(0), Some(&refused));
             return Err(refused);
         }
-        let asker = admin::AdminCaller {
+        let asker = AdminCaller {
             who: session.who.arn(),
             access_key: session.who.access_key().map(str::to_owned),
             source: Some(call.origin.address),
-            id: format!("{:016X}", self.api.access().seams().random.next_u64()),
+            id: format!("{:016X}", self.api.admin().seams.random.next_u64()),
         };
-        let mut response = self.api.answer(route, ask, asker).await;
+        let mut response = self.api.call(route, ask, asker).await;
         // A trace covers one gateway only, and the load balancer chose which.
         if let Ok(name) = HeaderValue::try_from(self.activity.name()) {
             response.headers_mut().insert("x-holdfast-gateway", name);

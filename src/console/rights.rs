@@ -7,8 +7,8 @@ use holdfast_gateway::auth::{Requester, Rights};
 use serde::Serialize;
 
 use super::reply::ConsoleError;
-use crate::access::undelete::UndeleteRequest;
 use crate::admin::route::{Right, RouteRequest};
+use crate::resource::undelete::UndeleteRequest;
 
 /// Authorizes a request to a route; the error names the missing permission.
 pub async fn admit(
@@ -28,7 +28,7 @@ pub async fn admit(
         Right::Bucket(actions) => all(rights, asker, actions, bucket, None).await,
         Right::Prefix(actions) => all(rights, asker, actions, bucket, ask.query("prefix").as_deref()).await,
         Right::Keys(actions) => {
-            let wish: UndeleteRequest = ask.body().map_err(ConsoleError::bad)?;
+            let wish: UndeleteRequest = ask.body().map_err(|error| ConsoleError::bad(error.to_string()))?;
             if wish.prefix.is_some() {
                 return Err(ConsoleError::bad(
                     "list the keys instead of a prefix: permissions are checked for each key",

@@ -23,6 +23,7 @@ use super::reply::ConsoleError;
 use super::session::{Credentials, NewSession, Session, cookie_name};
 use super::{ConsoleCall, ConsoleInner};
 use crate::http::{HttpBody, json};
+use crate::resource::key;
 
 /// Delay before responding to a failed sign-in.
 const FAILED: Duration = Duration::from_secs(1);
@@ -177,7 +178,7 @@ impl ConsoleInner {
         let own = matches!(&session.who, CallerIdentity::User { name, .. } if **name == *user)
             && super::denials::limited_key(&session.who).is_none();
         let answer = if own || self.rights.may_administer(call.asker(&session.who), ADMIN_WRITE) {
-            match self.api.access().sign_out(&user).await {
+            match key::sign_out(self.api.admin(), &user).await {
                 Ok(true) => Ok(json(StatusCode::OK, &object!({}))),
                 Ok(false) => Err(ConsoleError::bad("no user with this name has an access key")),
                 Err(_) => Err(ConsoleError::busy()),

@@ -6,6 +6,7 @@
 //! No clock decides. Every object that is brought says so in its metadata ([`object::ORIGIN`]), and every write here is
 //! conditional on what was seen here.
 
+pub mod command;
 mod list;
 mod object;
 mod progress;

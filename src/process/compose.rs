@@ -31,13 +31,13 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::activity::AuditExchange;
-use crate::access::provision::Provision;
-use crate::access::remote::RemoteAccess;
-use crate::access::{Access, AccessError, audit};
-use crate::admin::{Admin, Api};
+use crate::admin::server::{AdminServer, Api};
+use crate::admin::{Admin, AdminError, RemoteAccess};
+use crate::audit::activity::AuditExchange;
+use crate::audit::log::AuditLog;
 use crate::cache;
 use crate::cluster::Cluster;
+use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::console::{Console, ConsoleParts};
 use crate::http::HttpServer;
@@ -45,7 +45,8 @@ use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::{BindError, Sockets};
 use crate::process::{gateway, index, metrics};
-use crate::status::ClusterStatus;
+use crate::resource::provision::{Provision, apply};
+use crate::resource::{self, key, remote};
 use crate::text::TextFileError;
 use crate::tls::{self, Port, Tls, TlsError};
 
@@ -189,9 +190,9 @@ impl Process {
             nodes.push(start_node(node, &config, &seams, &files).await?);
         }
         let audit = match &config.audit_log {
-            None => audit::AuditLog::default(),
+            None => AuditLog::default(),
             Some(path) => {
-                audit::AuditLog::open(&*files, path).map_err(|error| StartError::Audit { path: path.clone(), error })?
+                AuditLog::open(&*files, path).map_err(|error| StartError::Audit { path: path.clone(), error })?
             }
         };
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
@@ -256,20 +257,24 @@ impl Process {
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
         let ops = ops.with_profiles(profiles).with_waiting(waiting);
         let ops = Arc::new(ops);
-        let root = config.root.as_ref().map(|root| root.access.clone());
-        let access = Access::new(cluster.clone(), &secret(&config), seams.clone(), root, audit)
-            .with_day(config.lifecycle_day_ms)
-            .with_outside(RemoteAccess::new(common, &secret(&config)))
-            .with_region(&config.region)
-            .with_ownership(config.default_ownership);
+        let admin = Admin {
+            root: config.root.as_ref().map(|root| root.access.as_str().into()),
+            audit,
+            day_ms: config.lifecycle_day_ms,
+            ownership: config.default_ownership,
+            region: config.region.as_str().into(),
+            remote_access: Some(RemoteAccess::new(common, &secret(&config))),
+            gateway: watched,
+            ..Admin::new(cluster.clone(), &secret(&config), seams.clone())
+        };
         if config.other_cluster_secret.is_some() {
-            buckets.spawn(stop.clone().run_until_cancelled_owned(renew_keys(access.clone())));
+            buckets.spawn(stop.clone().run_until_cancelled_owned(renew_keys(admin.clone())));
         }
-        if let Some(wish) = provision {
-            buckets.spawn(stop.clone().run_until_cancelled_owned(bring_about(access.clone(), wish)));
+        if let Some(spec) = provision {
+            buckets.spawn(stop.clone().run_until_cancelled_owned(apply_provision(admin.clone(), spec)));
         }
-        let api = Api::new(cluster.clone(), access, watched);
-        let admin = Admin::new(api.clone(), config.admin_token.clone());
+        let api = Api::new(admin, resource::routes());
+        let admin = AdminServer::new(api.clone(), config.admin_token.clone());
         if let (Some(S3Components { server, .. }), Some((keyring, service))) = (&gateway, keys)
             && let Some(listener) = sockets.take(&config.console.listen)
         {
@@ -380,30 +385,30 @@ async fn start_node(
 }
 
 /// Re-encrypts keys from the previous cluster secret to the current one, retrying until it succeeds.
-async fn renew_keys(access: Access) {
+async fn renew_keys(admin: Admin) {
     loop {
-        let renewed = async { Ok(access.renew_keys().await? | access.renew_remotes().await?) };
+        let renewed = async { Ok(key::reencrypt(&admin).await? | remote::reencrypt(&admin).await?) };
         match renewed.await {
             Ok(false) => return,
             Ok(true) => return tracing::info!("re-encrypted all keys with the new cluster secret"),
-            Err::<_, AccessError>(error) => tracing::debug!(%error, "failed to re-encrypt keys; will retry"),
+            Err::<_, AdminError>(error) => tracing::debug!(%error, "failed to re-encrypt keys; will retry"),
         }
         tokio::time::sleep(PROVISION_RETRY_DELAY).await;
     }
 }
 
 /// Applies the provisioning file, retrying until it succeeds or fails permanently.
-async fn bring_about(access: Access, wish: Provision) {
+async fn apply_provision(admin: Admin, spec: Provision) {
     loop {
-        let (done, error) = match access.provision(&wish).await {
+        let (done, error) = match apply::apply(&admin, &spec).await {
             Ok(applied) => (applied.changed, None),
-            Err(AccessError::Partly { done, error }) => (done, Some(*error)),
+            Err(AdminError::Partial { done, error }) => (done, Some(*error)),
             Err(error) => (Vec::new(), Some(error)),
         };
         for line in done {
             tracing::info!(what = line, "provisioned");
-            access.audit().record(&AuditRecord {
-                time_ms: access.seams().clock.unix_millis(),
+            admin.audit.record(&AuditRecord {
+                time_ms: admin.seams.clock.unix_millis(),
                 interface: "admin",
                 who: "the configuration",
                 access_key: None,
@@ -420,10 +425,8 @@ async fn bring_about(access: Access, wish: Provision) {
         }
         match error {
             None => return,
-            Some(AccessError::Operation(_) | AccessError::Contention) => {
-                tokio::time::sleep(PROVISION_RETRY_DELAY).await
-            }
-            Some(error @ AccessError::Remote { .. }) => {
+            Some(AdminError::Operation(_) | AdminError::Contention) => tokio::time::sleep(PROVISION_RETRY_DELAY).await,
+            Some(error @ AdminError::Remote { .. }) => {
                 tracing::warn!(%error, "provisioning failed on a remote store; will retry");
                 tokio::time::sleep(REMOTE_RETRY_DELAY).await;
             }

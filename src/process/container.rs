@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_replica::file::Files;
 
-use crate::process::metrics::process;
+use crate::host;
 
 /// Whether the container was started for this process, which is then PID 1. Marker files are not used: they also exist
 /// in development containers and in VMs built from images, where loopback is the right default.
@@ -30,7 +30,7 @@ impl DataLocation {
             return DataLocation::Machine;
         }
         let place = data.canonicalize().unwrap_or_else(|_| data.to_owned());
-        match process::text(files, "/proc/self/mountinfo") {
+        match host::kernel_file(files, "/proc/self/mountinfo") {
             Some(mounts) if !is_mounted(&mounts, &place) => DataLocation::Container,
             _ => DataLocation::Volume,
         }

@@ -11,8 +11,7 @@ use holdfast_replica::node::{Bootstrap, NodeConfig};
 use holdfast_wire::seam::Random;
 use serde::{Deserialize, Serialize};
 
-use crate::command::health::ProbeAddress;
-use crate::config::{Config, ConfiguredPeer, RootCredentials, Secret, peers};
+use crate::config::{Config, ConfiguredPeer, ProbeAddress, RootCredentials, Secret, peers};
 use crate::process::compose::{self, ProcessPlan};
 use crate::process::container::DataLocation;
 use crate::process::sockets::{BindError, Sockets};

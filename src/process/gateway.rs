@@ -18,7 +18,7 @@ use holdfast_wire::seam::{Net, Seams};
 
 use super::compose::{StartError, secret};
 use super::ops;
-use crate::access::audit;
+use crate::audit::log::AuditLog;
 use crate::config::{Config, oidc};
 use crate::tls::{self, Port, TlsError};
 
@@ -65,7 +65,7 @@ pub async fn start(
     (seams, providers): (&Seams, OidcNets),
     metrics: Arc<GatewayMetrics>,
     faults: Option<&FaultInjector>,
-    audit: audit::AuditLog,
+    audit: AuditLog,
 ) -> Result<(Gateway, S3Service, Arc<Keyring>), StartError> {
     let key = RootKey::new(root.access.clone(), SigningSecret::new(root.secret.reveal()))?;
     let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key.clone());

@@ -11,7 +11,7 @@ use holdfast_replica::node::NodeMetrics;
 use holdfast_wire::usage::{Quota, Usage};
 
 pub use self::process::ProcessStats;
-use crate::status::{ClusterStatus, Health};
+use crate::cluster::status::{ClusterStatus, Health};
 
 /// Renders the metrics of one component, such as a node or the gateway.
 pub type MetricsSource = Box<dyn Fn() -> String + Send + Sync>;
@@ -354,7 +354,7 @@ mod documented;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::tests::healthy;
+    use crate::cluster::status::tests::healthy;
 
     #[test]
     fn every_sample_has_its_family_and_every_family_its_samples_together() {

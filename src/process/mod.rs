@@ -1,6 +1,7 @@
 //! The life cycle of a server process: startup from its settings, supervision and orderly shutdown.
 
 pub mod clock;
+pub mod command;
 pub mod compose;
 pub mod container;
 pub mod dev;

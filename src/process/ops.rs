@@ -21,10 +21,11 @@ use http::{Method, Request, Response, StatusCode};
 use serde_json::json as object;
 
 use crate::cluster::Cluster;
+use crate::cluster::status::{ClusterStatus, Health};
 use crate::http::{HttpBody, HttpHandler, error, json, text};
 use crate::process::metrics::{self, ProcessStats};
 use crate::process::profile::Profiles;
-use crate::status::{ClusterStatus, Health};
+use crate::resource::cluster::load;
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -124,7 +125,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
             let status = ops.cluster.status();
             text(StatusCode::OK, PROMETHEUS, ops.metrics(status.as_ref()))
         }
-        "/load" => match ops.cluster.used().await {
+        "/load" => match load::utilization(&ops.cluster).await {
             Some(used) => json(StatusCode::OK, &used),
             None => error(StatusCode::SERVICE_UNAVAILABLE, "no cluster state has been received yet"),
         },
@@ -164,8 +165,8 @@ mod tests {
     use holdfast_replica::file::RealFiles;
 
     use super::*;
+    use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
-    use crate::status::tests::healthy;
 
     fn ops(view: Option<ClusterView>) -> OpsHandler {
         let source: metrics::MetricsSource = Box::new(|| "own_metric 7\n".to_owned());
@@ -217,7 +218,7 @@ mod tests {
         let mut view = healthy();
         view.heartbeats.truncate(1);
         let (status, body) = get(&ops(Some(view)), "/health/cluster").await;
-        assert!(status == 503 && body.contains("lost its majority"), "{body}");
+        assert!(status == 503 && body.contains("lost quorum"), "{body}");
         assert_eq!(get(&ops(None), "/nothing").await.0, 404);
         assert_eq!(get(&ops(None), "/load").await.0, 503);
         let (status, body) = get(&ops(Some(healthy())), "/load").await;

@@ -12,17 +12,19 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{clock, dev, logging, profile};
-use crate::cli::Flags;
+use crate::command::flags::Flags;
+use crate::command::{AnyError, FAILED, USAGE_ERROR, complain};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
 use crate::config::{Config, LogConfig, peers};
+use crate::host;
 use crate::process::compose::{self, Process, ProcessPlan};
 use crate::process::container::{self, DataLocation};
 use crate::process::lock::DataLock;
 use crate::process::sockets::Sockets;
 use crate::process::traces::{self, Exporter};
+use crate::release::Release;
 use crate::tls::{self, Port, Tls, TlsNet};
-use crate::{AnyError, FAILED, Release, USAGE_ERROR, complain};
 
 /// Threads for the few calls that block outside of lanes.
 const BLOCKING_MAX: usize = 16;
@@ -78,9 +80,9 @@ fn raise_file_limit() -> u64 {
 }
 
 fn configure(release: Release, role: CommandRole, flags: Flags) -> Result<(Config, Option<Exporting>), AnyError> {
-    let settings = crate::settings(flags)?;
+    let settings = flags.load()?;
     let log = LogConfig::new(&settings)?;
-    let mut config = Config { release, ..Config::new(role, &settings, &crate::read)? };
+    let mut config = Config { release, ..Config::new(role, &settings, &host::read)? };
     config.limits = config.limits.within_files(raise_file_limit());
     if role == CommandRole::Dev && is_default(&settings, "s3-listen") && container::inside() {
         // A container's loopback interface is not reachable from the host.
@@ -96,7 +98,7 @@ fn configure(release: Release, role: CommandRole, flags: Flags) -> Result<(Confi
         return Ok((config, None));
     };
     config.sampling = traced.sampling;
-    let sources = crate::sources();
+    let sources = host::sources();
     let net: Arc<dyn Net> = match &traced.authority {
         None => Arc::new(TcpNet),
         Some(ca) => {

@@ -100,7 +100,7 @@ pub fn read(path: &Path, read: ReadFile<'_>) -> Result<String, TextFileError> {
 
 fn bytes(path: &Path, read: ReadFile<'_>) -> Result<Vec<u8>, TextFileError> {
     let unreadable = |error| TextFileError::Unreadable { path: path.to_owned(), error };
-    read(path).map_err(unreadable)?.ok_or_else(|| unreadable(crate::no_such_file()))
+    read(path).map_err(unreadable)?.ok_or_else(|| unreadable(no_such_file()))
 }
 
 /// Decodes the content of the file at `path`.
@@ -170,6 +170,11 @@ pub fn json(path: &Path, text: &str) -> Result<(), TextFileError> {
 pub fn toml(path: &Path, text: &str, error: &toml::de::Error) -> TextFileError {
     let reason = error.message().replace('\n', " ");
     flawed(path, text, error.span().map_or(0, |span| span.start), TextProblem::Syntax(reason))
+}
+
+/// The error for a required file that does not exist.
+pub fn no_such_file() -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, "no such file")
 }
 
 #[cfg(test)]

@@ -326,7 +326,7 @@ def a_silent_node_is_named(world):
     expect(page.get_by_text("The cluster is healthy")).to_be_visible()
     os.kill(int(pid), signal.SIGSTOP)
     try:
-        expect(page.get_by_text(re.compile(f"node {name} .* has been silent"))).to_be_visible(timeout=5_000)
+        expect(page.get_by_text(re.compile(f"node {name} .* has been down"))).to_be_visible(timeout=5_000)
     finally:
         os.kill(int(pid), signal.SIGCONT)
 

@@ -7,7 +7,7 @@ use holdfast_cluster::router::RouterMetrics;
 use holdfast_gateway::metrics::GatewayMetrics;
 
 use super::*;
-use crate::status::tests::healthy;
+use crate::cluster::status::tests::healthy;
 
 const METRICS: &str = include_str!("../../../docs/metrics.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");

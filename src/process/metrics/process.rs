@@ -1,7 +1,9 @@
 //! Process statistics from the kernel: proc(5).
 
-use holdfast_replica::file::{Files, OpenMode};
+use holdfast_replica::file::Files;
 use rustix::process::{Resource, getrlimit};
+
+use crate::host;
 
 /// Clock ticks per second in `/proc/self/stat`: 100 on every supported Linux platform.
 const TICKS: f64 = 100.0;
@@ -20,23 +22,10 @@ pub struct ProcessStats {
     pub max_fds: u64,
 }
 
-/// Reads a file in `/proc`, which reports no length; `None` if it cannot be read.
-pub fn text(files: &dyn Files, path: &str) -> Option<String> {
-    // Read to the end: the boot time is near the end of `/proc/stat`.
-    let (mut text, mut buffer) = (Vec::new(), vec![0; 4096]);
-    let file = files.open(path.as_ref(), OpenMode::Read).ok()?;
-    loop {
-        match file.read_at(&mut buffer, text.len() as u64).ok()? {
-            0 => return String::from_utf8(text).ok(),
-            count => text.extend_from_slice(&buffer[..count]),
-        }
-    }
-}
-
 impl ProcessStats {
     /// Reads `/proc`; `None` if it is not available.
     pub fn read(files: &dyn Files) -> Option<ProcessStats> {
-        let text = |path| text(files, path);
+        let text = |path| host::kernel_file(files, path);
         let process = ProcessStats::parse(&text("/proc/self/stat")?, &text("/proc/self/statm")?, &text("/proc/stat")?)?;
         let open_fds = files.read_dir("/proc/self/fd".as_ref()).map_or(0, |fds| fds.len() as u64);
         let max_fds = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);

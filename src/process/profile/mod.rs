@@ -19,7 +19,7 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, Uri, header};
 use tokio::sync::Semaphore;
 
-use crate::admin::bearer;
+use crate::admin::server::bearer;
 use crate::config::Secret;
 use crate::http::{HttpBody, error};
 

@@ -143,13 +143,13 @@ const TABLE: &[Row] = &[
     row(&[], "server --data newer", 2, "a newer version of Holdfast wrote it"),
     row(&[], "server --data damaged", 2, "identity: damaged"),
     // The command line's own side.
-    row(&[], "cluster status --admin nonsense", 2, "is not an admin URL"),
+    row(&[], "cluster status --admin nonsense", 2, "is not a valid admin URL"),
     row(&[], "cluster status --admin https://127.0.0.1:1", 2, "--ca"),
     row(&[], "cluster status --admin https://127.0.0.1:1 --ca nowhere.crt", 2, "nowhere.crt"),
     row(&[], "cluster status --admin http://127.0.0.1:1", 1, "cannot reach the admin API"),
     row(&[], "cluster transfer-leader one n2", 2, "'one'"),
-    row(&[], "cluster drained --admin http://127.0.0.1:1", 1, "which node?"),
-    row(&[], "health --ops-listen 127.0.0.1:1", 1, "no answer: 127.0.0.1:1"),
+    row(&[], "cluster drained --admin http://127.0.0.1:1", 1, "specify a node"),
+    row(&[], "health --ops-listen 127.0.0.1:1", 1, "no response: 127.0.0.1:1"),
 ];
 
 fn lay_out(dir: &Path) -> Result<File, Failure> {

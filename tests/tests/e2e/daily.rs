@@ -73,7 +73,7 @@ async fn policies_count_as_they_were_written_whatever_saved_them() {
         let place =
             "typo.json: policy \"p\": Policy has invalid action: \"s3:GetObjct\" (did you mean s3:GetObject?), line 2";
         refused(cluster, &["policy", "set", "p", &file], place).await?;
-        refused(cluster, &["policy", "show", "q"], "there is no policy \"q\"").await?;
+        refused(cluster, &["policy", "show", "q"], "policy \"q\" does not exist").await?;
 
         let dated = DENY.replace("}}", r#", "Condition": {"DateLessThan": {"aws:CurrentTime": "31.01.2027"}}}}"#);
         let file = save(cluster, "dated.json", dated.as_bytes())?;
@@ -153,7 +153,7 @@ async fn people_are_let_in_without_a_policy_to_write() {
         refused(
             cluster,
             &["bucket", "allow", "reports", "--key", "AKIANOBODY", "--read"],
-            "there is no key \"AKIANOBODY\"",
+            "key \"AKIANOBODY\" does not exist",
         )
         .await
     })
@@ -164,8 +164,8 @@ async fn people_are_let_in_without_a_policy_to_write() {
 async fn what_did_not_happen_is_an_error() {
     on_cluster(one(), async |cluster| -> Test {
         done(cluster, &["bucket", "create", "bkt"]).await?;
-        refused(cluster, &["undelete", "bkt", "never-there"], "1 of 1 objects did not come back").await?;
-        refused(cluster, &["undelete", "bkt", "--prefix", "never"], "nothing came back").await?;
+        refused(cluster, &["undelete", "bkt", "never-there"], "1 of 1 objects were not restored").await?;
+        refused(cluster, &["undelete", "bkt", "--prefix", "never"], "nothing was restored").await?;
 
         // A mistake in the last line keeps the first from being carried out.
         let bucket = |line: &str| format!("[[buckets]]\nname = 'second'\n{line}\n");
@@ -174,7 +174,7 @@ async fn what_did_not_happen_is_an_error() {
             (bucket("quota = { bytes = 'much' }"), "bytes cannot be \"much\": expected a whole number"),
             (bucket("tags = { 'holdfast.ack' = 'al' }"), "expected majority, all or leader"),
             (bucket("tags = { 'holdfast.akc' = 'all' }"), "expected holdfast.ack"),
-            (bucket("on = 'far'"), "there is no remote \"far\""),
+            (bucket("on = 'far'"), "remote \"far\" does not exist"),
             (bucket("existing = 'theirs'"), "name the remote"),
             (remote("endpoint = 'http://127.0.0.1:1'"), "needs secret_key"),
             (remote("endpoint = 'no URL'\nsecret_key = 'secret'"), "remote \"far\""),
@@ -189,7 +189,7 @@ async fn what_did_not_happen_is_an_error() {
         let long = DENY.replace("/*", &"x".repeat(900));
         let policies = (0..80).map(|at| format!("[[policies]]\nname = 'p{at}'\ndocument = '''{long}'''\n"));
         let file = policies.collect::<String>() + &bucket("on = 'far'");
-        refused(cluster, &["provision", &save(cluster, "p.toml", file.as_bytes())?], "are applied: policy p0, ").await
+        refused(cluster, &["provision", &save(cluster, "p.toml", file.as_bytes())?], "were applied: policy p0, ").await
     })
     .await;
 }

@@ -204,7 +204,7 @@ async fn full_disks_refuse_writes_and_recover() {
         fault::counted("disk-full", "all disks full", stored, "objects of 1 MiB until they were full")?;
         assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE, "{}", refused.text());
         assert_eq!(cluster.running().len(), 3, "a full disk is no reason to end");
-        told(cluster, 4, "full: no writes since 20").await?;
+        told(cluster, 4, "disks are full: writes are rejected since 20").await?;
         assert_eq!(cluster.metric(0, "holdfast_node_full").await?, Some(3.0), "three full disks");
         for number in 0..stored {
             let got = expect(&mut s3, Call::object(Method::GET, "full", &key(number)), StatusCode::OK).await?;

@@ -192,7 +192,7 @@ async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
         done(&mut theirs, Call::bucket(Method::PUT, "archive")).await?;
         done(&mut theirs, Call::object(Method::PUT, "archive", "k").body("from there")).await?;
         let taken = holdfast(here, &["bucket", "create", "archive", "--on", "old"], "").await?.unwrap_err();
-        must(taken.contains("--existing archive takes it"), taken)?;
+        must(taken.contains("attach it with --existing archive"), taken)?;
         works(here, &["bucket", "create", "reports", "--on", "old", "--existing", "archive"], "").await?;
         must(done(&mut ours, Call::object(Method::GET, "reports", "k")).await?.body == "from there", "its bytes")?;
         let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -350,7 +350,7 @@ async fn a_bucket_goes_to_the_least_busy_cluster() {
         if seen[0]["used"]["disk"].as_u64() >= Some(80) {
             // So are those of all clusters on this machine.
             let refused = holdfast(here, &["bucket", "create", "none", "--on", "least-busy"], "").await?.unwrap_err();
-            return must(refused.contains("silent or nearly full"), refused);
+            return must(refused.contains("unreachable or nearly full"), refused);
         }
         // Both share a machine: only new buckets make the difference, 5 % each.
         for number in 0..6 {

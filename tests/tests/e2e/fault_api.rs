@@ -65,7 +65,7 @@ async fn nothing_of_it_works_unless_it_was_asked_for() {
             assert!(printed.contains("started without --enable-faults"), "{printed}");
         }
         let shown = order(cluster, 0, &["status"]).await?;
-        assert_eq!(shown.matches("takes no faults").count(), 3, "{shown}");
+        assert_eq!(shown.matches("fault injection is disabled").count(), 3, "{shown}");
         cluster.ready().await?;
         Ok(())
     })
@@ -110,7 +110,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         };
         wait::until("the crashed node to be seen as such", Duration::from_secs(10), visible).await?;
         let shown = order(cluster, 2, &["status"]).await?;
-        assert!(shown.contains("n1: well") && shown.contains("n2: crashed, logs end at 0-"), "{shown}");
+        assert!(shown.contains("n1: no faults") && shown.contains("n2: crashed, logs end at 0-"), "{shown}");
         // It still knows its versions, also of what was replaced since.
         let first = expect(&mut s3, Call::object(Method::GET, "bkt", "d2/k"), StatusCode::OK).await?;
         expect(&mut s3, Call::object(Method::PUT, "bkt", "d2/k").body("other"), StatusCode::OK).await?;
@@ -119,7 +119,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         assert!(shown.contains("s3://bkt/d2/k on n2: version ") && shown.contains(&etag), "{shown}");
         expect(&mut s3, put(2), StatusCode::OK).await?;
         let shown = order(cluster, 0, &["version", "n2", "s3://bkt/d15/k"]).await?;
-        assert!(shown.contains("not there\nas of "), "written after the crash: {shown}");
+        assert!(shown.contains("not found\nas of "), "written after the crash: {shown}");
         let (code, said) = cluster.holdfast(0, &["fault", "version", "n3", "s3://bkt/d2/k"]).await?;
         assert!(code == Some(1) && said.contains("is not crashed"), "{said}");
         assert!(everything(cluster, 1) == before, "a crashed node has changed something on its disk");
@@ -171,7 +171,7 @@ async fn a_write_waits_for_its_majority_until_its_deadline() {
             let (code, said) = cluster.holdfast(0, &["cluster", "status"]).await.map_err(|error| error.to_string())?;
             let ops = format!("127.0.0.1:{}", cluster.nodes().next().ok_or("no node")?.ports.ops);
             let (health, body) = plain::get(&ops, "/health/cluster", None).await.map_err(|error| error.to_string())?;
-            let lost = said.contains("has lost its majority (1 of 3 voters alive)");
+            let lost = said.contains("has lost quorum (1 of 3 voters alive)");
             if lost && code == Some(4) && health == StatusCode::SERVICE_UNAVAILABLE {
                 return Ok(());
             }
@@ -208,7 +208,7 @@ async fn a_partitioned_node_serves_nothing_strong_and_a_slow_disk_stops_nobody()
 
         order(cluster, 0, &["slow-disk", "n3", "--ms", "300"]).await?;
         let shown = order(cluster, 0, &["status"]).await?;
-        assert!(shown.contains("n3: syncs take 300 ms longer"), "{shown}");
+        assert!(shown.contains("n3: fsync is delayed by 300 ms"), "{shown}");
         for number in 0..10 {
             let call = Call::object(Method::PUT, "bkt", &format!("d{number}/k")).body("slow");
             expect(&mut s3, call, StatusCode::OK).await?;

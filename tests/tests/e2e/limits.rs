@@ -110,7 +110,7 @@ async fn counters_are_exact(cluster: &Cluster) -> Test {
     };
     wait::until("the leaders' metrics", WITHIN, counted).await?;
     let (code, printed) = cluster.holdfast(0, &["bucket", "usage", "no-such-bucket"]).await?;
-    must(code == Some(1) && printed.contains("there is no bucket"), printed)
+    must(code == Some(1) && printed.contains("does not exist"), printed)
 }
 
 /// Writers in both shards, through all gateways at once, until each is told that the bucket is full.

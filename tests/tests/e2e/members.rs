@@ -49,13 +49,13 @@ async fn a_smaller_stateful_set_is_drained_first_and_forgotten_afterwards() {
             (Storm::start(cluster, 4, |plan| plan.seed = 13).await?, cluster.status(0).await?.nodes.len());
         // Too few for three copies, and removing what was not drained: refused, and nothing has changed.
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "2"]).await?;
-        assert!(code == Some(1) && said.contains("cannot keep 3 copies"), "{code:?} {said}");
+        assert!(code == Some(1) && said.contains("too few for a replication factor of 3"), "{code:?} {said}");
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "3", "--remove"]).await?;
         assert!(code == Some(1) && said.contains("`holdfast cluster fit 3` comes first"), "{code:?} {said}");
 
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "3"]).await?;
         assert_eq!(code, Some(0), "{said}");
-        for name in ["holdfast-3 holds nothing any more", "holdfast-4 holds nothing any more"] {
+        for name in ["holdfast-3 is drained", "holdfast-4 is drained"] {
             assert!(said.contains(name), "{said}");
         }
         let asked = Instant::now();

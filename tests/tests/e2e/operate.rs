@@ -92,8 +92,8 @@ async fn a_node_is_drained_under_load_removed_and_comes_back_on_its_old_disk() {
             Ok((drained, waited))
         };
         let ((drained, waited), puts) = under_load(cluster, gateways, both).await?;
-        assert!(drained.contains("n2 holds nothing any more"), "{drained}");
-        assert!(waited.contains("n2 holds nothing any more"), "{waited}");
+        assert!(drained.contains("n2 is drained"), "{drained}");
+        assert!(waited.contains("n2 is drained"), "{waited}");
         println!("{puts} puts during the drain");
         let status = cluster.status(0).await?;
         let n2 = status.nodes.iter().find(|node| node.name == "n2").map(|node| node.id);
@@ -145,7 +145,8 @@ async fn two_of_three_start_while_the_third_has_no_name() {
         // The write went to one shard; others may still elect.
         let probe = || async {
             let said = operate(cluster, 0, &["status"]).await.map_err(|failure| failure.to_string())?;
-            let told = said.contains("degraded") && said.contains("to do: look after n3");
+            let told =
+                said.contains("degraded") && said.contains("to do: check the process, machine and network of n3");
             if told { Ok(()) } else { Err(said) }
         };
         Ok(wait::until("the status to name n3 alone", WITHIN, probe).await?)

@@ -41,7 +41,10 @@ async fn a_node_that_a_majority_needs_cannot_be_removed() {
         wait::until("n3 to be missed", CHANGE_WITHIN, dead).await?;
         for yes in [&["cluster", "remove", "n2"][..], &["cluster", "remove", "n2", "--yes"]] {
             let (code, said) = cluster.holdfast(0, yes).await?;
-            assert!(code == Some(1) && said.contains("n2 stays: without it only 1 of 2 voters"), "{code:?} {said}");
+            assert!(
+                code == Some(1) && said.contains("cannot remove n2: only 1 of 2 remaining voters"),
+                "{code:?} {said}"
+            );
         }
         put(cluster, 0, "a/still", "written").await?;
 
@@ -57,7 +60,10 @@ async fn a_node_that_a_majority_needs_cannot_be_removed() {
         };
         wait::until("two voters everywhere", CHANGE_WITHIN, two).await?;
         let (code, said) = cluster.holdfast(0, &["cluster", "remove", "n2"]).await?;
-        assert!(code == Some(1) && said.contains("the last copy that") && said.contains("--yes"), "{code:?} {said}");
+        assert!(
+            code == Some(1) && said.contains("cannot tolerate another failure") && said.contains("--yes"),
+            "{code:?} {said}"
+        );
         let (code, said) = cluster.holdfast(0, &["cluster", "remove", "n2", "--yes"]).await?;
         assert_eq!(code, Some(0), "{said}");
         // When the command ends, the node is needed no more.
@@ -106,10 +112,10 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
         }
 
         let (code, said) = salvage(cluster, 0, &[]).await?;
-        assert!(code == Some(1) && said.contains("nothing is changed") && said.contains(&old), "{code:?} {said}");
+        assert!(code == Some(1) && said.contains("nothing was changed") && said.contains(&old), "{code:?} {said}");
         let (code, said) = salvage(cluster, 0, &["--yes"]).await?;
         assert_eq!(code, Some(0), "{said}");
-        for told in ["here, up to 20", "nobody can name it", "start it, and then the other nodes"] {
+        for told in ["present, up to 20", "cannot be listed", "start it, and then the other nodes"] {
             assert!(said.contains(told) && !said.contains("lost:"), "{told}: {said}");
         }
         fault::counted("disk-loss", "a majority of disks lost for good", 2, "disks")?;

@@ -92,7 +92,10 @@ async fn what_rots_is_found_and_repaired() {
         wait::until("scrubs to end", Duration::from_secs(30), finished).await?;
         let (code, printed) = cluster.holdfast(0, &["scrub", "status"]).await?;
         assert_eq!(code, Some(0), "{printed}");
-        assert!(printed.starts_with("scrub idle; ") && printed.contains("everything was read by "), "{printed}");
+        assert!(
+            printed.starts_with("scrub idle; ") && printed.contains("all nodes have finished a scrub since "),
+            "{printed}"
+        );
         assert!(printed.lines().skip(1).all(|line| line.contains(" log entries, ")), "{printed}");
         // Repaired: the same disk is sound again.
         let probe = || async {

@@ -77,7 +77,7 @@ async fn what_is_gone_comes_back_with_its_bytes() {
         let (code, printed) =
             cluster.holdfast(2, &["undelete", "bkt", "d/large", "d/small", "nothing", "-o", "json"]).await?;
         let (back, said) = printed.split_once("holdfast: ").unwrap_or((&printed, ""));
-        assert!(code == Some(1) && said.contains("2 of 3 objects did not come back"), "{code:?}: {printed}");
+        assert!(code == Some(1) && said.contains("2 of 3 objects were not restored"), "{code:?}: {printed}");
         let back: Value = serde_json::from_str(back)?;
         assert_eq!(column(&back, "back"), ["true", "false", "false"], "{back}");
         let got = expect(&mut s3, Call::object(Method::GET, "bkt", "d/large"), StatusCode::OK).await?;

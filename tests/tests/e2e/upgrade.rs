@@ -115,7 +115,7 @@ async fn there_and_back(s3: &Client, key: &str, body: Bytes) -> Test {
 }
 
 fn passing(problem: &str) -> bool {
-    problem.contains("run different versions") || problem.contains("yet to fetch")
+    problem.contains("run different versions") || problem.contains("is missing") && problem.contains("blobs of")
 }
 
 /// Waits until nothing is wrong but what is so during an upgrade under load: versions differ, and bytes are on their way.

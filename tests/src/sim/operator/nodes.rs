@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast::cluster::{OperationError, Removal};
-use holdfast::status::drain::DrainProgress;
+use holdfast::cluster::OperationError;
+use holdfast::cluster::status::drain::DrainProgress;
+use holdfast::node::{self, RemovalOptions};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::RootRefusal;
 use tokio::time::{Instant, sleep};
@@ -173,7 +174,7 @@ impl Desk {
     async fn drain(&self, subject: &str, id: NodeId, drain: bool) -> bool {
         let began = Instant::now();
         loop {
-            match self.admin.drain_node(&id.to_string(), drain).await {
+            match node::set_draining(&self.admin, &id.to_string(), drain).await {
                 Ok(()) => return true,
                 Err(refusal @ (OperationError::Refused(_) | OperationError::NoSuchNode(_)))
                     if began.elapsed() > GIVE_UP_AFTER =>
@@ -190,7 +191,7 @@ impl Desk {
     async fn drained(&self, subject: &str, id: NodeId) -> bool {
         let began = Instant::now();
         loop {
-            match self.admin.drained(&id.to_string()).await {
+            match node::drained(&self.admin, &id.to_string()).await {
                 Ok(DrainProgress::Empty { .. }) => return true,
                 Ok(DrainProgress::Stays { .. }) if began.elapsed() > HEARD_WITHIN => return false,
                 Ok(progress) => self.wait(subject, progress).await,
@@ -204,8 +205,11 @@ impl Desk {
         let (began, mut listed) = (Instant::now(), true);
         loop {
             let progress = match listed {
-                true => self.admin.remove_node(&id.to_string(), Removal { last_spare: true, lose_data: false }).await,
-                false => self.admin.removed(id.0).await,
+                true => {
+                    node::remove(&self.admin, &id.to_string(), RemovalOptions { last_spare: true, lose_data: false })
+                        .await
+                }
+                false => node::removed(&self.admin, id.0).await,
             };
             match progress {
                 Ok(DrainProgress::Removed { .. }) => return true,
@@ -216,7 +220,7 @@ impl Desk {
                 {
                     listed = false;
                 }
-                Err(error @ (OperationError::Refused(_) | OperationError::Costs(_)))
+                Err(error @ (OperationError::Refused(_) | OperationError::RemovalRisk(_)))
                     if give_up_after.is_some_and(|limit| began.elapsed() > limit) =>
                 {
                     self.note(format!("{subject}: refused: {error}"));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use futures::TryStreamExt;
+use holdfast::{backup_source, plan};
 use holdfast_replica::index::transplant;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
@@ -24,7 +25,7 @@ impl Desk {
             return;
         }
         let shard = *rng.pick(&shards);
-        let outcome = self.admin.split(SplitRequest { shard, dry_run: false }).await;
+        let outcome = plan::split(&self.admin, SplitRequest { shard, dry_run: false }).await;
         let outcome =
             outcome.map_or_else(|error| error.to_string(), |split| format!("shard {} is to begin", split.new));
         self.note(format!("split shard {shard}: {outcome}"));
@@ -36,7 +37,7 @@ impl Desk {
         let mut copied = 0;
         let named = self.cut_all().await.inspect_err(|error| self.note(format!("backup: {error}")));
         for (shard, blob, len) in named.unwrap_or_default() {
-            let Ok(body) = self.admin.blob(shard, blob).await else { break };
+            let Ok(body) = backup_source::blob(&self.admin, shard, blob).await else { break };
             match collect(body).await {
                 Ok(bytes) if bytes.len() as u64 != len => {
                     return Err(format!("backup: blob {blob} of shard {shard} has {} bytes, not {len}", bytes.len()));
@@ -50,10 +51,12 @@ impl Desk {
     }
 
     async fn cut_all(&self) -> Result<Vec<(GroupId, BlobId, u64)>, String> {
-        self.admin.hold_blobs(None, HOLD.as_millis() as u32).await.map_err(|error| error.to_string())?;
+        backup_source::hold_blobs(&self.admin, None, HOLD.as_millis() as u32)
+            .await
+            .map_err(|error| error.to_string())?;
         let mut named = Vec::new();
         for shard in self.shards() {
-            let (_, body) = self.admin.cut(shard).await.map_err(|error| error.to_string())?;
+            let (_, body) = backup_source::cut(&self.admin, shard).await.map_err(|error| error.to_string())?;
             let mut rows = collect(body).await?;
             while rows.has_remaining() {
                 let len = rows.get_u32_le() as usize;

@@ -130,11 +130,11 @@ async fn finish_refuses_what_was_changed_over_there() {
         is_refused(here, &["migrate", B, "--from", "old"], "lifecycle rules are on").await?;
         done(&mut theirs, lifecycle(Method::DELETE)).await?;
         works(here, &["bucket", "create", "local"], "").await?;
-        is_refused(here, &["migrate", "local"], "is here already").await?;
-        is_refused(here, &["migrate", "local", "--from", "old"], "another bucket").await?;
+        is_refused(here, &["migrate", "local"], "is already stored in this cluster").await?;
+        is_refused(here, &["migrate", "local", "--from", "old"], "a different bucket").await?;
 
         begin(here).await?;
-        is_refused(here, &["migrate", "finish", B], "not copied and compared yet").await?;
+        is_refused(here, &["migrate", "finish", B], "has not been copied and compared yet").await?;
         is_refused(here, &["remote", "remove", "old"], B).await?;
         is_refused(here, &["bucket", "quota", B, "--objects", "1"], "finish the migration first").await?;
         refused(&mut ours, Call::bucket(Method::DELETE, B), 409, "BucketNotEmpty").await?;
@@ -150,7 +150,7 @@ async fn finish_refuses_what_was_changed_over_there() {
         must(report["stage"] == "finished" && report["accepted"] == 2, report.to_string())?;
         reads(&mut ours, get("changed"), "before").await?;
         reads(&mut ours, get("new"), "after").await?;
-        is_refused(here, &["migrate", "abort", B], "is here already").await
+        is_refused(here, &["migrate", "abort", B], "is already stored in this cluster").await
     })
     .await;
 }

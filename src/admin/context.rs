@@ -1,0 +1,155 @@
+//! What admin operations work with, and the reads and writes of the root group that most of them need.
+
+use std::sync::Arc;
+
+use holdfast_gateway::auth::directory::KEYS;
+use holdfast_gateway::auth::records;
+use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_gateway::ownership::Ownership;
+use holdfast_gateway::remote::RemoteShared;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::id::{BucketName, RequestId};
+use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
+use holdfast_wire::lock::DAY_MS;
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use holdfast_wire::seal::Seal;
+use holdfast_wire::seam::Seams;
+
+use super::error::AdminError;
+use crate::audit::log::AuditLog;
+use crate::cluster::{Cluster, OperationError};
+
+/// How often a change is recomputed after a concurrent change.
+pub const MAX_ATTEMPTS: usize = 16;
+
+/// The cluster and this process's settings, as admin operations see them. Cheap to clone.
+#[derive(Clone)]
+pub struct Admin {
+    pub cluster: Cluster,
+    pub seams: Seams,
+    /// Encrypts secret access keys with the cluster secret.
+    pub seal: Seal,
+    /// The root access key ID, if this process knows it.
+    pub root: Option<Arc<str>>,
+    pub audit: AuditLog,
+    /// The length of a day in lifecycle rules, in milliseconds.
+    pub day_ms: u64,
+    /// The Object Ownership setting of new buckets.
+    pub ownership: Ownership,
+    /// The region for which requests are explained.
+    pub region: Arc<str>,
+    pub remote_access: Option<RemoteAccess>,
+    /// The metrics and request trace of this process's gateway, if it has one.
+    pub gateway: Option<Arc<GatewayMetrics>>,
+}
+
+/// What is needed to connect to remotes.
+#[derive(Clone)]
+pub struct RemoteAccess {
+    /// Shared with this process's gateway, so that both connect in the same way.
+    pub common: Arc<RemoteShared>,
+    /// Encrypts the secret keys of remotes with the cluster secret.
+    pub seal: Seal,
+}
+
+impl RemoteAccess {
+    pub fn new(common: Arc<RemoteShared>, secret: &ClusterSecret) -> Self {
+        Self { common, seal: Seal::new(secret, holdfast_wire::elsewhere::KEYS) }
+    }
+}
+
+impl Admin {
+    /// Creates a context with default settings, and without a root key, a gateway or access to remotes.
+    pub fn new(cluster: Cluster, secret: &ClusterSecret, seams: Seams) -> Self {
+        Self {
+            cluster,
+            seams,
+            seal: Seal::new(secret, KEYS),
+            root: None,
+            audit: AuditLog::default(),
+            day_ms: DAY_MS,
+            ownership: Ownership::default(),
+            region: "us-east-1".into(),
+            remote_access: None,
+            gateway: None,
+        }
+    }
+
+    /// The root access key ID, if this process knows it.
+    pub fn root(&self) -> Option<&str> {
+        self.root.as_deref()
+    }
+
+    /// Reads all users, groups, roles, keys and policies.
+    pub async fn identities(&self) -> Result<Identities, AdminError> {
+        match self.cluster.root(RootRequest::Identities { known: 0 }).await? {
+            Response::Identities(identities) => Ok(identities.map(|identities| *identities).unwrap_or_default()),
+            _ => Err(OperationError::UnexpectedResponse.into()),
+        }
+    }
+
+    /// Applies the changes that `decide` computes from the current identities, and retries after a concurrent change.
+    /// Returns whether there were any.
+    pub async fn change_identities(
+        &self,
+        decide: impl Fn(&Identities) -> Result<Vec<IdentityChange>, AdminError>,
+    ) -> Result<bool, AdminError> {
+        for _ in 0..MAX_ATTEMPTS {
+            let now = self.identities().await?;
+            let changes = decide(&now)?;
+            if changes.is_empty() {
+                return Ok(false);
+            }
+            let request = RequestId(self.seams.random.next_u128());
+            match self.cluster.root(RootRequest::ChangeIdentities { request, expect: now.version, changes }).await? {
+                Response::Done => return Ok(true),
+                Response::RootRefused(RootRefusal::Identity(IdentityRefusal::Moved)) => {}
+                Response::RootRefused(RootRefusal::Identity(IdentityRefusal::NoSuch { kind, name })) => {
+                    return Err(AdminError::NoSuch { kind, name });
+                }
+                Response::RootRefused(RootRefusal::Identity(refusal)) => return Err(AdminError::Refused(refusal)),
+                Response::RootRefused(refusal) => return Err(OperationError::Refused(refusal).into()),
+                _ => return Err(OperationError::UnexpectedResponse.into()),
+            }
+        }
+        Err(AdminError::Contention)
+    }
+
+    pub async fn buckets(&self) -> Result<Vec<Bucket>, AdminError> {
+        match self.cluster.root(RootRequest::Buckets).await? {
+            Response::Buckets(buckets) => Ok(buckets),
+            _ => Err(OperationError::UnexpectedResponse.into()),
+        }
+    }
+
+    pub async fn bucket(&self, name: &str) -> Result<Bucket, AdminError> {
+        let parsed: BucketName = name.parse().map_err(|_| AdminError::NoSuchBucket(name.to_owned()))?;
+        self.bucket_request(name, RootRequest::Bucket { name: parsed }).await
+    }
+
+    /// The canonical id of a user or of `role/NAME`, which need not exist yet.
+    pub async fn owner_id(&self, name: &str) -> Result<String, AdminError> {
+        match self.root() == Some(name) {
+            true => Ok(name.to_owned()),
+            false => Ok(records::owner_id(&self.identities().await?, name)),
+        }
+    }
+
+    pub async fn change_bucket(&self, name: &str, change: BucketChange) -> Result<Bucket, AdminError> {
+        let parsed: BucketName = name.parse().map_err(|_| AdminError::NoSuchBucket(name.to_owned()))?;
+        let request = RequestId(self.seams.random.next_u128());
+        self.bucket_request(name, RootRequest::ChangeBucket { request, name: parsed, change }).await
+    }
+
+    /// Sends a request about the bucket `name` to the root group, and returns the bucket.
+    pub async fn bucket_request(&self, name: &str, request: RootRequest) -> Result<Bucket, AdminError> {
+        match self.cluster.root(request).await? {
+            Response::Bucket(bucket) | Response::RootRefused(RootRefusal::BucketExists(bucket)) => Ok(*bucket),
+            Response::RootRefused(RootRefusal::NoSuchBucket) => Err(AdminError::NoSuchBucket(name.to_owned())),
+            Response::RootRefused(refusal) => Err(OperationError::Refused(refusal).into()),
+            _ => Err(OperationError::UnexpectedResponse.into()),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Cluster-wide audit records: each process sends its recent records to every node, and searches query the nodes.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter};
+use holdfast_wire::service::Body;
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use tokio::time::sleep;
+
+use super::log::AuditLog;
+use crate::cluster::{Cluster, status};
+
+/// How often new records are sent. A user who was denied asks for the reason at once, perhaps on another gateway.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The delay after no node accepted the records, for example because the nodes are not upgraded yet.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Exchanges records with the nodes.
+pub struct AuditExchange {
+    log: AuditLog,
+    cluster: Cluster,
+    client: Client,
+    name: String,
+    /// The number of the last record that a node has accepted.
+    told: AtomicU64,
+}
+
+pub struct AuditSearchResult {
+    /// Newest first.
+    pub entries: Vec<AuditEntry>,
+    /// Whether any node responded. If not, the entries come only from this process.
+    pub everywhere: bool,
+}
+
+impl AuditExchange {
+    /// `name` identifies this process in the records of `log`.
+    pub fn new(log: AuditLog, cluster: Cluster, client: Client, name: String) -> Self {
+        Self { log, cluster, client, name, told: AtomicU64::new(0) }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Sends new records periodically. Never returns.
+    pub async fn watch(&self) {
+        loop {
+            sleep(if self.tell().await { INTERVAL } else { RETRY_DELAY }).await;
+        }
+    }
+
+    /// Sends new records once. Returns `false` if no node accepted them. One node is enough, because searches query
+    /// all.
+    pub async fn tell(&self) -> bool {
+        let entries = self.named(self.log.since(self.told.load(Ordering::Relaxed)));
+        let Some(last) = entries.last() else { return true };
+        let taken = !self.ask_nodes(AUDIT_PUBLISH, encode(&entries)).await.is_empty();
+        if taken {
+            self.told.store(last.number, Ordering::Relaxed);
+        }
+        taken
+    }
+
+    /// The newest matching records of all processes, without duplicates.
+    pub async fn find(&self, filter: &AuditFilter) -> AuditSearchResult {
+        let answers = self.ask_nodes(AUDIT_FIND, encode(filter)).await;
+        let answers: Vec<Vec<AuditEntry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
+        let everywhere = !answers.is_empty();
+        let mut entries = self.named(self.log.find(filter));
+        entries.extend(answers.into_iter().flatten());
+        entries.sort_by(|a, b| (b.time_ms, b.number, &b.request).cmp(&(a.time_ms, a.number, &a.request)));
+        entries.dedup();
+        entries.truncate(filter.limit);
+        AuditSearchResult { entries, everywhere }
+    }
+
+    fn named(&self, own: Vec<AuditEntry>) -> Vec<AuditEntry> {
+        own.into_iter().map(|entry| AuditEntry { gateway: self.name.clone(), ..entry }).collect()
+    }
+
+    /// Sends a request to all live nodes, and returns the successful responses.
+    async fn ask_nodes(&self, path: &'static str, head: Bytes) -> Vec<Bytes> {
+        let Some(view) = self.cluster.view() else { return Vec::new() };
+        let mut asks = Vec::new();
+        for (heartbeat, age_ms) in &view.heartbeats {
+            if status::is_alive(*age_ms) {
+                let (node, head) = (&heartbeat.node, head.clone());
+                let target =
+                    PeerTarget { address: node.address.clone(), cluster: Some(view.cluster), node: Some(node.id) };
+                asks.push(async move {
+                    let answer = self.client.exchange(&target, path, head, Body::empty(), TIMEOUT).await;
+                    answer.map(|(head, _)| head).inspect_err(
+                        |error| tracing::debug!(path, %error, "a node did not respond to an audit request"),
+                    )
+                });
+            }
+        }
+        join_all(asks).await.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,88 @@
+//! The audit log: one line of JSON for every administrative change and every denied request.
+//!
+//! Records go to the file in `audit-log`, or else to the process log with the target `holdfast_audit`. The newest are
+//! also kept in memory for searches.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use holdfast_gateway::audit::{AuditRecord, AuditSink};
+use holdfast_replica::file::{File, Files, OpenMode};
+use holdfast_wire::audit::{AuditEntry, AuditFilter, RecentAuditEntries};
+use parking_lot::Mutex;
+
+/// The destination of audit records. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct AuditLog(Arc<AuditLogInner>);
+
+#[derive(Default)]
+struct AuditLogInner {
+    file: Option<Appender>,
+    newest: Mutex<RecentAuditEntries>,
+}
+
+struct Appender {
+    file: Arc<dyn File>,
+    /// The file offset of the next line.
+    end: Mutex<u64>,
+}
+
+impl AuditLog {
+    /// Appends to the file at `path`, and creates it if necessary.
+    pub fn open(files: &dyn Files, path: &Path) -> std::io::Result<Self> {
+        let file = match files.open(path, OpenMode::Write) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => files.open(path, OpenMode::Create)?,
+            opened => opened?,
+        };
+        let end = Mutex::new(file.len()?);
+        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender { file, end }), newest: Mutex::default() })))
+    }
+
+    /// The matching records of this process, newest first.
+    pub fn find(&self, filter: &AuditFilter) -> Vec<AuditEntry> {
+        self.0.newest.lock().find(filter)
+    }
+
+    /// The records after the one with this number, oldest first.
+    pub fn since(&self, number: u64) -> Vec<AuditEntry> {
+        let mut new: Vec<_> =
+            self.0.newest.lock().newest().take_while(|entry| entry.number > number).cloned().collect();
+        new.reverse();
+        new
+    }
+
+    fn remember(&self, record: &AuditRecord<'_>, line: &[u8]) {
+        let entry = AuditEntry {
+            time_ms: record.time_ms,
+            who: record.who.to_owned(),
+            request: record.request_id.to_owned(),
+            refused: record.result == "refused",
+            record: String::from_utf8_lossy(line).into_owned(),
+            ..AuditEntry::default()
+        };
+        let mut recent = self.0.newest.lock();
+        let number = recent.newest().next().map_or(1, |last| last.number + 1);
+        recent.add([AuditEntry { number, ..entry }]);
+    }
+}
+
+impl AuditSink for AuditLog {
+    /// Writes a few hundred bytes to the page cache, so the caller does not wait for the disk.
+    fn record(&self, record: &AuditRecord<'_>) {
+        let mut line = serde_json::to_vec(record).expect("records are always serializable");
+        self.remember(record, &line);
+        line.push(b'\n');
+        let Some(appender) = &self.0.file else {
+            tracing::info!(target: "holdfast_audit", record = %String::from_utf8_lossy(&line).trim_end(), "audit");
+            return;
+        };
+        let mut end = appender.end.lock();
+        match appender.file.write_all_at(&line, *end) {
+            Ok(()) => *end += line.len() as u64,
+            Err(error) => {
+                let lost = String::from_utf8_lossy(&line);
+                tracing::error!(target: "holdfast_audit", %error, record = lost.trim_end(), "failed to write to the audit log; the record is in this message instead");
+            }
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! `holdfast backup`: its arguments and output.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::{Args, Subcommand, value_parser};
+use holdfast_replica::file::RealFiles;
+use holdfast_replica::node::NodeConfig;
+use holdfast_wire::seam::Seams;
+use time::OffsetDateTime;
+use time::macros::format_description;
+
+use super::{BackupSelection, BackupStore, Manifest, Restored};
+use crate::command::flags::Flags;
+use crate::command::output::OutputArgs;
+use crate::command::{
+    CommandError, CommandResult, Program, Run, api, examples, failed, flags, on_two_threads, usage_error,
+};
+use crate::config::Config;
+use crate::config::key::CommandRole;
+use crate::host;
+use crate::process::compose;
+
+/// Back up the whole cluster, or restore a backup as a new cluster
+#[derive(Debug, Args)]
+#[command(after_help = examples(&[
+    "holdfast backup create s3://backups/holdfast",
+    "holdfast backup list s3://backups/holdfast",
+]))]
+pub struct BackupCommand {
+    #[command(subcommand)]
+    action: BackupAction,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupAction {
+    /// Create an incremental backup: all metadata, and the object data that earlier backups do not have
+    #[command(args = flags::connection())]
+    Create {
+        #[command(flatten)]
+        location: BackupLocation,
+        #[command(flatten)]
+        flags: Flags,
+    },
+    /// List backups
+    List {
+        #[command(flatten)]
+        location: BackupLocation,
+    },
+    /// Restore a backup into an empty data directory, as the first node of a new cluster
+    #[command(args = flags::of_role(CommandRole::Replica))]
+    Restore {
+        #[command(flatten)]
+        location: BackupLocation,
+        /// Backup to restore [default: the newest]
+        #[arg(long, value_name = "NAME")]
+        backup: Option<String>,
+        #[command(flatten)]
+        flags: Flags,
+    },
+    /// Delete backups, and the data that no other backup refers to
+    Remove {
+        #[command(flatten)]
+        location: BackupLocation,
+        /// Backup names, as shown by `backup list`
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+    },
+    /// Delete all but the newest backups, and the data that no other backup refers to
+    Prune {
+        #[command(flatten)]
+        location: BackupLocation,
+        /// Number of backups to keep for each cluster
+        #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]
+        keep: u32,
+    },
+}
+
+/// Where backups are stored.
+#[derive(Debug, Args)]
+struct BackupLocation {
+    /// Directory, or s3://BUCKET/PREFIX with credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    #[arg(value_name = "LOCATION")]
+    url: String,
+    /// S3 endpoint, if the bucket is not on AWS [env: AWS_ENDPOINT_URL]
+    #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
+    endpoint: Option<String>,
+}
+
+impl BackupLocation {
+    fn open(self) -> Result<Arc<dyn BackupStore>, CommandError> {
+        super::open(&self.url, self.endpoint, Arc::new(RealFiles), &host::variable).map_err(usage_error)
+    }
+}
+
+impl Run for BackupCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        let output = self.output;
+        on_two_threads(async {
+            match self.action {
+                BackupAction::Create { location, flags } => create(location, flags, output).await,
+                BackupAction::List { location } => {
+                    let found = super::list(&*location.open()?).await.map_err(failed)?;
+                    output.print(&found, |found| found.iter().map(|manifest| line(manifest) + "\n").collect())
+                }
+                BackupAction::Restore { location, backup, flags } => restore(location, backup, flags, output).await,
+                BackupAction::Remove { location, names } => {
+                    remove(location, BackupSelection::Named(names), output).await
+                }
+                BackupAction::Prune { location, keep } => {
+                    remove(location, BackupSelection::AllBut(keep as usize), output).await
+                }
+            }
+        })
+    }
+}
+
+async fn create(location: BackupLocation, flags: Flags, output: OutputArgs) -> CommandResult {
+    let client = api::client(flags)?;
+    let manifest = super::create(&client, &*location.open()?, &Seams::real()).await.map_err(failed)?;
+    output.print(&manifest, |manifest| {
+        let (copied, bytes) = (manifest.copied_blobs, manifest.copied_bytes);
+        format!("{} ({copied} blobs of {bytes} bytes copied)\n", line(manifest))
+    })
+}
+
+async fn remove(location: BackupLocation, choice: BackupSelection, output: OutputArgs) -> CommandResult {
+    let now_ms = Seams::real().clock.unix_millis();
+    let removed = super::remove(&*location.open()?, &choice, now_ms).await.map_err(failed)?;
+    output.print(&removed, |removed| {
+        let names = if removed.backups.is_empty() { "no backup".to_owned() } else { removed.backups.join(", ") };
+        format!("removed: {names}; {} blobs of {} bytes\n", removed.blobs, removed.bytes)
+    })
+}
+
+async fn restore(location: BackupLocation, name: Option<String>, flags: Flags, output: OutputArgs) -> CommandResult {
+    let config = node(flags)?;
+    let (store, seams) = (location.open()?, Seams::real());
+    let own = (config.name.clone(), config.data.clone(), config.address.clone());
+    let restored = super::restore(&*store, name.as_deref(), config, &seams, Arc::new(RealFiles)).await;
+    output.print(&restored.map_err(failed)?, |restored| summary(restored, &own))
+}
+
+/// The configuration of the restored node, which is the same as for `holdfast replica`.
+fn node(flags: Flags) -> Result<NodeConfig, CommandError> {
+    let settings = flags.load().map_err(usage_error)?;
+    Ok(compose::node_config(&Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?))
+}
+
+fn line(manifest: &Manifest) -> String {
+    let created = OffsetDateTime::from_unix_timestamp((manifest.created_ms / 1000) as i64).ok();
+    let form = format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC");
+    let created = created.and_then(|created| created.format(form).ok()).unwrap_or_default();
+    let rows: u64 = manifest.groups.iter().map(|group| group.rows_bytes).sum();
+    let (blobs, bytes) = manifest.blobs();
+    format!(
+        "{}  {created}  cluster {}  {} groups, {rows} bytes of rows, {blobs} blobs of {bytes} bytes",
+        manifest.name,
+        manifest.cluster,
+        manifest.groups.len()
+    )
+}
+
+fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String)) -> String {
+    format!(
+        "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{} is now node {name} \
+         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
+        restored.name,
+        restored.from_cluster,
+        restored.groups,
+        restored.blobs,
+        restored.blob_bytes,
+        data.display()
+    )
+}

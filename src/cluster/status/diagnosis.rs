@@ -1,0 +1,240 @@
+//! Describes the problems of a cluster, the recovery in progress, and what the operator has to do.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::drain::DrainProgress;
+use super::{ClusterStatus, Health, NodeLoad, NodeView, RaftGroupView, clocks, drain};
+use crate::tls::date;
+
+/// The replication lag, in log entries, above which a voter is reported.
+const LAG_ENTRIES: u64 = 1000;
+/// A disk is reported if less than 1/N of it is free.
+const DISK_PART: u64 = 20;
+/// With this much free space, large objects fit regardless of the size of the disk.
+const AMPLE_DISK_BYTES: u64 = 512 << 20;
+
+/// The fsync latency from which a node considers its disk slow.
+const SLOW_SYNC_US: u32 = holdfast_replica::task::slow_disk::SLOW_P99_US as u32;
+
+impl ClusterStatus {
+    /// Fills in `health`, `problems`, `doing` and `todo`.
+    pub fn diagnose(&mut self) {
+        if self.groups.is_empty() {
+            self.problem(Health::Unavailable, "the cluster has no shard map yet: it is still bootstrapping".to_owned());
+        }
+        for node in self.nodes.clone() {
+            self.diagnose_node(&node);
+        }
+        for group in self.groups.clone() {
+            self.diagnose_group(&group);
+        }
+        self.diagnose_copies();
+        self.diagnose_disks();
+        let versions: BTreeSet<_> = self.nodes.iter().filter(|n| n.alive).map(|n| n.version.clone()).collect();
+        if versions.len() > 1 {
+            let versions: Vec<_> = versions.into_iter().collect();
+            self.todo(
+                "finish the rolling upgrade: upgrade the older nodes one at a time, and wait until each is ready",
+            );
+            self.problem(Health::Degraded, format!("the nodes run different versions: {}", versions.join(", ")));
+        }
+    }
+
+    fn diagnose_node(&mut self, node: &NodeView) {
+        let name = self.name(node.id);
+        if !node.alive {
+            let mut since = match node.heartbeat_age_ms {
+                Some(age) => format!("has been down for {:.1} s", age as f64 / 1000.0),
+                None => "has not sent a heartbeat yet".to_owned(),
+            };
+            if let Some(why) = &node.unreachable {
+                since += &format!(": {why}");
+            }
+            self.problem(Health::Degraded, format!("node {name} at {} {since}", node.address));
+            let short = &node.name;
+            let mut advice = format!(
+                "check the process, machine and network of {short}. It catches up automatically when it \
+                 returns."
+            );
+            // Without a quorum, its disk may have the only copy of some data.
+            if self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(|group| self.has_majority(group))
+            {
+                advice += &format!(
+                    " If its disk is lost, start it on an empty one to replace it. If it is permanently \
+                     gone, run `holdfast cluster remove {short}`"
+                );
+            }
+            self.todo(advice);
+            return;
+        }
+        if let Some(ahead) = node.clock_ahead_ms.filter(|ahead| ahead.unsigned_abs() > clocks::OFF_MS) {
+            let (seconds, way) = (ahead.unsigned_abs() / 1000, if ahead > 0 { "ahead of" } else { "behind" });
+            self.problem(Health::Degraded, format!("the clock of node {name} is {seconds} s {way} the other nodes"));
+            self.todo(format!(
+                "synchronize the clock of {} (chrony, systemd-timesyncd): requests are rejected at a skew \
+                 of 15 minutes, and certificates, Object Lock and lifecycle rules depend on the clock",
+                node.name
+            ));
+        }
+        if let Some(reason) = &node.not_ready {
+            self.problem(Health::Degraded, format!("node {name} is not ready: {reason}"));
+            if !reason.starts_with(holdfast_wire::heartbeat::DIVERGED) {
+                self.doing(format!("{} is starting; it needs a quorum in each of its groups", node.name));
+            }
+        }
+        if node.draining
+            && let Some(progress) = drain::progress(self, &node.id.to_string())
+        {
+            match progress {
+                DrainProgress::Empty { .. } | DrainProgress::Unconfirmed { .. } => self.todo(progress.to_string()),
+                progress => self.doing(progress.to_string()),
+            }
+        }
+        if let Some(load) = node.load.as_ref().filter(|load| load.sync_us >= SLOW_SYNC_US) {
+            let (short, ms) = (&node.name, load.sync_us / 1000);
+            self.doing(format!(
+                "the disk of {short} is slow (fsync takes up to {ms} ms): its leaderships move to faster voters"
+            ));
+            self.todo(format!("check whether the disk of {short} is failing or shared with another workload"));
+        }
+        if let Some(load) = &node.load
+            && load.disk_total_bytes > 0
+            && load.disk_free_bytes < load.disk_total_bytes / DISK_PART
+        {
+            let free = load.disk_free_bytes >> 20;
+            let inodes = if load.disk_free_bytes == 0 { ", or has run out of inodes (`df -i`)" } else { "" };
+            self.problem(Health::Degraded, format!("node {name} has only {free} MiB of disk left{inodes}"));
+            self.todo(format!(
+                "expand the disk of {}, delete objects, or add nodes; a full disk rejects writes",
+                node.name
+            ));
+        }
+    }
+
+    /// Reports under-replicated groups, with one sentence for all that have the same number of copies since the same
+    /// time.
+    fn diagnose_copies(&mut self) {
+        let mut alike: BTreeMap<(usize, usize, String), Vec<String>> = BTreeMap::new();
+        for group in self.groups.iter().filter(|group| group.copies < group.copies_wanted) {
+            let since = group.short_since_ms.map_or(String::new(), moment);
+            alike.entry((group.copies, group.copies_wanted, since)).or_default().push(group.title());
+        }
+        for ((copies, wanted, since), groups) in alike {
+            let of = if groups.len() == self.groups.len() { "everything".to_owned() } else { groups.join(", ") };
+            self.problem(Health::Degraded, format!("{copies} of {wanted} copies since {since}: {of}"));
+        }
+    }
+
+    /// Reports full disks, and which writes are rejected as a result.
+    fn diagnose_disks(&mut self) {
+        let full: Vec<NodeView> = self.nodes.iter().filter(|node| node.alive && node.full).cloned().collect();
+        let Some(since) = full.iter().filter_map(|node| node.full_since_ms).max().map(moment) else { return };
+        let disks: Vec<&str> = full.iter().map(|node| &node.name[..]).collect();
+        let disks = disks.join(", ");
+        let room = |group: &RaftGroupView| {
+            let has_room = |id: &u64| self.serves(group, *id) && full.iter().all(|node| node.id != *id);
+            group.voters.iter().filter(|id| has_room(id)).count()
+        };
+        let shards: Vec<&RaftGroupView> = self.groups.iter().filter(|group| group.kind != "root").collect();
+        let stuck: Vec<String> =
+            shards.iter().filter(|group| self.has_majority(group) && room(group) == 0).map(|it| it.title()).collect();
+        let narrow = shards.iter().any(|group| room(group) <= group.voters.len() / 2);
+        // The log reserves more space than blobs do, so small objects, which are stored in the log, are rejected first.
+        let crammed = |node: &&NodeView| {
+            let room = |load: &NodeLoad| load.disk_free_bytes < AMPLE_DISK_BYTES.min(load.disk_total_bytes / DISK_PART);
+            node.load.as_ref().is_some_and(room)
+        };
+        let what = match 2 * full.iter().filter(crammed).count() > full.len() {
+            true => "disks are full: writes are rejected",
+            false => "disks are nearly full: small objects are rejected, and large ones may be,",
+        };
+        let (health, text) = match &stuck[..] {
+            [] if narrow => {
+                (Health::Degraded, format!("some writes may be rejected since {since}: the disks of {disks} are full"))
+            }
+            [] => {
+                (Health::Degraded, format!("the disk of {disks} is full since {since}: writes continue on other nodes"))
+            }
+            all if all.len() == shards.len() => (Health::Unavailable, format!("{what} since {since} ({disks})")),
+            some => (Health::Unavailable, format!("{what} in {} since {since} ({disks})", some.join(", "))),
+        };
+        self.problem(health, text);
+        self.todo("free disk space: delete objects (deletes still work), expand the disks, or add nodes");
+    }
+
+    fn diagnose_group(&mut self, group: &RaftGroupView) {
+        let what = group.title();
+        let alive = self.living(group);
+        let quorum = group.voters.len() / 2 + 1;
+        if !self.has_majority(group) {
+            let stopped =
+                if group.kind == "root" { "buckets cannot be created or deleted" } else { "it rejects writes" };
+            let of = group.voters.len();
+            self.problem(
+                Health::Unavailable,
+                format!("{what} has lost quorum ({alive} of {of} voters alive): {stopped}"),
+            );
+            self.todo(format!(
+                "restart enough of the down nodes that {quorum} of {of} voters of every group are alive. \
+                 Keep their disks unchanged: do not wipe or remove them"
+            ));
+        } else if group.leader.is_none() {
+            self.problem(
+                Health::Unavailable,
+                format!("{what} has no leader; the election should finish within seconds"),
+            );
+            self.doing(format!("{what} is electing a leader"));
+        }
+        if group.copies < group.copies_wanted && group.voters.len() < group.copies_wanted {
+            let learning = group.members.iter().filter(|member| member.role == "learner").map(|it| self.name(it.node));
+            let learning: Vec<_> = learning.collect();
+            let homes = self.nodes.iter().filter(|node| node.alive && !node.draining).count();
+            match &learning[..] {
+                [] if homes <= group.voters.len() => self.todo(format!(
+                    "add nodes: a replication factor of {} needs that many nodes, and none is available for \
+                     another copy",
+                    group.copies_wanted
+                )),
+                [] => self.doing(format!("{what} is getting another copy")),
+                names => self.doing(format!("{} is receiving a copy of {what}", names.join(", "))),
+            }
+        }
+        let front = group.members.iter().map(|member| member.committed).max().unwrap_or(0);
+        for arriving in group.arriving.iter().filter(|_| group.voters.len() >= group.copies_wanted) {
+            let name = self.short(*arriving);
+            let left = match group.members.iter().find(|member| member.node == *arriving) {
+                Some(member) => {
+                    let (entries, blobs) = (front.saturating_sub(member.applied), member.missing_blobs);
+                    format!("{entries} log entries and {blobs} blobs remaining")
+                }
+                None => "about to start".to_owned(),
+            };
+            self.doing(format!("a copy of {what} is moving to {name}: {left}"));
+        }
+        for voter in &group.voters {
+            let name = self.name(*voter);
+            match group.members.iter().find(|member| member.node == *voter) {
+                _ if !self.is_alive(*voter) => {}
+                None => {
+                    self.problem(Health::Degraded, format!("node {name} is a voter of {what} but does not serve it"))
+                }
+                Some(member) => {
+                    let lag = front.saturating_sub(member.applied);
+                    if lag > LAG_ENTRIES {
+                        self.doing(format!("{name} is catching up in {what}"));
+                        self.problem(Health::Degraded, format!("node {name} is {lag} entries behind in {what}"));
+                    }
+                    if member.missing_blobs > 0 {
+                        let count = member.missing_blobs;
+                        self.problem(Health::Degraded, format!("node {name} is missing {count} blobs of {what}"));
+                        self.doing(format!("{name} is fetching the missing blobs of {what} from other replicas"));
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn moment(unix_ms: u64) -> String {
+    date((unix_ms / 1000) as i64)
+}

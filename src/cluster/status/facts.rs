@@ -1,0 +1,112 @@
+//! Builds the nodes and groups of the status from heartbeats.
+
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, RaftRole};
+use holdfast_wire::id::{Epoch, GroupId, NodeId};
+use holdfast_wire::placement::GroupPlacement;
+
+use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive};
+
+impl From<Load> for NodeLoad {
+    fn from(load: Load) -> Self {
+        let Load { in_flight, cpu_millis, read_us, memory, disk_free, disk_total, sync_us } = load;
+        let (memory_bytes, disk_free_bytes, disk_total_bytes) = (memory, disk_free, disk_total);
+        Self { in_flight, cpu_millis, read_us, sync_us, memory_bytes, disk_free_bytes, disk_total_bytes }
+    }
+}
+
+/// All nodes, sorted by id.
+pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
+    let clocks = clocks::offsets(view);
+    let mut nodes: Vec<NodeView> = view
+        .layout
+        .nodes
+        .iter()
+        .map(|info| {
+            let heard = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == info.id);
+            let said = heard.map(|(heartbeat, _)| heartbeat);
+            NodeView {
+                id: info.id.0,
+                name: info.name.clone(),
+                address: said.map_or(&info.address, |said| &said.node.address).clone(),
+                alive: heard.is_some_and(|(_, age)| is_alive(*age)),
+                heartbeat_age_ms: heard.map(|(_, age)| *age),
+                unreachable: None,
+                not_ready: said.and_then(|said| said.not_ready.clone()),
+                full: said.is_some_and(|said| said.full),
+                full_since_ms: None,
+                draining: view.layout.draining.contains(&info.id),
+                version: said.map_or(&info.version, |said| &said.node.version).clone(),
+                custody: said.is_some_and(|said| said.custody),
+                clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
+                load: said.map(|said| said.load.into()),
+            }
+        })
+        .collect();
+    nodes.sort_by_key(|node| node.id);
+    nodes
+}
+
+/// The reports on a group from current nodes, with their age in milliseconds.
+fn reports(view: &ClusterView, group: GroupId) -> impl Iterator<Item = (&Heartbeat, &GroupStatus, u64)> {
+    view.heartbeats
+        .iter()
+        .filter(|(heartbeat, _)| view.layout.nodes.iter().any(|node| node.id == heartbeat.node.id))
+        .filter_map(move |(heartbeat, age)| {
+            Some((heartbeat, heartbeat.groups.iter().find(|g| g.group == group)?, *age))
+        })
+}
+
+/// The leader of a group: the live member that claims leadership in the highest term.
+pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
+    let alive = reports(view, group).filter(|(_, _, age)| is_alive(*age));
+    alive
+        .filter(|(_, status, _)| status.role == RaftRole::Leader)
+        .max_by_key(|(_, status, _)| status.term)
+        .map(|(heartbeat, _, _)| heartbeat.node.id)
+}
+
+/// The status of one group of the shard map.
+pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
+    let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
+    let newest = live().max_by_key(|(_, status, _)| (status.role == RaftRole::Leader, status.term, status.last_log));
+    let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by.node.id, status)).collect();
+    members.sort_by_key(|member| member.node);
+    let voters = newest.map_or(&place.voters, |(_, status, _)| &status.voters);
+    RaftGroupView {
+        id: place.group.0,
+        kind: if place.group == GroupId::ROOT { "root" } else { "shard" }.to_owned(),
+        range: place.range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
+        epoch: place.epoch.0,
+        leader: leader(view, place.group).map(|id| id.0),
+        term: live().map(|(_, status, _)| status.term).max().unwrap_or(0),
+        arriving: place.voters.iter().filter(|id| !voters.contains(id)).map(|id| id.0).collect(),
+        copies: 0,
+        copies_wanted: match place.epoch {
+            // The membership has not changed since the bootstrap.
+            Epoch(1) => place.voters.len().min(usize::from(view.layout.copies)),
+            _ => usize::from(view.layout.copies),
+        },
+        short_since_ms: None,
+        voters: voters.iter().map(|id| id.0).collect(),
+        members,
+    }
+}
+
+fn member(node: NodeId, status: &GroupStatus) -> MemberView {
+    let role = match status.role {
+        RaftRole::Leader => "leader",
+        RaftRole::Follower => "follower",
+        RaftRole::Candidate => "candidate",
+        RaftRole::Learner => "learner",
+    };
+    MemberView {
+        node: node.0,
+        role: role.to_owned(),
+        term: status.term,
+        last_log: status.last_log,
+        committed: status.committed,
+        applied: status.applied,
+        missing_blobs: status.missing_blobs,
+        whole_to: status.whole_to,
+    }
+}

@@ -1,0 +1,73 @@
+//! Tracks when problems began, which a single view of the cluster does not show.
+
+use std::collections::BTreeMap;
+
+use super::ClusterStatus;
+
+/// A blob that has been missing for this long is not merely in transit.
+const OLD_BLOB_MS: u64 = 2000;
+
+/// The start times of ongoing problems as this process has observed them, in Unix milliseconds.
+#[derive(Clone, Debug, Default)]
+pub struct StatusHistory {
+    /// Under-replicated groups.
+    short: BTreeMap<u32, u64>,
+    /// For each group and node with missing blobs: its applied index when that was first seen, and the time.
+    lacking: BTreeMap<(u32, u64), (u64, u64)>,
+    /// Nodes whose disks are full.
+    full: BTreeMap<u64, u64>,
+    /// The connection errors of nodes that are down.
+    unreachable: BTreeMap<u64, String>,
+}
+
+impl StatusHistory {
+    /// Stores the connection errors of the nodes that are down.
+    pub fn silent(&mut self, unreachable: BTreeMap<u64, String>) {
+        self.unreachable = unreachable;
+    }
+
+    /// Counts each group's copies: the voters that serve it and are missing only recent blobs.
+    fn count_copies(&mut self, status: &mut ClusterStatus, now_ms: u64) {
+        let (mut lacking, mut counts) = (BTreeMap::new(), Vec::new());
+        for group in &status.groups {
+            let mut copies = status.living(group);
+            for member in group.members.iter().filter(|member| member.missing_blobs > 0) {
+                let key = (group.id, member.node);
+                let earlier = self.lacking.get(&key).copied().filter(|(index, _)| member.whole_to < *index);
+                let (index, since_ms) = earlier.unwrap_or((member.applied, now_ms));
+                lacking.insert(key, (index, since_ms));
+                let old = member.whole_to == 0 || now_ms.saturating_sub(since_ms) >= OLD_BLOB_MS;
+                copies -= usize::from(old && group.voters.contains(&member.node) && status.serves(group, member.node));
+            }
+            counts.push(copies);
+        }
+        self.lacking = lacking;
+        status.groups.iter_mut().zip(counts).for_each(|(group, copies)| group.copies = copies);
+    }
+
+    /// Records the problems at `now_ms`, and writes their start times into `status`.
+    pub fn update(&mut self, status: &mut ClusterStatus, now_ms: u64) {
+        self.count_copies(status, now_ms);
+        let silent = |status: &ClusterStatus, id: u64| {
+            let node = status.nodes.iter().find(|node| node.id == id && !node.alive);
+            node.and_then(|node| node.heartbeat_age_ms)
+        };
+        let mut short = BTreeMap::new();
+        for group in status.groups.iter().filter(|group| group.copies < group.copies_wanted) {
+            // A node that is down counts as present until its last heartbeat.
+            let longest = group.voters.iter().filter_map(|voter| silent(status, *voter)).max().unwrap_or(0);
+            let since = self.short.get(&group.id).copied().unwrap_or(u64::MAX);
+            short.insert(group.id, since.min(now_ms.saturating_sub(longest)));
+        }
+        self.short = short;
+        let full = status.nodes.iter().filter(|node| node.alive && node.full).map(|node| node.id);
+        self.full = full.map(|id| (id, self.full.get(&id).copied().unwrap_or(now_ms))).collect();
+        for group in &mut status.groups {
+            group.short_since_ms = self.short.get(&group.id).copied();
+        }
+        for node in &mut status.nodes {
+            node.full_since_ms = self.full.get(&node.id).copied();
+            node.unreachable = self.unreachable.get(&node.id).filter(|_| !node.alive).cloned();
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The cluster status as one process sees it: nodes, groups, and a description of problems. It performs no I/O.
+
+mod clocks;
+mod diagnosis;
+pub mod drain;
+mod facts;
+pub mod history;
+mod identity;
+pub mod load;
+
+use holdfast_cluster::membership::REPORT_AFTER;
+use holdfast_wire::heartbeat::ClusterView;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use facts::leader;
+use history::StatusHistory;
+use load::ClusterLoad;
+
+/// Whether a node with a heartbeat of this age counts as alive.
+pub fn is_alive(age_ms: u64) -> bool {
+    u128::from(age_ms) < REPORT_AFTER.as_millis()
+}
+
+/// The overall health of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Health {
+    /// There are no problems.
+    Ok,
+    /// All requests are served, but something needs attention.
+    Degraded,
+    /// Writes or strong reads fail for some keys.
+    Unavailable,
+}
+
+impl Health {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Degraded => "degraded",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// The cluster, as `holdfast cluster status -o json` and `GET /v1/cluster` show it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ClusterStatus {
+    /// The cluster id, as 32 hexadecimal digits.
+    pub cluster: String,
+    pub health: Health,
+    /// The replication factor.
+    pub copies: u8,
+    /// The problems, one sentence each.
+    pub problems: Vec<String>,
+    /// The recovery and maintenance work in progress.
+    pub doing: Vec<String>,
+    /// The actions that the operator should take.
+    pub todo: Vec<String>,
+    /// The current nodes, sorted by id.
+    pub nodes: Vec<NodeView>,
+    /// The Raft groups, starting with the root group.
+    pub groups: Vec<RaftGroupView>,
+    /// The load of this cluster and its remotes, if requested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clusters: Vec<ClusterLoad>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct NodeView {
+    pub id: u64,
+    pub name: String,
+    pub address: String,
+    /// Whether a heartbeat arrived in the last 1.5 seconds.
+    pub alive: bool,
+    /// The age of its last heartbeat, or absent if there has been none.
+    pub heartbeat_age_ms: Option<u64>,
+    /// The connection error, if the node is down.
+    #[serde(default)]
+    pub unreachable: Option<String>,
+    /// The reason that the node gives for not being ready.
+    pub not_ready: Option<String>,
+    /// Whether its disk is too full to accept new objects.
+    #[serde(default)]
+    pub full: bool,
+    /// When the responding process first saw the disk full, in Unix milliseconds.
+    #[serde(default)]
+    pub full_since_ms: Option<u64>,
+    /// Whether its replicas are being moved to other nodes.
+    pub draining: bool,
+    pub version: String,
+    /// Whether it has reported that it follows the rules that keep objects safe during drains, removals and splits.
+    #[serde(default)]
+    pub custody: bool,
+    /// How far its clock is ahead of the median of all nodes, or absent if it is down.
+    pub clock_ahead_ms: Option<i64>,
+    /// The load in its last heartbeat.
+    pub load: Option<NodeLoad>,
+}
+
+/// The load of a node. `cpu_millis` is in thousandths of a core, and `read_us` and `sync_us` are in microseconds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct NodeLoad {
+    pub in_flight: u32,
+    pub cpu_millis: u32,
+    pub read_us: u32,
+    pub sync_us: u32,
+    pub memory_bytes: u64,
+    pub disk_free_bytes: u64,
+    pub disk_total_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RaftGroupView {
+    pub id: u32,
+    /// `root` or `shard`.
+    pub kind: String,
+    /// The first and last value of its hash range, as 16 hexadecimal digits each. The root group has none.
+    pub range: Option<(String, String)>,
+    /// The epoch of its entry in the shard map.
+    pub epoch: u64,
+    /// The leader's node id, or absent if no live node claims leadership.
+    pub leader: Option<u64>,
+    /// The highest term that a live member knows.
+    pub term: u64,
+    /// The voters in the newest known membership.
+    pub voters: Vec<u64>,
+    /// The nodes that are receiving a copy to replace departing voters.
+    #[serde(default)]
+    pub arriving: Vec<u64>,
+    /// The number of healthy copies: live voters that serve the group and are missing only recent blobs.
+    #[serde(default)]
+    pub copies: usize,
+    /// The target number of copies: the replication factor, or the number of nodes at bootstrap if that was lower.
+    #[serde(default)]
+    pub copies_wanted: usize,
+    /// When the responding process first saw the group under-replicated, in Unix milliseconds.
+    #[serde(default)]
+    pub short_since_ms: Option<u64>,
+    /// The last report of each member, sorted by node id.
+    pub members: Vec<MemberView>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberView {
+    pub node: u64,
+    /// `leader`, `follower`, `candidate` or `learner`.
+    pub role: String,
+    pub term: u64,
+    pub last_log: u64,
+    pub committed: u64,
+    pub applied: u64,
+    /// The number of blobs that it still has to fetch.
+    pub missing_blobs: u64,
+    /// The log index up to which it has all blobs.
+    #[serde(default)]
+    pub whole_to: u64,
+}
+
+impl RaftGroupView {
+    /// The name of the group in messages.
+    pub fn title(&self) -> String {
+        if self.kind == "root" { "the root group".to_owned() } else { format!("shard {}", self.id) }
+    }
+}
+
+impl ClusterStatus {
+    /// The status without any history.
+    pub fn of(view: &ClusterView) -> ClusterStatus {
+        let now_ms = view.heartbeats.iter().map(|(heartbeat, _)| heartbeat.clock_ms).max().unwrap_or_default();
+        Self::seen(view, &mut StatusHistory::default(), now_ms)
+    }
+
+    /// The status at `now_ms`, in Unix milliseconds. Updates the history.
+    pub fn seen(view: &ClusterView, since: &mut StatusHistory, now_ms: u64) -> ClusterStatus {
+        let mut status = ClusterStatus {
+            cluster: view.cluster.to_string(),
+            health: Health::Ok,
+            copies: view.layout.copies,
+            problems: Vec::new(),
+            doing: Vec::new(),
+            todo: Vec::new(),
+            nodes: facts::nodes(view),
+            groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
+            clusters: Vec::new(),
+        };
+        since.update(&mut status, now_ms);
+        status.diagnose();
+        status.diagnose_identities(view);
+        status
+    }
+
+    /// Finds a node by name, or else by id.
+    pub fn node(&self, text: &str) -> Option<&NodeView> {
+        let by_name = self.nodes.iter().find(|node| node.name == text);
+        by_name.or_else(|| self.nodes.iter().find(|node| node.id.to_string() == text))
+    }
+
+    /// Adds a problem, and lowers the health to `health` if that is worse.
+    pub fn problem(&mut self, health: Health, text: String) {
+        self.health = self.health.max(health);
+        self.problems.push(text);
+    }
+
+    fn doing(&mut self, text: String) {
+        if !self.doing.contains(&text) {
+            self.doing.push(text);
+        }
+    }
+
+    fn todo(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        if !self.todo.contains(&text) {
+            self.todo.push(text);
+        }
+    }
+
+    /// The name and id of a node, for messages.
+    fn name(&self, id: u64) -> String {
+        match self.nodes.iter().find(|node| node.id == id) {
+            Some(node) => format!("{} (id {id})", node.name),
+            None => format!("id {id}"),
+        }
+    }
+
+    fn is_alive(&self, id: u64) -> bool {
+        self.nodes.iter().any(|node| node.id == id && node.alive)
+    }
+
+    /// The name of a node, or its id if it has been removed.
+    pub fn short(&self, id: u64) -> String {
+        self.nodes.iter().find(|node| node.id == id).map_or(format!("id {id}"), |node| node.name.clone())
+    }
+
+    /// Whether a node is alive and serves a group. A node that is starting, or has an injected crash, reports no
+    /// groups.
+    pub fn serves(&self, group: &RaftGroupView, id: u64) -> bool {
+        self.is_alive(id) && group.members.iter().any(|member| member.node == id)
+    }
+
+    /// The number of voters that serve the group.
+    fn living(&self, group: &RaftGroupView) -> usize {
+        group.voters.iter().filter(|id| self.serves(group, **id)).count()
+    }
+
+    pub fn has_majority(&self, group: &RaftGroupView) -> bool {
+        !group.voters.is_empty() && self.living(group) > group.voters.len() / 2
+    }
+}
+
+#[cfg(test)]
+pub mod tests;

@@ -1,0 +1,156 @@
+//! Buckets, which store their objects in this cluster or in a remote.
+
+pub mod command;
+mod grant;
+pub mod policy;
+pub mod quota;
+pub mod routes;
+
+use holdfast_gateway::ownership::Ownership;
+use holdfast_wire::acl::Acl;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::id::{BucketName, RequestId};
+use holdfast_wire::placement::Placement;
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::admin::{Admin, AdminError};
+use crate::cluster::OperationError;
+use crate::resource::cluster::load::{self, least_busy};
+use crate::resource::policy::document;
+use crate::resource::remote::LEAST_BUSY;
+use crate::resource::{remote, timestamp};
+
+#[derive(Debug, thiserror::Error)]
+enum BucketError {
+    #[error("bucket {0:?} is stored in this cluster, not in a remote: empty it and use `holdfast bucket remove`")]
+    NotRemote(String),
+    #[error("`existing` needs the name of the remote that has the bucket, not least-busy")]
+    ExistingOnLeastBusy,
+    #[error("cannot place the bucket: every cluster is unreachable or nearly full")]
+    NoCapacity,
+}
+
+/// The settings of a new bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BucketSpec {
+    /// The owner. The default is the root key, if the responding process knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The remote that stores the objects, or `least-busy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on: Option<String>,
+    /// The name of an existing bucket in the remote to attach.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub existing: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct BucketView {
+    pub name: String,
+    pub owner: String,
+    /// The creation time, in RFC 3339.
+    pub created: String,
+    /// `off`, `enabled` or `suspended`.
+    pub versioning: String,
+    /// The bucket policy in IAM JSON, if there is one.
+    pub policy: Option<Value>,
+    /// For a remote bucket, its location as `REMOTE/BUCKET`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on: Option<String>,
+}
+
+pub fn view(bucket: &Bucket) -> BucketView {
+    BucketView {
+        name: bucket.name.to_string(),
+        owner: bucket.owner.clone(),
+        created: timestamp::format(bucket.created_ms),
+        versioning: match bucket.versioning() {
+            Versioning::Off => "off",
+            Versioning::Enabled => "enabled",
+            Versioning::Suspended => "suspended",
+        }
+        .to_owned(),
+        policy: bucket.document(Document::Policy).map(document::from_text),
+        on: RemoteBucket::of(bucket).map(|at| at.to_string()),
+    }
+}
+
+/// Creates a bucket locally, in the remote `on`, or in the least busy cluster. `existing` attaches a bucket that the
+/// remote already has.
+pub async fn create(
+    admin: &Admin,
+    name: &str,
+    owner: &str,
+    on: Option<&str>,
+    existing: Option<&str>,
+) -> Result<Bucket, AdminError> {
+    if on != Some(LEAST_BUSY) {
+        return match on {
+            Some(remote) => remote::bucket::create(admin, name, owner, remote, existing).await,
+            None => create_local(admin, name, owner).await,
+        };
+    }
+    if existing.is_some() {
+        return Err(AdminError::conflict(BucketError::ExistingOnLeastBusy));
+    }
+    match admin.bucket(name).await {
+        Err(AdminError::NoSuchBucket(_)) => {}
+        there => return there,
+    }
+    let clusters = load::clusters(admin).await?;
+    let chosen = least_busy(&clusters);
+    let chosen = chosen.ok_or_else(|| AdminError::conflict(BucketError::NoCapacity))?;
+    match &chosen.remote {
+        Some(remote) => remote::bucket::create(admin, name, owner, remote, None).await,
+        None => create_local(admin, name, owner).await,
+    }
+}
+
+/// Creates a bucket in this cluster, or returns the existing one.
+pub async fn create_local(admin: &Admin, name: &str, owner: &str) -> Result<Bucket, AdminError> {
+    let parsed: BucketName = name.parse().map_err(|_| AdminError::BucketName(name.to_owned()))?;
+    let (request, owner) = (RequestId(admin.seams.random.next_u128()), admin.owner_id(owner).await?);
+    let create = RootRequest::CreateBucket {
+        request,
+        name: parsed,
+        owner: owner.clone(),
+        placement: Placement::default(),
+        tags: Vec::new(),
+        lock: false,
+        documents: Ownership::documents(None, admin.ownership, &Acl::private(&owner)),
+    };
+    admin.bucket_request(name, create).await
+}
+
+/// Deletes an empty bucket. A remote bucket is also deleted in the remote.
+pub async fn delete(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    if let Some(at) = RemoteBucket::of(&admin.bucket(name).await?) {
+        remote::bucket::delete(admin, &at).await?;
+    }
+    unregister(admin, name).await
+}
+
+/// Detaches a remote bucket. It stays in the remote with all its objects.
+pub async fn release(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    match RemoteBucket::of(&admin.bucket(name).await?) {
+        Some(_) => unregister(admin, name).await,
+        None => Err(AdminError::conflict(BucketError::NotRemote(name.to_owned()))),
+    }
+}
+
+async fn unregister(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    let parsed: BucketName = name.parse().map_err(|_| AdminError::NoSuchBucket(name.to_owned()))?;
+    let request = RequestId(admin.seams.random.next_u128());
+    match admin.cluster.root(RootRequest::DeleteBucket { request, name: parsed }).await? {
+        Response::Done | Response::Bucket(_) => Ok(()),
+        Response::RootRefused(RootRefusal::NoSuchBucket) => Err(AdminError::NoSuchBucket(name.to_owned())),
+        Response::RootRefused(refusal) => Err(OperationError::Refused(refusal).into()),
+        _ => Err(OperationError::UnexpectedResponse.into()),
+    }
+}

@@ -1,0 +1,81 @@
+//! `/v1/buckets` and `/v1/usage`.
+
+use std::sync::Arc;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use http::Method;
+
+use super::grant::{GrantRequest, PublishRequest};
+use super::quota::QuotaSpec;
+use super::{BucketSpec, grant, policy, quota};
+use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
+use crate::admin::{Admin, AdminError, InvalidInput};
+use crate::resource::policy::{PolicySpec, PolicyView, document};
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        RouteSpec::new(Method::GET, "/v1/buckets", "bucket list", "List all buckets")
+            .json(|admin, _| async move { Ok(admin.buckets().await?.iter().map(super::view).collect::<Vec<_>>()) }),
+        RouteSpec::new(Method::PUT, "/v1/buckets/{name}", "bucket create", "Create a bucket for any owner")
+            .body::<BucketSpec>()
+            .empty(create),
+        RouteSpec::new(Method::DELETE, "/v1/buckets/{name}", "bucket remove", "Delete an empty bucket")
+            .empty(|admin, request| async move { super::delete(&admin, request.parameter(0)).await }),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/buckets/{name}/release",
+            "bucket release",
+            "Detach a remote bucket, keeping its data",
+        )
+        .empty(|admin, request| async move { super::release(&admin, request.parameter(0)).await }),
+        RouteSpec::new(Method::GET, "/v1/buckets/{name}/policy", "bucket policy", "Get a bucket policy")
+            .json(show_policy),
+        RouteSpec::new(Method::PUT, "/v1/buckets/{name}/policy", "bucket policy", "Set a bucket policy")
+            .body::<PolicySpec>()
+            .empty(set_policy),
+        RouteSpec::new(Method::DELETE, "/v1/buckets/{name}/policy", "bucket policy", "Delete a bucket policy")
+            .empty(|admin, request| async move { policy::set(&admin, request.parameter(0), None).await }),
+        RouteSpec::new(Method::POST, "/v1/buckets/{name}/allow", "bucket allow", "Grant or revoke a user's access")
+            .body::<GrantRequest>()
+            .json(|admin, request| async move { grant::grant(&admin, request.parameter(0), &request.body()?).await }),
+        RouteSpec::new(Method::POST, "/v1/buckets/{name}/publish", "bucket publish", "Grant or revoke anonymous reads")
+            .body::<PublishRequest>()
+            .json(|admin, request| async move { grant::publish(&admin, request.parameter(0), &request.body()?).await }),
+        RouteSpec::new(Method::GET, "/v1/usage", "bucket usage", "Get the usage of all buckets")
+            .json(|admin, _| async move { quota::usage(&admin, None).await }),
+        RouteSpec::new(Method::GET, "/v1/buckets/{name}/usage", "bucket usage", "Get the usage of a bucket")
+            .right(Right::Bucket(&["s3:ListBucket"]))
+            .json(|admin, request| async move { quota::usage(&admin, Some(request.parameter(0))).await }),
+        RouteSpec::new(
+            Method::PUT,
+            "/v1/buckets/{name}/quota",
+            "bucket quota",
+            "Update a bucket's quota and return it",
+        )
+        .body::<QuotaSpec>()
+        .json(|admin, request| async move { Ok(quota::set(&admin, request.parameter(0), &request.body()?).await?.0) }),
+    ]
+}
+
+async fn create(admin: Arc<Admin>, request: RouteRequest) -> Result<Bucket, AdminError> {
+    let (name, BucketSpec { owner, on, existing }) = (request.parameter(0), request.body()?);
+    let owner = owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
+    if on.is_none() && existing.is_some() {
+        return Err(InvalidInput::Body("`existing` needs `on`".to_owned()).into());
+    }
+    super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await
+}
+
+async fn show_policy(admin: Arc<Admin>, request: RouteRequest) -> Result<PolicyView, AdminError> {
+    let name = request.parameter(0).to_owned();
+    match admin.bucket(&name).await?.document(Document::Policy) {
+        Some(text) => Ok(PolicyView { document: document::from_text(text), name }),
+        None => Err(AdminError::not_found(format!("bucket {name:?} has no policy"))),
+    }
+}
+
+async fn set_policy(admin: Arc<Admin>, request: RouteRequest) -> Result<bool, AdminError> {
+    let PolicySpec { document } = request.body()?;
+    policy::set(&admin, request.parameter(0), Some(document::to_text(&document))).await
+}

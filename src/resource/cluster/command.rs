@@ -1,0 +1,137 @@
+//! `holdfast cluster`.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use tokio::time::{Instant, sleep};
+
+use super::leader::TransferLeader;
+use super::plan::{ClusterPlan, Rebalance, ShardSplit, SplitShard};
+use super::report;
+use crate::admin::client::{AdminClient, ClientError};
+use crate::cluster::status::ClusterStatus;
+use crate::command::api::{ApiArgs, ApiConnection};
+use crate::command::{CommandResult, Program, Run, examples};
+use crate::resource::node::command::NodeAction;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the responding process may take to see the new shard after the split has finished.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Check cluster health, rebalance, and drain or decommission nodes
+#[derive(Debug, Args)]
+#[command(after_help = examples(&[
+    "holdfast cluster status --admin http://host1:9001",
+    "holdfast cluster drain n3     # move its data to other nodes",
+    "holdfast cluster remove n3    # decommission it",
+]))]
+pub struct ClusterCommand {
+    #[command(subcommand)]
+    action: ClusterAction,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClusterAction {
+    /// Show the health of nodes and groups; exits with 0 if ok, 3 if degraded, and 4 if unavailable
+    Status,
+    /// Show node utilization, and the moves that rebalancing plans next
+    Plan,
+    /// Pause or resume automatic rebalancing
+    #[command(subcommand)]
+    Rebalance(RebalanceAction),
+    /// Transfer the leadership of a Raft group to another voter
+    TransferLeader {
+        /// Group id
+        group: u32,
+        /// Name or id of the new leader
+        node: String,
+    },
+    /// Split a shard in two without downtime, and wait for completion
+    Split {
+        /// Shard id
+        group: u32,
+        /// Return immediately; `cluster plan` shows the progress
+        #[arg(long)]
+        no_wait: bool,
+        /// Show how the shard would be divided, without changing anything
+        #[arg(long)]
+        dry_run: bool,
+    },
+    #[command(flatten)]
+    Node(NodeAction),
+}
+
+#[derive(Debug, Subcommand)]
+enum RebalanceAction {
+    /// Start no further moves or automatic splits; moves in progress complete
+    Pause,
+    /// Resume rebalancing
+    Resume,
+}
+
+impl Run for ClusterCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        self.api.run(async |api| match self.action {
+            ClusterAction::Status => {
+                let status: ClusterStatus = api.client.get("/v1/cluster?clusters=true").await?;
+                api.output.print(&status, report::text)?;
+                Ok(report::exit_code(status.health))
+            }
+            ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
+            ClusterAction::Rebalance(action) => {
+                let request = Rebalance { pause: matches!(action, RebalanceAction::Pause) };
+                api.output.print(&api.client.ask("/v1/cluster/rebalance", &request).await?, ClusterPlan::to_string)
+            }
+            ClusterAction::TransferLeader { group, node } => {
+                api.client.post("/v1/cluster/transfer-leader", &TransferLeader { group, node }).await?;
+                Ok(ExitCode::SUCCESS)
+            }
+            ClusterAction::Split { group, no_wait, dry_run } => split(api, group, !no_wait && !dry_run, dry_run).await,
+            ClusterAction::Node(action) => action.run(&api.client).await,
+        })
+    }
+}
+
+async fn split(api: &ApiConnection, group: u32, wait: bool, dry_run: bool) -> CommandResult {
+    let started: ShardSplit = api.client.ask("/v1/cluster/split", &SplitShard { group, dry_run }).await?;
+    if wait {
+        wait_for_split(&api.client, &started).await?;
+    }
+    api.output.print(&started, |split @ ShardSplit { shard, new, halves, .. }| match halves {
+        Some([kept, given]) if dry_run => {
+            format!(
+                "shard {shard} would keep about {kept} objects and versions, and move {given} to a new shard {new}\n"
+            )
+        }
+        _ if wait => format!("shard {shard} was split; the new shard {new} has half of its objects\n"),
+        _ => format!("{split}\n"),
+    })
+}
+
+/// Reports the progress until the new shard appears in the status.
+async fn wait_for_split(client: &AdminClient, begun: &ShardSplit) -> Result<(), ClientError> {
+    let (mut said, mut over) = (None, None);
+    loop {
+        let plan: ClusterPlan = client.get("/v1/cluster/plan").await?;
+        match plan.split.filter(|split| split.new == begun.new) {
+            Some(split) if said.as_ref() != Some(&split) => {
+                eprintln!("{split}");
+                said = Some(split);
+            }
+            Some(_) => {}
+            None => {
+                let status: ClusterStatus = client.status().await?;
+                if status.groups.iter().any(|group| group.id == begun.new) {
+                    return Ok(());
+                }
+                if over.get_or_insert_with(Instant::now).elapsed() > PROPAGATION_TIMEOUT {
+                    return Err(ClientError::Refused(format!("shard {} was not split", begun.shard)));
+                }
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}

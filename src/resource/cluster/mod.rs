@@ -1,0 +1,8 @@
+//! The cluster as a whole: its status, rebalancing, shard splits and leadership.
+
+pub mod command;
+mod leader;
+pub mod load;
+pub mod plan;
+pub mod report;
+pub mod routes;

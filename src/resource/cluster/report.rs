@@ -1,0 +1,72 @@
+//! The cluster status as text, and as an exit code.
+
+use std::process::ExitCode;
+
+use super::load;
+use crate::cluster::status::{ClusterStatus, Health, MemberView};
+use crate::command::table::table;
+
+/// The exit codes for a degraded and an unavailable cluster.
+const DEGRADED: u8 = 3;
+const UNAVAILABLE: u8 = 4;
+
+/// The exit code that reports a cluster's health to scripts.
+pub fn exit_code(health: Health) -> ExitCode {
+    match health {
+        Health::Ok => ExitCode::SUCCESS,
+        Health::Degraded => ExitCode::from(DEGRADED),
+        Health::Unavailable => ExitCode::from(UNAVAILABLE),
+    }
+}
+
+/// Formats the health, the problems with their remedies, and tables of nodes, groups and remotes.
+pub fn text(status: &ClusterStatus) -> String {
+    let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
+    for (prefix, lines) in [("!", &status.problems), ("in progress:", &status.doing), ("to do:", &status.todo)] {
+        text.extend(lines.iter().map(|line| format!("  {prefix} {line}\n")));
+    }
+    if status.health != Health::Ok && status.todo.is_empty() {
+        text += "  to do: nothing yet; check again in a minute\n";
+    }
+    text += &format!("\n{}\n{}", nodes(status), groups(status));
+    if !status.clusters.is_empty() {
+        text += &format!("\n{}", load::text(&status.clusters));
+    }
+    text
+}
+
+fn nodes(status: &ClusterStatus) -> String {
+    let rows = status.nodes.iter().map(|node| {
+        let alive = if node.alive { "yes" } else { "no" }.to_owned();
+        let mut cells = vec![node.id.to_string(), node.name.clone(), node.address.clone(), alive, node.version.clone()];
+        if let Some(load) = node.load.as_ref().filter(|_| node.alive) {
+            cells.push(format!("{} %", load.cpu_millis / 10));
+            cells.push(format!("{} MiB", load.memory_bytes >> 20));
+            cells.push(format!("{:.1} GiB", load.disk_free_bytes as f64 / f64::from(1 << 30)));
+            cells.push(load.in_flight.to_string());
+        }
+        cells
+    });
+    table(["NODE", "NAME", "ADDRESS", "ALIVE", "VERSION", "CPU", "MEMORY", "DISK FREE", "IN FLIGHT"], rows)
+}
+
+fn groups(status: &ClusterStatus) -> String {
+    let name =
+        |id: u64| status.nodes.iter().find(|node| node.id == id).map_or(id.to_string(), |node| node.name.clone());
+    let rows = status.groups.iter().map(|group| {
+        let range = group.range.as_ref().map(|(first, last)| format!("{}…–{}…", &first[..4], &last[..4]));
+        let voters: Vec<_> = group.voters.iter().map(|id| name(*id)).collect();
+        let progress = |it: &MemberView| format!("{}:{}/{}/{}", name(it.node), it.last_log, it.committed, it.applied);
+        vec![
+            group.id.to_string(),
+            group.kind.clone(),
+            range.unwrap_or_else(|| "–".to_owned()),
+            group.epoch.to_string(),
+            group.leader.map_or("none".to_owned(), name),
+            group.term.to_string(),
+            voters.join(","),
+            group.members.iter().map(progress).collect::<Vec<_>>().join(" "),
+        ]
+    });
+    table(["GROUP", "KIND", "RANGE", "EPOCH", "LEADER", "TERM", "VOTERS", "LOG/COMMITTED/APPLIED"], rows)
+}

@@ -1,0 +1,88 @@
+//! `/v1/cluster`, apart from the routes that drain and remove nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::id::GroupId;
+use holdfast_wire::split::SplitRequest;
+use http::Method;
+use tokio::time::timeout;
+
+use super::leader::TransferLeader;
+use super::plan::{Rebalance, SplitShard};
+use super::{leader, load, plan};
+use crate::admin::route::{Route, RouteRequest, RouteSpec};
+use crate::admin::{Admin, AdminError};
+use crate::cluster::OperationError;
+use crate::cluster::status::ClusterStatus;
+use crate::resource::policy::review;
+
+/// The timeout for the load of remotes and the policy findings.
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        RouteSpec::new(
+            Method::GET,
+            "/v1/cluster",
+            "cluster status",
+            "Get the health of the cluster, its nodes and groups",
+        )
+        .query(&[("clusters", "With `true`, also compare the load of this cluster and its remotes")])
+        .json(status),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/cluster/plan",
+            "cluster plan",
+            "Get node utilization and the rebalancing plan",
+        )
+        .json(|admin, _| async move { Ok(plan::balance(&admin.cluster, None).await?) }),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/cluster/rebalance",
+            "cluster rebalance",
+            "Pause or resume automatic rebalancing",
+        )
+        .body::<Rebalance>()
+        .json(|admin, request| async move {
+            let Rebalance { pause } = request.body()?;
+            Ok(plan::balance(&admin.cluster, Some(pause)).await?)
+        }),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/cluster/split",
+            "cluster split",
+            "Start an online split; the plan shows its progress",
+        )
+        .body::<SplitShard>()
+        .json(|admin, request| async move {
+            let SplitShard { group, dry_run } = request.body()?;
+            Ok(plan::split(&admin.cluster, SplitRequest { shard: GroupId(group), dry_run }).await?)
+        }),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/cluster/transfer-leader",
+            "cluster transfer-leader",
+            "Transfer a group's leadership to another voter, and respond when the transfer is complete",
+        )
+        .body::<TransferLeader>()
+        .empty(|admin, request| async move {
+            let TransferLeader { group, node } = request.body()?;
+            Ok(leader::transfer(&admin.cluster, GroupId(group), &node).await?)
+        }),
+    ]
+}
+
+pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterStatus, AdminError> {
+    let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
+    if request.query("clusters").as_deref() == Some("true") {
+        // These need a working cluster, and must not delay the diagnosis of a broken one.
+        let (clusters, reminder) = tokio::join!(
+            timeout(DETAILS_TIMEOUT, load::clusters(&admin)),
+            timeout(DETAILS_TIMEOUT, review::reminder(&admin))
+        );
+        status.todo.extend(reminder.ok().flatten());
+        status.clusters = clusters.ok().and_then(Result::ok).filter(|all| all.len() > 1).unwrap_or_default();
+    }
+    Ok(status)
+}

@@ -1,0 +1,209 @@
+//! `holdfast salvage`: reports what one data directory contains, asks for confirmation, and bootstraps a new cluster
+//! from it.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::Args;
+use holdfast_replica::file::{Files, RealFiles};
+use holdfast_replica::node::{LostObject, Salvage, SurvivingData, SurvivingGroup, format};
+use holdfast_wire::seam::{Net, Seams};
+use serde::Serialize;
+
+use crate::command::confirm::confirm;
+use crate::command::flags::Flags;
+use crate::command::output::OutputArgs;
+use crate::command::{AnyError, CommandError, CommandResult, Program, Run, failed, flags, usage_error};
+use crate::config::Config;
+use crate::config::key::CommandRole;
+use crate::host;
+use crate::process::lock::DataLock;
+use crate::process::{compose, index};
+use crate::tls::{Tls, TlsNet, date};
+
+/// Last resort after permanent loss of quorum: bootstrap a new cluster from one data directory
+#[derive(Debug, Args)]
+#[command(args = flags::of_role(CommandRole::Replica))]
+pub struct SalvageCommand {
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    flags: Flags,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+impl Run for SalvageCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        salvage(self.flags, self.yes, self.output.is_json()).map_err(usage_error)?.map_or(Ok(ExitCode::SUCCESS), Err)
+    }
+}
+
+/// The contents of the data directory, and the result of the salvage.
+#[derive(Debug, Serialize)]
+struct SalvageReport {
+    /// The id of the old cluster.
+    cluster: String,
+    nodes: Vec<String>,
+    /// The old nodes that are still running. They prevent the salvage.
+    running: Vec<String>,
+    groups: Vec<SalvagedGroup>,
+    /// Whether the new cluster was bootstrapped.
+    founded: bool,
+    /// The objects that are lost although this directory has their metadata.
+    lost: Vec<LostObjectView>,
+}
+
+impl From<SurvivingData> for SalvageReport {
+    fn from(remains: SurvivingData) -> Self {
+        let SurvivingData { cluster, nodes, running, groups } = remains;
+        let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
+            id: group.0,
+            range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
+            here: copy.is_some(),
+            newest_ms: copy.flatten(),
+            missing_blobs,
+        };
+        let groups = groups.into_iter().map(group).collect();
+        Self { cluster: cluster.to_string(), nodes, running, groups, founded: false, lost: Vec::new() }
+    }
+}
+
+impl SalvageReport {
+    /// Describes what the directory contains and what may be missing.
+    fn remains(&self) -> String {
+        let mut text = format!("cluster {} of {}\n", self.cluster, self.nodes.join(", "));
+        for group in &self.groups {
+            let what = match &group.range {
+                None => "root group: buckets, users, nodes".to_owned(),
+                Some((first, last)) => {
+                    format!("shard {}: keys whose hash is in {}…–{}…", group.id, &first[..4], &last[..4])
+                }
+            };
+            let state = match (group.here, group.newest_ms) {
+                (false, _) => "NO LOCAL COPY: all of its objects are lost".to_owned(),
+                (true, Some(ms)) => format!("present, up to {}", date((ms / 1000) as i64)),
+                (true, None) => "present".to_owned(),
+            };
+            text += &format!("  {what}: {state}\n");
+            if group.missing_blobs > 0 {
+                text += &format!(
+                    "    INCOMPLETE: {} blobs are not on this disk, and their objects would be lost. Check \
+                     the other nodes first.\n",
+                    group.missing_blobs
+                );
+            }
+        }
+        text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
+         listed.\n"
+    }
+
+    /// Describes the result, and the next steps.
+    fn outcome(&self, config: &Config) -> String {
+        let mut text = String::new();
+        for LostObjectView { bucket, key, version, upload, deleted } in &self.lost {
+            let version = version.as_ref().map_or(String::new(), |version| format!(" version {version}"));
+            let what = match (upload, deleted) {
+                (true, _) => "incomplete upload",
+                (_, true) => "deleted object",
+                _ => "object",
+            };
+            text += &format!("lost: {what} {bucket}/{key}{version}: its data had not reached this node\n");
+        }
+        if !self.lost.is_empty() || self.groups.iter().any(|group| !group.here) {
+            text += "Keep the old directories of the other nodes: they may have the only copies of the lost \
+                 objects.\n";
+        }
+        text + &format!(
+            "{} is now node {} ({}) of a new cluster: start it first, and then the other nodes on empty \
+             directories\n",
+            config.data.display(),
+            config.name,
+            config.peer_address
+        )
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct SalvagedGroup {
+    id: u32,
+    /// The first and last value of its hash range. The root group has none.
+    range: Option<(String, String)>,
+    /// Whether this directory has a copy.
+    here: bool,
+    /// The time of the newest local log entry, in Unix milliseconds.
+    newest_ms: Option<u64>,
+    /// The number of blobs that its entries refer to but that are not on this disk.
+    missing_blobs: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct LostObjectView {
+    bucket: String,
+    key: String,
+    version: Option<String>,
+    upload: bool,
+    deleted: bool,
+}
+
+impl From<LostObject> for LostObjectView {
+    fn from(LostObject { bucket, key, version, upload, deleted }: LostObject) -> Self {
+        Self { bucket, key: key.as_str().to_owned(), version, upload, deleted }
+    }
+}
+
+/// Fails if the directory cannot be read. Otherwise returns the reason why no cluster was bootstrapped, if any.
+fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, AnyError> {
+    let config = Config::new(CommandRole::Replica, &flags.load()?, &host::read)?;
+    if !config.data.join("identity").exists() {
+        return Err(format!("{} is not a node's data directory", config.data.display()).into());
+    }
+    let files: Arc<dyn Files> = Arc::new(RealFiles);
+    let _lock = DataLock::take(&*files, &config.data)?;
+    format::check(&*files, &config.data, config.release.format)?;
+    let certificates = Tls::load(&config.tls, host::sources())?;
+    let plain = Seams::real();
+    let net: Arc<dyn Net> = match certificates.dialer() {
+        Some(dialer) => Arc::new(TlsNet { inner: plain.net.clone(), dialer }),
+        None => plain.net.clone(),
+    };
+    let seams = Seams { net, ..plain };
+    let node = compose::node_config(&config);
+    let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    runtime.block_on(async {
+        let salvage = Salvage::open(node, &seams, files, engine).await?;
+        let mut report = SalvageReport::from(salvage.look().await?);
+        let show = |report: &SalvageReport| {
+            if json {
+                println!("{}", serde_json::to_string_pretty(report).expect("a report is always serializable"));
+            }
+        };
+        if !json {
+            print!("{}", report.remains());
+        }
+        if !report.running.is_empty() {
+            show(&report);
+            let running = report.running.join(", ");
+            let text = format!(
+                "still running: {running}. Nothing was changed. If a quorum of nodes can be restarted with \
+                 their disks, do that; otherwise stop these nodes first"
+            );
+            return Ok(Some(failed(text)));
+        }
+        if !yes
+            && !confirm("Bootstrap a new cluster from this directory? You cannot return to the old cluster afterwards.")
+        {
+            show(&report);
+            return Ok(Some(failed("nothing was changed; use --yes to bootstrap the cluster without confirmation")));
+        }
+        report.lost = salvage.found().await?.into_iter().map(LostObjectView::from).collect();
+        report.founded = true;
+        show(&report);
+        if !json {
+            print!("{}", report.outcome(&config));
+        }
+        Ok(None)
+    })
+}

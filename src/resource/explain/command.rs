@@ -1,0 +1,40 @@
+//! `holdfast explain`.
+
+use clap::Args;
+use http::Method;
+
+use super::ExplainRequest;
+use crate::command::api::ApiArgs;
+use crate::command::{CommandResult, Program, Run, examples};
+
+/// Check whether an access key may perform an action, and show the deciding statement
+#[derive(Debug, Args)]
+#[command(after_help = examples(&[
+    "holdfast explain --key AKIA… --action s3:GetObject --resource reports/q1.csv --fact aws:SourceIp=10.0.0.7",
+]))]
+pub struct ExplainCommand {
+    /// Access key ID of the caller [default: anonymous]
+    #[arg(long, value_name = "ACCESS-KEY")]
+    key: Option<String>,
+    /// IAM action, such as s3:GetObject
+    #[arg(long)]
+    action: String,
+    /// Resource, as arn:aws:s3:::BUCKET/KEY or BUCKET/KEY
+    #[arg(long, value_name = "ARN")]
+    resource: String,
+    /// Value of a condition key, such as aws:SourceIp=10.0.0.1; may be repeated
+    #[arg(long, visible_alias = "context", value_name = "KEY=VALUE")]
+    fact: Vec<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+impl Run for ExplainCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        let Self { key, action, resource, fact, api } = self;
+        let facts = fact.iter().map(|fact| fact.split_once('=').unwrap_or((fact, "")));
+        let facts = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let request = ExplainRequest { key, action, resource, facts, ..ExplainRequest::default() };
+        api.run(async |api| api.submit(Method::POST, "/v1/explain", &request).await)
+    }
+}

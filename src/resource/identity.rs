@@ -1,0 +1,49 @@
+//! Rules that users, groups, roles and policies share: valid names, attached policies, and idempotent changes.
+
+use std::collections::BTreeSet;
+
+use holdfast_gateway::auth::records;
+use holdfast_wire::identity::{EntityKind, IdentityChange};
+
+use crate::admin::AdminError;
+use crate::text::is_invisible;
+
+/// Validates the name of a group or policy. As in MinIO, almost any text is allowed; commas separate names in lists.
+pub fn name(text: &str) -> Result<&str, AdminError> {
+    let legal = |c: char| c != ',' && !c.is_control() && !is_invisible(c);
+    let dots = matches!(text, "." | "..");
+    match (1..=128).contains(&text.chars().count()) && text.chars().all(legal) && text.trim() == text && !dots {
+        true => Ok(text),
+        false => Err(AdminError::Name(text.to_owned())),
+    }
+}
+
+/// Validates the name of a user or role. A slash has a meaning in ARNs, and a semicolon in canonical ids.
+pub fn principal_name(text: &str) -> Result<&str, AdminError> {
+    if text.contains(['/', ';']) { Err(AdminError::Name(text.to_owned())) } else { name(text) }
+}
+
+/// Rejects the name of an internal [record](records) where a policy name is expected.
+pub fn policy_name(name: &str) -> Result<&str, AdminError> {
+    match records::is_record(name) {
+        true => Err(AdminError::NoSuch { kind: EntityKind::Policy, name: name.to_owned() }),
+        false => Ok(name),
+    }
+}
+
+/// The policies to attach: the requested ones, or else the previous ones.
+pub fn attached(
+    requested: Option<&BTreeSet<String>>,
+    before: BTreeSet<String>,
+) -> Result<BTreeSet<String>, AdminError> {
+    requested.map_or(Ok(before), |names| names.iter().map(|name| policy_name(name).map(str::to_owned)).collect())
+}
+
+/// The change that stores `requested`, or none if that is already stored.
+pub fn unless_same<T: PartialEq>(
+    known: Option<&T>,
+    requested: T,
+    change: impl FnOnce(T) -> IdentityChange,
+) -> Vec<IdentityChange> {
+    if known == Some(&requested) { Vec::new() } else { vec![change(requested)] }
+}

@@ -1,0 +1,202 @@
+//! `holdfast migrate`: sends a request, shows the progress, and prints the report. Interrupting the command does not
+//! stop the migration.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use holdfast_wire::id::BucketName;
+use holdfast_wire::moving::MigrationStage;
+use tokio::time::{Instant, sleep};
+
+use super::{AbortMigrationRequest, FinishMigrationRequest, MigrationView, StartMigrationRequest};
+use crate::admin::client::{AdminClient, ClientError};
+use crate::command::api::{ApiArgs, ApiConnection};
+use crate::command::{CommandError, CommandResult, Program, Run, examples, failed, usage_error};
+use crate::{host, text};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time between progress lines within one stage.
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// A migration takes hours, so the command must survive an election or a restart of the node that it polls.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum size of the `--accept` file. The admin API accepts bodies of 64 KiB.
+const ACCEPT_MAX: usize = 32 << 10;
+
+/// Migrate a bucket from a remote without downtime
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = examples(&[
+    "holdfast migrate photos               # migrate a remote bucket that is already attached",
+    "holdfast migrate photos --from old    # attach it first",
+    "holdfast migrate finish photos",
+]))]
+pub struct MigrateCommand {
+    #[command(subcommand)]
+    action: Option<MigrateAction>,
+    /// Bucket name in this cluster
+    #[arg(required = true)]
+    bucket: Option<String>,
+    /// Source remote, if the bucket is not attached yet; clients must stop writing to the source directly
+    #[arg(long, visible_alias = "source", value_name = "REMOTE")]
+    from: Option<String>,
+    /// Source bucket name, if different
+    #[arg(long, visible_alias = "source-bucket", value_name = "BUCKET", requires = "from")]
+    existing: Option<String>,
+    /// User who owns the bucket in this cluster [default: the root key]
+    #[arg(long, value_name = "USER", requires = "from")]
+    owner: Option<String>,
+    /// Return immediately; the migration continues in the cluster
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum MigrateAction {
+    /// Show a migration's progress and report
+    Status {
+        /// Bucket name in this cluster
+        bucket: String,
+    },
+    /// Compare source and target again, and complete the migration if nothing is missing
+    Finish {
+        /// Bucket name in this cluster
+        bucket: String,
+        /// File with keys that may be missing or different, one per line; PREFIX* matches many
+        #[arg(long, visible_alias = "accept-differences", value_name = "FILE")]
+        accept: Option<PathBuf>,
+        /// Return immediately; the migration continues in the cluster
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Abort a migration and keep the bucket in the remote, unless clients have changed it in this cluster
+    Abort {
+        /// Bucket name in this cluster
+        bucket: String,
+        /// Discard the changes that clients have made in this cluster
+        #[arg(long, visible_alias = "discard-changes")]
+        accept: bool,
+        /// Return immediately; the abort continues in the cluster
+        #[arg(long)]
+        no_wait: bool,
+    },
+}
+
+impl Run for MigrateCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        let Self { action, bucket, from, existing, owner, no_wait, api } = self;
+        let (bucket, wait) = match &action {
+            None => (bucket.unwrap_or_default(), !no_wait),
+            Some(MigrateAction::Status { bucket }) => (bucket.clone(), false),
+            Some(MigrateAction::Finish { bucket, no_wait, .. } | MigrateAction::Abort { bucket, no_wait, .. }) => {
+                (bucket.clone(), !no_wait)
+            }
+        };
+        let aborting = matches!(action, Some(MigrateAction::Abort { .. }));
+        api.run(async |ApiConnection { client, output }| {
+            let path = format!("/v1/buckets/{}/move", bucket.parse::<BucketName>().map_err(usage_error)?);
+            let mut view = match action {
+                None => client.ask(&path, &StartMigrationRequest { from, existing, owner }).await?,
+                Some(MigrateAction::Status { .. }) => client.get(&path).await?,
+                Some(MigrateAction::Finish { accept: file, .. }) => {
+                    let accept = file.as_deref().map(exceptions).transpose()?.unwrap_or_default();
+                    client.ask(&format!("{path}/finish"), &FinishMigrationRequest { accept }).await?
+                }
+                Some(MigrateAction::Abort { accept, .. }) => {
+                    client.ask(&format!("{path}/abort"), &AbortMigrationRequest { accept }).await?
+                }
+            };
+            if wait {
+                let watched = watch(client, &path, aborting, view).await;
+                view = watched.map_err(|error| failed(format!("{error}; the migration continues")))?;
+            }
+            output.print(&view, report)?;
+            failure(aborting, &view).filter(|_| wait).map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+        })
+    }
+}
+
+fn exceptions(path: &Path) -> Result<Vec<String>, CommandError> {
+    let wrong = |why: &dyn std::fmt::Display| usage_error(format!("{}: {why}", path.display()));
+    let bytes =
+        host::read(path).and_then(|bytes| bytes.ok_or_else(text::no_such_file)).map_err(|error| wrong(&error))?;
+    if bytes.len() > ACCEPT_MAX {
+        return Err(wrong(&"the file is larger than 32 KiB: use PREFIX* to match many keys"));
+    }
+    let text = String::from_utf8(bytes).map_err(|error| wrong(&error))?;
+    Ok(text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect())
+}
+
+async fn watch(
+    client: &AdminClient,
+    path: &str,
+    aborting: bool,
+    mut view: MigrationView,
+) -> Result<MigrationView, ClientError> {
+    let (mut stage, mut told, mut heard) = (String::new(), Instant::now(), Instant::now());
+    // After a rejected abort, the copy continues.
+    while view.working && !(aborting && view.refusal.is_some()) {
+        if view.stage != stage || told.elapsed() > REPORT_INTERVAL {
+            eprintln!("{}", progress(&view));
+            (stage, told) = (view.stage.clone(), Instant::now());
+        }
+        sleep(POLL_INTERVAL).await;
+        match client.get(path).await {
+            Ok(now) => (view, heard) = (now, Instant::now()),
+            Err(error) if heard.elapsed() > RECONNECT_TIMEOUT => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(view)
+}
+
+pub fn progress(view: &MigrationView) -> String {
+    let mut line = format!("{} from {}: {}", view.bucket, view.from, view.stage);
+    if view.keys > 0 {
+        line += &format!(
+            ", {} keys, {} versions, {:.1} MiB",
+            view.keys,
+            view.versions,
+            view.bytes as f64 / f64::from(1 << 20)
+        );
+    }
+    line + &view.waiting.as_ref().map(|why| format!(" (waiting: {why})")).unwrap_or_default()
+}
+
+fn report(view: &MigrationView) -> String {
+    let mut lines = vec![progress(view)];
+    for (keys, title) in [(&view.differences, "missing or different"), (&view.changes, "changed in this cluster")] {
+        lines.extend((keys.count > 0).then(|| format!("{title}: {}", keys.count)));
+        lines.extend(keys.named.iter().map(|(key, what)| format!("  {key:?}: {what}")));
+        lines.extend(
+            (keys.count > keys.named.len() as u64).then(|| "  … see the gateway logs for the full list".to_owned()),
+        );
+    }
+    lines.extend((view.accepted > 0).then(|| format!("differences accepted: {}", view.accepted)));
+    lines.extend(view.refusal.iter().map(|why| format!("refused: {why}")));
+    lines.extend(view.notes.iter().map(|note| format!("note: {note}")));
+    if view.stage == MigrationStage::Compared.as_str() && view.differences.count == 0 {
+        lines.push(format!(
+            "Everything is here. Run `holdfast migrate finish {}` to complete the migration.",
+            view.bucket
+        ));
+    }
+    lines.join("\n") + "\n"
+}
+
+/// The reason why the command has not achieved its goal, if any.
+fn failure(aborting: bool, view: &MigrationView) -> Option<String> {
+    let is = |stage: MigrationStage| view.stage == stage.as_str();
+    let refusal = || view.refusal.clone().unwrap_or_else(|| format!("the migration is {}", view.stage));
+    match (aborting, view.differences.count) {
+        (true, _) => (!is(MigrationStage::Aborted)).then(refusal),
+        _ if is(MigrationStage::Aborted) => Some(format!("the bucket stays in the remote: {}", refusal())),
+        (_, 0) => None,
+        (_, count) => Some(format!(
+            "{count} keys are missing or different: fix them and run this command again, or list them in \
+             `finish --accept FILE`"
+        )),
+    }
+}

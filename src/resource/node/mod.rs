@@ -1,0 +1,175 @@
+//! Drains and decommissions nodes. A node is reported as empty or removed only after every group has passed the
+//! handover test.
+
+pub mod command;
+mod ordinal;
+pub mod routes;
+mod safety;
+
+use holdfast_wire::id::{NodeId, RequestId};
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::status::drain::DrainProgress;
+use crate::cluster::status::{ClusterStatus, NodeView, drain};
+use crate::cluster::{Cluster, OperationError, RemovalRisk};
+
+/// A request to start or cancel a drain.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DrainNode {
+    /// The node's name or id.
+    pub node: String,
+    /// `false` cancels the drain, so that the node receives replicas again.
+    pub drain: bool,
+}
+
+/// A request to decommission a node.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveNode {
+    /// The node's name or id.
+    pub node: String,
+    /// Remove the node even if a group could not tolerate another failure afterwards.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub last_spare: bool,
+    /// Remove the node immediately, even if it has the only copy of some objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lose_data: bool,
+    /// Take one step and respond with the progress. The node is removed only when `state` is `removed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_wait: bool,
+}
+
+/// The risks that an operator accepts when removing a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RemovalOptions {
+    /// Remove the node even if a group could not tolerate another failure afterwards.
+    pub last_spare: bool,
+    /// Remove the node immediately, even if it has the only copy of some objects.
+    pub lose_data: bool,
+}
+
+/// Starts or cancels the drain of a node, given by name or id.
+pub async fn set_draining(cluster: &Cluster, node: &str, drain: bool) -> Result<(), OperationError> {
+    let (status, node) = find(cluster, node)?;
+    if drain {
+        safety::upgraded(&status, &node)?;
+    }
+    request_drain(cluster, &node, drain).await
+}
+
+/// The progress of the drain of a node, given by name or id.
+pub async fn drained(cluster: &Cluster, node: &str) -> Result<DrainProgress, OperationError> {
+    let (status, node) = find(cluster, node)?;
+    if !node.draining {
+        return Ok(DrainProgress::Stays { name: node.name });
+    }
+    Ok(drain::of_draining(&status, &node, Some(handover(cluster, &status, node.id, false).await)))
+}
+
+/// Takes the next step in removing a node, named by id or name. Call it again until it returns [`Progress::Removed`];
+/// after [`Progress::Leaving`], call [`removed`] instead.
+///
+/// The node is drained first. If too few nodes would be left for that, the remaining voters must have everything first.
+pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> Result<DrainProgress, OperationError> {
+    let (status, node) = find(cluster, node)?;
+    safety::upgraded(&status, &node)?;
+    if accepted.lose_data || !(node.draining || safety::has_successors(&status, &node)) {
+        match safety::check(&status, &node) {
+            Err(RemovalRisk::LastSpare { .. }) if accepted.last_spare => {}
+            checked => checked?,
+        }
+    }
+    let (id, request) = (node.id, RequestId(cluster.random.next_u128()));
+    let remove = || request_root(cluster, RootRequest::RemoveNode { request, node: NodeId(id) });
+    if accepted.lose_data {
+        return remove().await.map(|()| DrainProgress::Removed { id });
+    }
+    let draining = node.draining
+        || match request_drain(cluster, &node, true).await {
+            Err(OperationError::Refused(RootRefusal::TooFewNodes)) => false,
+            ordered => ordered.map(|()| true)?,
+        };
+    let waits = handover(cluster, &status, id, !draining).await;
+    if draining {
+        return match drain::of_draining(&status, &node, Some(waits)) {
+            DrainProgress::Empty { .. } => remove().await.map(|()| DrainProgress::Removed { id }),
+            progress => Ok(progress),
+        };
+    }
+    if !waits.is_empty() {
+        return Ok(DrainProgress::Unconfirmed { name: node.name, waits });
+    }
+    remove().await.map(|()| DrainProgress::Leaving { id, waits })
+}
+
+/// Checks whether any group still needs a node that is [`DrainProgress::Leaving`].
+pub async fn removed(cluster: &Cluster, id: u64) -> Result<DrainProgress, OperationError> {
+    let status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
+    let waits = handover(cluster, &status, id, false).await;
+    let listed = status.nodes.iter().any(|node| node.id == id);
+    Ok(if listed || !waits.is_empty() { DrainProgress::Leaving { id, waits } } else { DrainProgress::Removed { id } })
+}
+
+/// What the handover test is waiting for. The list is empty if all groups have passed.
+async fn handover(cluster: &Cluster, status: &ClusterStatus, node: u64, while_member: bool) -> Vec<String> {
+    if PlantedBug::VotesOnly.is_planted() {
+        return Vec::new();
+    }
+    drain::describe(status, cluster.router.pending_handovers(NodeId(node), while_member).await)
+}
+
+fn find(cluster: &Cluster, node: &str) -> Result<(ClusterStatus, NodeView), OperationError> {
+    let status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
+    let node = status.node(node).ok_or_else(|| OperationError::NoSuchNode(node.to_owned()))?.clone();
+    Ok((status, node))
+}
+
+async fn request_drain(cluster: &Cluster, node: &NodeView, drain: bool) -> Result<(), OperationError> {
+    let request = RequestId(cluster.random.next_u128());
+    request_root(cluster, RootRequest::DrainNode { request, node: NodeId(node.id), drain }).await
+}
+
+async fn request_root(cluster: &Cluster, request: RootRequest) -> Result<(), OperationError> {
+    match cluster.root(request).await? {
+        Response::Done => Ok(()),
+        Response::RootRefused(refusal) => Err(OperationError::Refused(refusal)),
+        _ => Err(OperationError::UnexpectedResponse),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::status::tests::healthy;
+    use crate::cluster::tests::cluster;
+    use holdfast_wire::id::GroupId;
+
+    /// Only the view of this cluster exists, so no leader ever runs the handover test.
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it() {
+        let mut view = healthy();
+        view.layout.draining.push(NodeId(3));
+        view.heartbeats.pop();
+        for (heartbeat, _) in &mut view.heartbeats {
+            heartbeat.groups.iter_mut().for_each(|group| group.voters.retain(|voter| voter.0 != 3));
+        }
+        let cluster = cluster(Some(view));
+        for progress in [drained(&cluster, "n3").await, remove(&cluster, "n3", RemovalOptions::default()).await] {
+            let Ok(DrainProgress::Unconfirmed { waits, .. }) = &progress else { panic!("{progress:?}") };
+            assert!(waits[0].contains("cannot confirm its copies"), "{waits:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn drains_and_removals_are_checked_against_the_view_first() {
+        let mut view = healthy();
+        view.heartbeats.drain(..2);
+        assert_eq!(set_draining(&cluster(Some(view)), "n3", true).await, Err(OperationError::NoLeader(GroupId::ROOT)));
+        let result = remove(&cluster(Some(healthy())), "n3", RemovalOptions::default()).await;
+        assert!(matches!(result, Err(OperationError::RemovalRisk(RemovalRisk::LastSpare { .. }))), "{result:?}");
+    }
+}

@@ -1,0 +1,84 @@
+//! The routes of `/v1/cluster` that drain and remove nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Method;
+use tokio::time::{sleep, timeout};
+
+use super::{DrainNode, RemovalOptions, RemoveNode};
+use crate::admin::route::{Route, RouteRequest, RouteSpec};
+use crate::admin::{Admin, AdminError};
+use crate::cluster::OperationError;
+use crate::cluster::status::drain::DrainProgress;
+
+/// How long one request works on a removal. Clients give up after 15 seconds.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(13);
+/// The pause between two steps of a removal.
+const REMOVAL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        RouteSpec::new(Method::POST, "/v1/cluster/drain-node", "cluster drain", "Start or cancel the drain of a node")
+            .body::<DrainNode>()
+            .empty(|admin, request| async move {
+                let DrainNode { node, drain } = request.body()?;
+                Ok(super::set_draining(&admin.cluster, &node, drain).await?)
+            }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/cluster/drained",
+            "cluster drained",
+            "Check whether other nodes have all data of a node that is being drained or removed",
+        )
+        .query(&[
+            ("node", "Node name or id"),
+            ("removed", "Instead of `node`: the id of a node in the state `leaving`"),
+        ])
+        .json(drained),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/cluster/remove-node",
+            "cluster remove",
+            "Drain a node and remove it from the cluster; 409 if a group needs it, or if its data is still \
+             being copied",
+        )
+        .body::<RemoveNode>()
+        .json(remove),
+    ]
+}
+
+async fn drained(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgress, AdminError> {
+    match (request.query("node"), request.query("removed").map(|id| id.parse())) {
+        (Some(node), None) => Ok(super::drained(&admin.cluster, &node).await?),
+        (None, Some(Ok(id))) => Ok(super::removed(&admin.cluster, id).await?),
+        _ => Err(AdminError::invalid("specify either `node` (a name or id) or `removed` (an id)")),
+    }
+}
+
+/// Without `no_wait`, success means that the node's disk may be destroyed.
+async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgress, AdminError> {
+    let RemoveNode { node, last_spare, lose_data, no_wait } = request.body()?;
+    let waits = vec!["the cluster is slow to respond".to_owned()];
+    let mut last = DrainProgress::Unconfirmed { name: node.clone(), waits };
+    let steps = async {
+        loop {
+            last = match last {
+                DrainProgress::Leaving { id, .. } => super::removed(&admin.cluster, id).await?,
+                _ => super::remove(&admin.cluster, &node, RemovalOptions { last_spare, lose_data }).await?,
+            };
+            if no_wait || matches!(last, DrainProgress::Removed { .. }) {
+                return Ok::<_, OperationError>(());
+            }
+            sleep(REMOVAL_INTERVAL).await;
+        }
+    };
+    match (timeout(REMOVAL_TIMEOUT, steps).await, last) {
+        (Ok(Err(error)), _) => Err(error.into()),
+        (_, last) if no_wait || matches!(last, DrainProgress::Removed { .. }) => Ok(last),
+        (_, last @ DrainProgress::Leaving { id, .. }) => {
+            Err(AdminError::conflict(format!("not finished yet, poll /v1/cluster/drained?removed={id}: {last}")))
+        }
+        (_, last) => Err(AdminError::conflict(format!("not removed yet, repeat the request: {last}"))),
+    }
+}

@@ -1,0 +1,47 @@
+//! Named IAM policies, which are attached to users, groups and roles.
+
+pub mod command;
+pub mod document;
+pub mod review;
+pub mod routes;
+
+use holdfast_gateway::auth::records;
+use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_wire::identity::{Identities, IdentityChange};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::admin::AdminError;
+use crate::resource::identity;
+
+/// A policy document in IAM JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PolicySpec {
+    /// The document, as an object or as its text.
+    pub document: Value,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct PolicyView {
+    pub name: String,
+    /// The document in IAM JSON.
+    pub document: Value,
+}
+
+pub fn list(now: &Identities) -> Vec<PolicyView> {
+    let policies = now.policies.iter().filter(|(name, _)| !records::is_record(name));
+    policies.map(|(name, text)| PolicyView { name: name.clone(), document: document::from_text(text) }).collect()
+}
+
+/// The changes that create or replace a policy.
+pub fn changes(now: &Identities, which: &str, spec: &PolicySpec) -> Result<Vec<IdentityChange>, AdminError> {
+    let (known, text) = (now.policies.get(identity::name(which)?), document::to_text(&spec.document));
+    if known == Some(&text) {
+        return Ok(Vec::new());
+    }
+    Policy::parse_replacing(&text, PolicyKind::Identity, "", known.map(String::as_str))
+        .map_err(|error| AdminError::Policy { name: which.to_owned(), error })?;
+    Ok(vec![IdentityChange::Policy(which.to_owned(), Some(text))])
+}

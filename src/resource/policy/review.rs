@@ -1,0 +1,104 @@
+//! Finds statements of stored policies that have no effect, or whose meaning was corrected in a later release.
+
+use holdfast_gateway::auth::records;
+use holdfast_gateway::policy::review::review;
+use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::identity::Identities;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::document;
+use crate::admin::{Admin, AdminError};
+
+/// One issue in one statement of a stored policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct PolicyFinding {
+    /// Where the policy is stored, such as `policy team` or `bucket reports`.
+    pub policy: String,
+    /// The index of the statement, from 0.
+    pub index: usize,
+    /// The statement in IAM JSON.
+    pub statement: Value,
+    /// What is wrong, or has changed.
+    pub issue: String,
+    /// What to write instead.
+    pub remedy: String,
+    /// Whether an operator has accepted the statement as it is.
+    pub accepted: bool,
+}
+
+impl PolicyFinding {
+    /// Identifies the statement, and changes only when the statement does.
+    fn fingerprint(&self) -> String {
+        hex::encode(&Sha256::digest(format!("{}\n{}", self.policy, self.statement))[..8])
+    }
+}
+
+/// Reviews the policies of users, keys, roles and buckets.
+pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
+    let mut found = Vec::new();
+    for (name, text) in now.policies.iter().filter(|(name, _)| !records::is_record(name)) {
+        found.extend(of_policy(format!("policy {name}"), text, PolicyKind::Identity, ""));
+    }
+    for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
+        found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
+    }
+    for (name, role) in &now.roles {
+        found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
+    }
+    for (name, text) in buckets.iter().filter_map(|it| Some((it.name.as_str(), it.document(Document::Policy)?))) {
+        found.extend(of_policy(format!("bucket {name}"), text, PolicyKind::Bucket, name));
+    }
+    let accepted = records::accepted(now);
+    found.iter_mut().for_each(|finding| finding.accepted = accepted.contains(&finding.fingerprint()));
+    found
+}
+
+fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<PolicyFinding> {
+    let issues: Vec<(usize, String, String)> = match Policy::parse(text, kind, bucket) {
+        Ok(parsed) => {
+            review(&parsed, kind).iter().map(|it| (it.statement, it.issue.to_string(), it.issue.remedy())).collect()
+        }
+        Err(error) => {
+            vec![(0, format!("the policy cannot be read, so it denies everything: {error}"), "Replace it.".to_owned())]
+        }
+    };
+    let finding = |(index, issue, remedy)| {
+        let statement = document::statement(&document::from_text(text), index).unwrap_or_default();
+        PolicyFinding { policy: policy.clone(), index, statement, issue, remedy, accepted: false }
+    };
+    issues.into_iter().map(finding).collect()
+}
+
+/// The findings in all stored policies.
+pub async fn check(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
+    let (now, buckets) = tokio::try_join!(admin.identities(), admin.buckets())?;
+    Ok(findings(&now, &buckets))
+}
+
+/// Accepts all current findings, so that `cluster status` no longer reports them. Returns them.
+pub async fn accept(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
+    let mut found = check(admin).await?;
+    let mut fingerprints: Vec<String> = found.iter().map(PolicyFinding::fingerprint).collect();
+    fingerprints.dedup();
+    let changes = |now: &Identities| (records::accepted(now) != fingerprints).then(|| records::accept(&fingerprints));
+    admin.change_identities(|now| Ok(Vec::from_iter(changes(now)))).await?;
+    found.iter_mut().for_each(|finding| finding.accepted = true);
+    Ok(found)
+}
+
+/// What `cluster status` says while findings are neither fixed nor accepted.
+pub async fn reminder(admin: &Admin) -> Option<String> {
+    let mut open: Vec<_> = check(admin).await.ok()?.into_iter().filter(|it| !it.accepted).collect();
+    open.dedup_by(|one, other| one.policy == other.policy);
+    let count = match open.len() {
+        0 => return None,
+        1 => "1 stored policy has".to_owned(),
+        count => format!("{count} stored policies have"),
+    };
+    Some(format!("run `holdfast policy check`: {count} statements that have no effect or whose meaning has changed"))
+}

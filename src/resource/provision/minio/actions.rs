@@ -1,0 +1,122 @@
+//! Which of MinIO's actions decide each of Holdfast's. The source is the handlers of MinIO RELEASE.2025-01-20.
+
+use holdfast_gateway::policy::action::{self, ActionLevel};
+use holdfast_gateway::policy::pattern::Pattern;
+use holdfast_gateway::policy::review::enforced_actions;
+
+/// Actions that MinIO checks for the same requests as S3 does.
+const SAME: [&str; 34] = [
+    "AbortMultipartUpload",
+    "BypassGovernanceRetention",
+    "CreateBucket",
+    "DeleteBucket",
+    "DeleteBucketPolicy",
+    "DeleteObject",
+    "DeleteObjectTagging",
+    "GetBucketLocation",
+    "GetBucketNotification",
+    "GetBucketObjectLockConfiguration",
+    "GetBucketPolicyStatus",
+    "GetBucketTagging",
+    "GetBucketVersioning",
+    "GetEncryptionConfiguration",
+    "GetLifecycleConfiguration",
+    "GetObjectAttributes",
+    "GetObjectLegalHold",
+    "GetObjectRetention",
+    "GetObjectTagging",
+    "GetObjectVersionAttributes",
+    "GetReplicationConfiguration",
+    "ListBucket",
+    "ListBucketMultipartUploads",
+    "ListMultipartUploadParts",
+    "PutBucketNotification",
+    "PutBucketObjectLockConfiguration",
+    "PutBucketTagging",
+    "PutBucketVersioning",
+    "PutEncryptionConfiguration",
+    "PutLifecycleConfiguration",
+    "PutObject",
+    "PutObjectLegalHold",
+    "PutObjectRetention",
+    "PutReplicationConfiguration",
+];
+
+/// What the resources of a MinIO statement are matched against for an action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MinioTarget {
+    Bucket,
+    Object,
+    /// The bucket, although the action is about one of its objects.
+    BucketOfObject,
+}
+
+/// The `Action` or `NotAction` of a MinIO statement.
+pub struct Actions {
+    patterns: Vec<String>,
+    negated: bool,
+}
+
+impl Actions {
+    /// `negated` for `NotAction`.
+    pub fn new(patterns: Vec<String>, negated: bool) -> Self {
+        Self { patterns, negated }
+    }
+
+    /// Whether the statement applies to one of MinIO's actions, given without `s3:`. Unlike in IAM, case matters.
+    pub fn covers(&self, name: &str) -> bool {
+        let implied = |pattern: &str| pattern == "s3:GetObjectVersion" && name == "GetObject";
+        self.patterns.iter().any(|pattern| matches(pattern, name) || implied(pattern)) != self.negated
+    }
+
+    /// Whether the statement decides `action` of Holdfast.
+    pub fn decides(&self, action: &str, denies: bool) -> bool {
+        deciding(action.trim_start_matches("s3:"), denies).iter().any(|name| self.covers(name))
+    }
+
+    /// The listed actions that have no effect in Holdfast, such as those of MinIO's admin API.
+    pub fn without_effect(&self) -> impl Iterator<Item = &str> {
+        let is_known =
+            |pattern: &str| action::all().any(|(name, _)| matches(pattern, name)) || pattern.ends_with("BucketCors");
+        self.patterns.iter().map(String::as_str).filter(move |pattern| !self.negated && !is_known(pattern))
+    }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    Pattern::new(pattern, false, true).is_ok_and(|pattern| pattern.could_match(&format!("s3:{name}")))
+}
+
+/// Holdfast's actions on buckets and objects.
+pub fn all() -> Vec<(&'static str, MinioTarget)> {
+    let target = |action: &'static str| {
+        let (name, level) = action::all().find(|(name, _)| action.strip_prefix("s3:") == Some(*name))?;
+        match level {
+            ActionLevel::Account => None,
+            ActionLevel::Bucket => Some((action, MinioTarget::Bucket)),
+            ActionLevel::Object if name.ends_with("Acl") => Some((action, MinioTarget::BucketOfObject)),
+            ActionLevel::Object => Some((action, MinioTarget::Object)),
+        }
+    };
+    enforced_actions().into_iter().filter_map(target).collect()
+}
+
+/// The MinIO actions of which any one allows, or denies, an action of Holdfast.
+fn deciding(name: &str, denies: bool) -> Vec<&str> {
+    match name {
+        "GetObject" | "GetObjectVersion" => vec!["GetObject"],
+        "DeleteObjectVersion" if denies => vec!["DeleteObject", "DeleteObjectVersion"],
+        "DeleteObjectVersion" => vec!["DeleteObject"],
+        // MinIO lists versions if either is allowed. Letting either deny is stricter, and the only choice that never
+        // widens.
+        "ListBucketVersions" => vec!["ListBucket", "ListBucketVersions"],
+        "GetObjectVersionTagging" => vec!["GetObjectTagging"],
+        "PutObjectTagging" | "PutObjectVersionTagging" => vec!["PutObjectTagging"],
+        "DeleteObjectVersionTagging" => vec!["DeleteObjectTagging"],
+        "GetBucketCORS" => vec!["GetBucketCors"],
+        "PutBucketCORS" => vec!["PutBucketCors"],
+        _ if SAME.contains(&name) => vec![name],
+        // MinIO guards ACLs and the settings that it lacks with the actions of the bucket policy.
+        _ if name.starts_with("Get") => vec!["GetBucketPolicy"],
+        _ => vec!["PutBucketPolicy"],
+    }
+}

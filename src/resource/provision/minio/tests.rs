@@ -1,0 +1,215 @@
+//! Exports convert to provision files, and translated policies make the same decisions as in MinIO.
+
+use holdfast_gateway::policy::review::review;
+use holdfast_gateway::policy::{AccessQuery, Caller, ConditionFacts, Policy, PolicyKind, PolicySet, evaluate};
+
+use super::*;
+
+fn export(name: &str) -> Result<Option<Vec<u8>>, String> {
+    let text = match name {
+        "users.json" => {
+            r#"{"app1": {"secretKey": "foobar123", "status": "enabled"}, "app-2": {"secretKey": "12345678", "status": "disabled"},
+                "a/b": {"secretKey": "12345678"}}"#
+        }
+        "groups.json" => {
+            r#"{"devs": {"version": 1, "status": "enabled", "members": ["app1", "gone"], "updatedAt": "2024-04-23T21:34:43Z"},
+                "none": {"status": "disabled", "members": null}}"#
+        }
+        "policies.json" => {
+            r#"{"readwrite": {"Version": "2012-10-17", "Statement": [
+                    {"Effect": "Allow", "Action": ["admin:ServerInfo", "kms:*"]},
+                    {"Effect": "Allow", "Action": ["s3:*"], "Resource": ["arn:aws:s3:::*"]}]},
+                "unused": {"Version": "2012-10-17", "Statement": []},
+                "diagnostics": {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:Profiling"]}]}}"#
+        }
+        "svcaccts.json" => {
+            r#"{"KEY1": {"parent": "app1", "accessKey": "KEY1", "secretKey": "secret-of-key1", "groups": null, "status": "on",
+                    "claims": {"accessKey": "KEY1", "parent": "app1", "sa-policy": "inherited-policy"}, "sessionPolicy": null,
+                    "expiration": "1970-01-01T00:00:00Z"},
+                "KEY2": {"parent": "app1", "secretKey": "secret-of-key2", "status": "on", "sessionPolicy": {"Version": "2012-10-17"}},
+                "KEY3": {"parent": "minioadmin", "secretKey": "secret-of-key3", "status": "off", "expiration": "2030-01-01T00:00:00Z"},
+                "KEY4": {"parent": "uid=x,dc=io", "secretKey": "secret-of-key4", "claims": {"ldapUser": "x"}}}"#
+        }
+        "user_mappings.json" => r#"{"app1": {"version": 0, "policy": "readwrite,diagnostics", "updatedAt": "x"}}"#,
+        "group_mappings.json" => r#"{"devs": {"version": 0, "policy": "readwrite"}}"#,
+        _ => return Ok(None),
+    };
+    Ok(Some(text.as_bytes().to_vec()))
+}
+
+#[test]
+fn users_keep_their_keys_groups_and_rights() {
+    let moved = Export::read(export).unwrap().moved("secrets");
+    let Provision { users, groups, keys, policies, .. } = &moved.provision;
+    let names = |policies: &Option<BTreeSet<String>>| policies.iter().flatten().cloned().collect::<Vec<_>>().join(",");
+    let users: Vec<_> = users.iter().map(|user| (&*user.name, user.enabled, names(&user.policies))).collect();
+    let of = |name, enabled, policies: &str| (name, Some(enabled), policies.to_owned());
+    assert_eq!(users, [of("app-2", false, ""), of("app1", true, "readwrite"), of(ROOT, true, ROOT)]);
+    assert_eq!((names(&groups[0].members), names(&groups[0].policies)), ("app1".to_owned(), "readwrite".to_owned()));
+    let keys: Vec<_> =
+        keys.iter().map(|key| (&*key.user, &*key.access_key, key.enabled, key.expires.as_deref())).collect();
+    let expected = [
+        ("app-2", "app-2", None, None),
+        ("app1", "app1", None, None),
+        ("app1", "KEY1", None, None),
+        ("app1", "KEY2", None, None),
+        (ROOT, "KEY3", Some(false), Some("2030-01-01T00:00:00Z")),
+    ];
+    assert_eq!(keys, expected);
+    assert_eq!(moved.secrets[2], (PathBuf::from("secrets/KEY1"), "secret-of-key1".to_owned()));
+    assert!(policies[0].document.as_ref().unwrap().as_str().unwrap().contains("s3:*"));
+    assert_eq!(moved.provision.keys[3].policy, Some(whole_policy("Deny").into()), "an empty policy allows nothing");
+    let (notes, problems) = (moved.notes.join("\n"), moved.problems.join("\n"));
+    for note in ["\"readwrite\" is without admin:ServerInfo, kms:*", "\"diagnostics\" is left out"] {
+        assert!(notes.contains(note), "{note} is not in:\n{notes}");
+    }
+    for problem in ["\"a/b\" is left out", "\"KEY4\" of \"uid=x,dc=io\" is left out"] {
+        assert!(problems.contains(problem), "{problem} is not in:\n{problems}");
+    }
+}
+
+fn moved(files: &Value) -> ConvertedExport {
+    let read = |name: &str| Ok(files.get(name.trim_end_matches(".json")).map(|file| file.to_string().into_bytes()));
+    Export::read(read).unwrap().moved("secrets")
+}
+
+fn statement(effect: &str, actions: &[&str], resource: &str) -> Value {
+    json!({ "Effect": effect, "Action": actions, "Resource": [format!("arn:aws:s3:::{resource}")] })
+}
+
+#[test]
+fn whoever_has_a_policy_that_cannot_be_translated_arrives_disabled() {
+    let mut guard = statement("Deny", &["s3:*"], "secret/*");
+    guard["Condition"] = json!({ "StringEquals": { "aws:groups": ["guests"] } });
+    let (guard, user) = (json!({ "Statement": [guard] }), json!({ "secretKey": "12345678" }));
+    let moved = moved(&json!({
+        "users": { "ann": user, "bob": user, "cyd": user, "dee": user },
+        "policies": { "guard": guard },
+        "groups": { "Domain Guests": { "members": ["bob"] } },
+        "user_mappings": { "ann": { "policy": "guard" }, "cyd": { "policy": "missing" } },
+        "group_mappings": { "Domain Guests": { "policy": "guard" } },
+        "svcaccts": { "KEY": { "parent": "dee", "secretKey": "12345678", "sessionPolicy": guard } },
+    }));
+    let enabled: Vec<_> = moved.provision.users.iter().map(|user| user.enabled.unwrap()).collect();
+    assert_eq!(enabled, [false, false, false, true]);
+    assert_eq!(moved.provision.keys[4].enabled, Some(false));
+    assert_eq!(moved.problems.len(), 4, "{:#?}", moved.problems);
+    assert!(moved.problems[0].contains("\"ann\" is disabled") && moved.problems[0].contains("aws:groups"));
+}
+
+#[test]
+fn secrets_arrive_as_they_are() {
+    for secret in ["correct horse battery", "\"quoted-secret\"", " padded secret ", "API_KEY=abcdefgh", "'a'='bcdefgh'"]
+    {
+        let moved = moved(&json!({ "users": { "svc:ci": { "secretKey": secret } } }));
+        let (file, text) = &moved.secrets[0];
+        assert_eq!(
+            (file.to_str(), secret::meant(text, &["secret_key".to_owned()])),
+            (Some("secrets/svc%3Aci"), secret)
+        );
+    }
+}
+
+struct Given<'a>(&'a [(&'a str, &'a str)]);
+
+impl ConditionFacts for Given<'_> {
+    fn values(&self, key: &str) -> Option<Vec<std::borrow::Cow<'_, str>>> {
+        let all = self.0.iter().chain(&[("holdfast:impliedaction", "false"), ("aws:username", "ann")]);
+        all.into_iter().find(|(name, _)| *name == key).map(|(_, value)| vec![(*value).into()])
+    }
+}
+
+/// Whether the translation of these statements allows `ACTION RESOURCE`, even to the owner of the bucket.
+fn allows(statements: &[Value], request: &str, facts: &[(&str, &str)]) -> bool {
+    let text = policy::translate(&json!({ "Statement": statements })).unwrap().text.unwrap();
+    let policy = Policy::identity(&text).unwrap();
+    assert_eq!(review(&policy, PolicyKind::Identity), [], "{text}");
+    let (action, resource) = request.split_once(' ').unwrap();
+    let (action, resource) = (format!("s3:{action}"), format!("arn:aws:s3:::{resource}"));
+    let question =
+        AccessQuery { action: &action, resource: &resource, caller: Caller::User("ann"), facts: &Given(facts) };
+    let owner = resource.contains("own");
+    evaluate(&question, &PolicySet { identity: &[("p", &policy)], owner, ..PolicySet::default() }).is_allowed()
+}
+
+#[test]
+fn actions_cover_what_they_cover_in_minio() {
+    let team = [statement("Allow", &["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"], "b/*")];
+    for request in
+        ["ListBucket b", "ListBucketVersions b", "ListAllMyBuckets ", "GetObjectVersion b/k", "DeleteObjectVersion b/k"]
+    {
+        assert!(allows(&team, request, &[]), "{request}");
+    }
+    for request in ["ListBucket c", "PutObjectTagging b/k", "GetObject c/k", "PutBucketPolicy b", "PutObjectAcl b/k"] {
+        assert!(!allows(&team, request, &[]), "{request}");
+    }
+    let implied = [("holdfast:impliedaction", "true")];
+    assert!(allows(&team, "PutObjectTagging b/k", &implied));
+    let keeper = [
+        statement("Allow", &["s3:*"], "*"),
+        statement("Deny", &["s3:GetObject", "s3:DeleteObject", "s3:PutBucketPolicy"], "b/*"),
+    ];
+    for request in ["GetObjectVersion b/k", "DeleteObjectVersion b/k", "PutBucketAcl b", "PutObjectAcl b/k"] {
+        assert!(!allows(&keeper, request, &[]) && allows(&keeper, &request.replace(" b", " c"), &[]), "{request}");
+    }
+    assert!(allows(&keeper, "GetObject b/k", &implied), "a conditional write needs no right to read");
+    assert!(!allows(&[statement("Allow", &["s3:CreateBucket", "s3:PutObject"], "*")], "GetObject own/k", &[]));
+}
+
+#[test]
+fn conditions_apply_to_the_actions_that_have_their_keys() {
+    let when = |mut statement: Value, condition: Value| {
+        statement["Condition"] = condition;
+        [statement]
+    };
+    let home =
+        when(statement("Allow", &["s3:*"], "b/*"), json!({ "StringLike": { "s3:prefix": ["${aws:username}/*"] } }));
+    assert!(allows(&home, "ListBucket b", &[("s3:prefix", "ann/")]) && !allows(&home, "ListAllMyBuckets ", &[]));
+    assert!(!allows(&home, "ListBucket b", &[("s3:prefix", "bob/")]) && !allows(&home, "GetObject b/k", &[]));
+    let current =
+        when(statement("Allow", &["s3:DeleteObject"], "b/*"), json!({ "StringEquals": { "s3:versionid": [""] } }));
+    assert!(
+        allows(&current, "DeleteObject b/k", &[])
+            && !allows(&current, "DeleteObjectVersion b/k", &[("s3:versionid", "v")])
+    );
+}
+
+#[test]
+fn the_file_that_is_written_is_the_one_that_is_read() {
+    let moved = Export::read(export).unwrap().moved("secrets");
+    let text = toml::to_string_pretty(&moved.provision).unwrap();
+    let read = |path: &std::path::Path| {
+        let secret = moved.secrets.iter().find(|(file, _)| path == std::path::Path::new("/p").join(file));
+        Ok(match secret {
+            Some((_, secret)) => Some(secret.clone().into_bytes()),
+            None => Some(text.clone().into_bytes()),
+        })
+    };
+    let again = Provision::load(std::path::Path::new("/p/provision.toml"), &read).unwrap();
+    assert_eq!(again.users, moved.provision.users);
+    assert_eq!(again.policies, moved.provision.policies);
+    assert_eq!(again.keys[0].secret_key.as_deref(), Some("12345678"));
+}
+
+#[test]
+fn an_unknown_status_lets_nobody_in() {
+    let users = br#"{"ann": {"secretKey": "12345678", "status": "Disabled"}}"#;
+    let refused = Export::read(|name| Ok((name == "users.json").then(|| users.to_vec()))).unwrap_err();
+    assert!(refused.contains("`Disabled`") && refused.contains("`disabled`"), "{refused}");
+}
+
+#[test]
+fn a_folder_without_users_is_no_export() {
+    assert!(Export::read(|_| Ok(None)).unwrap_err().contains("users.json"));
+    let broken = Export::read(|_| Ok(Some(b"[]".to_vec()))).unwrap_err();
+    assert!(broken.starts_with("users.json: "), "{broken}");
+}
+
+#[test]
+fn a_member_of_a_disabled_group_arrives_disabled() {
+    let user = json!({ "secretKey": "12345678" });
+    let groups = json!({ "closed": { "members": ["ann"], "status": "disabled" } });
+    let moved = moved(&json!({ "users": { "ann": user, "bob": user }, "groups": groups }));
+    assert_eq!(moved.provision.users.iter().map(|user| user.enabled).collect::<Vec<_>>(), [Some(false), Some(true)]);
+    assert!(moved.problems.is_empty() && moved.notes[0].contains("closed"), "{moved:?}");
+}

@@ -1,0 +1,248 @@
+//! Declarative provisioning of policies, identities, remotes and buckets from `provision.toml`.
+//!
+//! Applying a file creates what is missing and updates what differs. It is idempotent, and deletes nothing.
+
+pub mod apply;
+mod check;
+pub mod command;
+mod error;
+mod minio;
+pub mod routes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::resource::bucket::quota::QuotaSpec;
+use crate::resource::lifecycle::rules::RuleEntry;
+use crate::text::{self, Markup, ReadFile, TextFileError, pem, secret};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Provision {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<PolicyEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub users: Vec<UserEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<RoleEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<KeyEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remotes: Vec<RemoteEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buckets: Vec<BucketEntry>,
+}
+
+impl Provision {
+    /// Reads the file at `path`, and the files that it refers to.
+    pub fn load(path: &Path, read: ReadFile<'_>) -> Result<Self, TextFileError> {
+        let text = text::markup(path, Markup::Toml, read)?;
+        let mut spec: Self = toml::from_str(&text).map_err(|error| text::toml(path, &text, &error))?;
+        let beside = |named: &Path| path.parent().map_or_else(|| named.to_owned(), |dir| dir.join(named));
+        // The file names are kept, so that errors can point to them.
+        let fill = |value: &mut Option<Value>, named: &Option<PathBuf>| match named {
+            Some(named) => {
+                text::markup(&beside(named), Markup::Json, read).map(|text| *value = Some(Value::String(text)))
+            }
+            None => Ok(()),
+        };
+        for policy in &mut spec.policies {
+            fill(&mut policy.document, &policy.document_file)?;
+        }
+        for role in &mut spec.roles {
+            fill(&mut role.trust, &role.trust_file)?;
+        }
+        for bucket in &mut spec.buckets {
+            fill(&mut bucket.policy, &bucket.policy_file)?;
+        }
+        for key in &mut spec.keys {
+            fill(&mut key.policy, &key.policy_file)?;
+            if let Some(named) = key.secret_key_file.take() {
+                let text = text::read(&beside(&named), read)?;
+                key.secret_key = Some(secret::meant(&text, &["secret_key".to_owned()]).to_owned());
+            }
+        }
+        for remote in &mut spec.remotes {
+            if let Some(named) = remote.secret_key_file.take() {
+                let text = text::read(&beside(&named), read)?;
+                remote.secret_key = Some(secret::meant(&text, &["secret_key".to_owned()]).to_owned());
+            }
+            if let Some(named) = remote.ca_file.take() {
+                remote.ca = Some(pem::certificates(&beside(&named), read)?);
+            }
+        }
+        Ok(spec)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PolicyEntry {
+    pub name: String,
+    /// The document: IAM JSON as text, or a table.
+    pub document: Option<Value>,
+    /// A file with that value, relative to the provision file.
+    pub document_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UserEntry {
+    pub name: String,
+    /// Whether the user's keys are accepted.
+    pub enabled: Option<bool>,
+    /// The complete list of attached policies.
+    pub policies: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GroupEntry {
+    pub name: String,
+    /// The complete list of members.
+    pub members: Option<BTreeSet<String>>,
+    /// The complete list of attached policies.
+    pub policies: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RoleEntry {
+    pub name: String,
+    /// The trust policy, which specifies who may assume the role.
+    pub trust: Option<Value>,
+    /// A file with that value, relative to the provision file.
+    pub trust_file: Option<PathBuf>,
+    /// The complete list of attached policies.
+    pub policies: Option<BTreeSet<String>>,
+    /// The maximum session duration, in seconds.
+    pub session_max_s: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeyEntry {
+    pub user: String,
+    /// The access key ID.
+    pub access_key: String,
+    /// The secret access key.
+    pub secret_key: Option<String>,
+    /// A file with that value, relative to the provision file.
+    pub secret_key_file: Option<PathBuf>,
+    /// Whether the key is accepted.
+    pub enabled: Option<bool>,
+    /// The expiry time: RFC 3339, or `never`.
+    #[serde(default, deserialize_with = "text::time")]
+    pub expires: Option<String>,
+    /// A key policy, as text or as a table. The key may do only what both this policy and its user's policies allow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Value>,
+    /// A file with that value, relative to the provision file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_file: Option<PathBuf>,
+}
+
+/// Another S3 store that can hold buckets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RemoteEntry {
+    pub name: String,
+    /// `http://HOST:PORT` or `https://HOST:PORT`.
+    pub endpoint: String,
+    /// The region for signing requests. The default is `us-east-1`.
+    pub region: Option<String>,
+    /// The access key ID for the remote.
+    pub access_key: String,
+    /// The secret access key.
+    pub secret_key: Option<String>,
+    /// A file with that value, relative to the provision file.
+    pub secret_key_file: Option<PathBuf>,
+    /// The CA bundle (PEM) for verifying the remote.
+    pub ca: Option<String>,
+    /// A file with that value, relative to the provision file.
+    pub ca_file: Option<PathBuf>,
+    /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
+    pub ops: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BucketEntry {
+    pub name: String,
+    /// The owner of a new bucket, by default the root key. The owner of an existing bucket does not change.
+    pub owner: Option<String>,
+    /// The remote that stores the objects of a new bucket. `least-busy` selects the cluster with the most spare
+    /// capacity.
+    pub on: Option<String>,
+    /// The name of an existing bucket in the remote to attach.
+    pub existing: Option<String>,
+    /// The complete set of tags.
+    pub tags: Option<BTreeMap<String, String>>,
+    /// `true` enables versioning, and `false` suspends it.
+    pub versioning: Option<bool>,
+    /// The bucket policy: IAM JSON as text, or a table.
+    pub policy: Option<Value>,
+    /// A file with that value, relative to the provision file.
+    pub policy_file: Option<PathBuf>,
+    /// The quota. Omitted limits keep their values.
+    pub quota: Option<QuotaSpec>,
+    /// The complete list of lifecycle rules.
+    pub lifecycle: Option<Vec<RuleEntry>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_is_read_strictly_with_the_files_that_it_names() {
+        let read = |path: &Path| {
+            Ok(match path.to_str() {
+                Some("/etc/p.toml") => Some(b"[[policies]]\nname='r'\ndocument_file='r.json'\n[[keys]]\nuser='u'\naccess_key='A'\nsecret_key_file='/s'".to_vec()),
+                Some("/etc/r.json") => Some(b"{}".to_vec()),
+                Some("/s") => Some(b"secret\n".to_vec()),
+                Some("/etc/bad.toml") => Some(b"[[user]]\nname='x'".to_vec()),
+                _ => None,
+            })
+        };
+        let spec = Provision::load(Path::new("/etc/p.toml"), &read).unwrap();
+        assert_eq!(spec.policies[0].document, Some(Value::String("{}".to_owned())));
+        assert_eq!(spec.keys[0].secret_key.as_deref(), Some("secret"));
+        let error = Provision::load(Path::new("/etc/bad.toml"), &read).unwrap_err().to_string();
+        assert!(
+            error.starts_with("/etc/bad.toml, line 1, character 3: unknown field `user`, expected one of"),
+            "{error}"
+        );
+        assert!(Provision::load(Path::new("/etc/none"), &read).is_err());
+    }
+
+    #[test]
+    fn dates_need_no_quotation_marks() {
+        let load = |expires: &str| {
+            let text = format!(
+                "[[keys]]\nuser='u'\naccess_key='A'\nexpires = {expires}\n[[buckets]]\nname='b'\n[[buckets.lifecycle]]\nid='r'\nexpire_at = {expires}"
+            );
+            Provision::load(Path::new("/p.toml"), &|_| Ok(Some(text.clone().into_bytes())))
+        };
+        for (written, read) in [
+            ("2027-01-31", "2027-01-31"),
+            ("'2027-01-31'", "2027-01-31"),
+            ("2027-01-31 00:00:00Z", "2027-01-31T00:00:00Z"),
+            ("'never'", "never"),
+        ] {
+            let spec = load(written).unwrap();
+            let rules = spec.buckets[0].lifecycle.as_ref().unwrap();
+            assert_eq!((spec.keys[0].expires.as_deref(), rules[0].expire_at.as_deref()), (Some(read), Some(read)));
+            let sent = serde_json::to_value(&spec).unwrap();
+            assert_eq!(serde_json::from_value::<Provision>(sent).unwrap(), spec, "as the admin API gets it");
+        }
+        let error = load("5").unwrap_err().to_string();
+        assert!(error.contains("line 9, character 13: expected a time like 2027-01-31"), "{error}");
+    }
+}

@@ -1,0 +1,242 @@
+//! Remotes: other S3 stores that hold the objects of some buckets.
+
+pub mod bucket;
+pub mod command;
+pub mod request;
+pub mod routes;
+
+use std::collections::BTreeMap;
+
+use holdfast_gateway::auth::SigningSecret;
+use holdfast_gateway::remote::RemoteStore;
+use holdfast_gateway::remote::endpoint::Endpoint;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
+use holdfast_wire::id::RequestId;
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use self::request::{describe, has_bucket, probe, remote_error};
+use crate::admin::{Admin, AdminError, MAX_ATTEMPTS, RemoteAccess};
+use crate::cluster::OperationError;
+use crate::resource::identity;
+
+/// A reserved remote name, which selects the cluster with the most spare capacity.
+pub const LEAST_BUSY: &str = "least-busy";
+/// The default region, for which CreateBucket must not have a location constraint.
+const CLASSIC_REGION: &str = "us-east-1";
+
+/// The settings and credentials of a remote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RemoteSpec {
+    /// `http://HOST:PORT` or `https://HOST:PORT`.
+    pub endpoint: String,
+    /// The region for signing requests. The default is `us-east-1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// The access key ID for the remote.
+    pub access_key: String,
+    /// The secret access key.
+    pub secret_key: String,
+    /// The CA bundle (PEM) for verifying the remote. The default is the system's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ops: Option<String>,
+}
+
+/// A remote, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct RemoteView {
+    pub name: String,
+    pub endpoint: String,
+    pub region: String,
+    /// The access key ID. After a restore it is absent until the remote is added again.
+    pub access_key: Option<String>,
+    /// The local names of the buckets that use this remote.
+    pub buckets: Vec<String>,
+}
+
+/// The result of testing a remote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct RemoteCheckView {
+    pub name: String,
+    /// `ok`, or the error.
+    pub state: String,
+    /// The duration of one request.
+    pub took_ms: u64,
+    /// `ok` or the error for each attached bucket, by its local name.
+    pub buckets: BTreeMap<String, String>,
+}
+
+pub fn remote_access(admin: &Admin) -> Result<&RemoteAccess, AdminError> {
+    admin.remote_access.as_ref().ok_or_else(|| remote_error("", "this process is not configured to connect to remotes"))
+}
+
+/// Reads all remotes, with their encrypted secrets.
+pub async fn all(admin: &Admin) -> Result<Remotes, AdminError> {
+    match admin.cluster.root(RootRequest::Remotes { known: 0 }).await? {
+        Response::Remotes(remotes) => Ok(remotes.map(|remotes| *remotes).unwrap_or_default()),
+        _ => Err(OperationError::UnexpectedResponse.into()),
+    }
+}
+
+/// All remotes with their buckets, without secrets.
+pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
+    let (remotes, buckets) = (all(admin).await?, admin.buckets().await?);
+    let there = |name: &str| {
+        let is_there = |bucket: &&Bucket| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name);
+        buckets.iter().filter(is_there).map(|bucket| bucket.name.to_string()).collect()
+    };
+    let view = |(name, remote): (String, Remote)| RemoteView {
+        buckets: there(&name),
+        name,
+        endpoint: remote.endpoint,
+        region: remote.region,
+        access_key: (!remote.sealed.is_empty()).then_some(remote.access_key),
+    };
+    Ok(remotes.stores.into_iter().map(view).collect())
+}
+
+fn new_store(admin: &Admin, name: &str, remote: &Remote, secret: &str) -> Result<RemoteStore, AdminError> {
+    let common = remote_access(admin)?.common.clone();
+    RemoteStore::new(name, remote, SigningSecret::new(secret), common).map_err(|trouble| remote_error(name, trouble))
+}
+
+/// Creates a client for a stored remote.
+pub async fn connect(admin: &Admin, name: &str) -> Result<RemoteStore, AdminError> {
+    let mut remotes = all(admin).await?;
+    let remote = remotes.stores.remove(name).ok_or_else(|| AdminError::NoSuchRemote(name.to_owned()))?;
+    let secret = remote_access(admin)?.seal.open(&Remote::context(name, &remote.endpoint), &remote.sealed);
+    let secret = secret.ok().and_then(|secret| String::from_utf8(secret).ok());
+    let secret = secret
+        .ok_or_else(|| remote_error(name, "its secret key is missing or cannot be decrypted: add the remote again"))?;
+    new_store(admin, name, &remote, &secret)
+}
+
+/// Validates a remote's settings without contacting it. Returns the record to store, and a client.
+pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote, RemoteStore), AdminError> {
+    identity::name(name)?;
+    if name == LEAST_BUSY {
+        return Err(remote_error(name, "this name is reserved for selecting the least busy cluster"));
+    }
+    for url in [&spec.endpoint].into_iter().chain(&spec.ops) {
+        let _: Endpoint = url.parse().map_err(|error| remote_error(name, error))?;
+    }
+    let (id, secret) = (&spec.access_key, &spec.secret_key);
+    let legal = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b',' | b'=' | b'/' | b';');
+    if id.is_empty() || secret.is_empty() || !id.bytes().all(legal) {
+        return Err(remote_error(
+            name,
+            "the access key ID and the secret are both required, and the ID cannot contain spaces or any of ,=/;",
+        ));
+    }
+    let region = spec.region.clone().unwrap_or_else(|| CLASSIC_REGION.to_owned());
+    let region_is_one = |region: &str| {
+        !region.is_empty() && region.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
+    };
+    if !region_is_one(&region) {
+        return Err(remote_error(name, format!("{region:?} is not a valid region name")));
+    }
+    let ops = spec.ops.as_deref().map(|url| url.trim_end_matches('/'));
+    let (access, context) = (remote_access(admin)?, Remote::context(name, &spec.endpoint));
+    let remote = Remote {
+        endpoint: spec.endpoint.clone(),
+        region,
+        access_key: id.clone(),
+        sealed: access.seal.seal(&*admin.seams.random, &context, secret.as_bytes()),
+        settings: [(RemoteSetting::Ca, spec.ca.as_deref()), (RemoteSetting::Ops, ops)]
+            .into_iter()
+            .filter_map(|(setting, value)| Some((setting, value?.to_owned())))
+            .collect(),
+    };
+    let store = new_store(admin, name, &remote, secret)?;
+    Ok((remote, store))
+}
+
+/// Adds or updates a remote, and returns whether it has changed. With `probed`, the remote must accept the credentials.
+pub async fn set(admin: &Admin, name: &str, spec: &RemoteSpec, probed: bool) -> Result<bool, AdminError> {
+    let (remote, store) = validate(admin, name, spec)?;
+    let (access, context, secret) = (remote_access(admin)?, Remote::context(name, &spec.endpoint), &spec.secret_key);
+    if probed {
+        probe(&store).await.map_err(|refused| remote_error(name, describe(refused)))?;
+    }
+    change(admin, name, |now| {
+        let same = now.stores.get(name).is_some_and(|known| {
+            let opened = access.seal.open(&context, &known.sealed).ok();
+            opened.as_deref() == Some(secret.as_bytes())
+                && Remote { sealed: remote.sealed.clone(), ..known.clone() } == remote
+        });
+        (!same).then(|| Some(remote.clone()))
+    })
+    .await
+}
+
+pub async fn remove(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    change(admin, name, |_| Some(None)).await.map(drop)
+}
+
+/// Applies the change that `decide` computes from the current remotes. Returns whether there was one.
+async fn change(
+    admin: &Admin,
+    name: &str,
+    decide: impl Fn(&Remotes) -> Option<Option<Remote>>,
+) -> Result<bool, AdminError> {
+    for _ in 0..MAX_ATTEMPTS {
+        let now = all(admin).await?;
+        let Some(remote) = decide(&now) else { return Ok(false) };
+        let request = RequestId(admin.seams.random.next_u128());
+        let update = RootRequest::ChangeRemote { request, expect: now.version, name: name.to_owned(), remote };
+        match admin.cluster.root(update).await? {
+            Response::Done => return Ok(true),
+            Response::RootRefused(RootRefusal::Remote(RemoteRefusal::Moved)) => {}
+            Response::RootRefused(RootRefusal::Remote(RemoteRefusal::NoSuch(name))) => {
+                return Err(AdminError::NoSuchRemote(name));
+            }
+            Response::RootRefused(refusal) => return Err(OperationError::Refused(refusal).into()),
+            _ => return Err(OperationError::UnexpectedResponse.into()),
+        }
+    }
+    Err(AdminError::Contention)
+}
+
+/// Re-encrypts all secrets that are still encrypted with the previous cluster secret. Returns whether there were any.
+pub async fn reencrypt(admin: &Admin) -> Result<bool, AdminError> {
+    let Some(access) = &admin.remote_access else { return Ok(false) };
+    let mut any = false;
+    for name in all(admin).await?.stores.into_keys() {
+        let renew = |now: &Remotes| {
+            let remote = now.stores.get(&name)?;
+            let context = Remote::context(&name, &remote.endpoint);
+            let sealed = access.seal.renew(&*admin.seams.random, &context, &remote.sealed)?;
+            Some(Some(Remote { sealed, ..remote.clone() }))
+        };
+        any |= change(admin, &name, renew).await?;
+    }
+    Ok(any)
+}
+
+/// Tests the credentials of a remote, and whether the attached buckets exist.
+pub async fn check(admin: &Admin, name: &str) -> Result<RemoteCheckView, AdminError> {
+    let store = connect(admin, name).await?;
+    let said = |answer: Result<(), String>| answer.err().unwrap_or_else(|| "ok".to_owned());
+    let began = Instant::now();
+    let probed = probe(&store).await;
+    let took_ms = began.elapsed().as_millis() as u64;
+    let works = probed.is_ok();
+    let mut buckets = BTreeMap::new();
+    for bucket in admin.buckets().await?.into_iter().filter(|_| works) {
+        let Some(at) = RemoteBucket::needed_by(&bucket).filter(|at| at.remote == name) else { continue };
+        let state = match has_bucket(&store, &at.bucket).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(format!("bucket {:?} does not exist", at.bucket)),
+            Err(refused) => Err(describe(refused)),
+        };
+        buckets.insert(bucket.name.to_string(), said(state));
+    }
+    Ok(RemoteCheckView { name: name.to_owned(), state: said(probed.map_err(describe)), took_ms, buckets })
+}

@@ -1,0 +1,26 @@
+//! `/v1/users`.
+
+use http::Method;
+
+use super::UserSpec;
+use crate::admin::route::{Route, RouteSpec};
+use crate::resource::principal::{self, Principal};
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        RouteSpec::new(Method::GET, "/v1/users", "user list", "List users")
+            .json(|admin, _| async move { Ok(super::list(&admin.identities().await?)) }),
+        RouteSpec::new(Method::PUT, "/v1/users/{name}", "user set", "Create or update a user")
+            .body::<UserSpec>()
+            .empty(|admin, request| async move {
+                admin.change_identities(|now| super::changes(now, request.parameter(0), &request.body()?)).await
+            }),
+        RouteSpec::new(
+            Method::DELETE,
+            "/v1/users/{name}",
+            "user remove",
+            "Delete a user with its keys, sessions and grants",
+        )
+        .json(|admin, request| async move { principal::remove(&admin, Principal::User(request.parameter(0))).await }),
+    ]
+}
