@@ -3,11 +3,12 @@
 //! They are a plain struct of atomics that is created at startup and passed down. Every label comes from a bounded set.
 //! Counting costs a few relaxed additions per request.
 
-use std::fmt::Write;
+use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::histogram::Histogram;
+use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use http::StatusCode;
 
 use crate::guard::refusal::RefusalCause;
@@ -127,62 +128,45 @@ fn read(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
 }
 
-/// Renders the metrics in the Prometheus text format. Operations that were never requested are omitted.
-pub fn render(metrics: &GatewayMetrics) -> String {
-    let mut text = String::with_capacity(8 * 1024);
-    let asked = || Operation::ALL.iter().zip(&metrics.operations).filter(|(_, counted)| counted.total() > 0);
-
-    const REQUESTS: &str = "holdfast_s3_requests_total";
-    head(&mut text, REQUESTS, "counter", "Requests completed, by operation and HTTP status code.");
-    for (operation, counted) in asked() {
-        for (at, count) in counted.codes.iter().enumerate().filter(|(_, count)| read(count) > 0) {
-            let code = CODES.get(at).map_or("other".to_owned(), u16::to_string);
-            let labels = format!("{{operation=\"{}\",code=\"{code}\"}}", operation.name());
-            line(&mut text, REQUESTS, &labels, read(count));
-        }
-    }
-    const FIRST: &str = "holdfast_s3_time_to_first_byte_seconds";
-    head(&mut text, FIRST, "histogram", "Time from receiving the request headers to sending the response headers.");
-    for (operation, counted) in asked() {
-        counted.first_byte.counts().render(&mut text, FIRST, &format!("operation=\"{}\"", operation.name()));
-    }
-    const DURATION_METRIC: &str = "holdfast_s3_request_duration_seconds";
-    head(
-        &mut text,
-        DURATION_METRIC,
-        "histogram",
+/// Writes the metrics for a scrape. Operations that were never requested are omitted.
+pub fn collect(page: &mut MetricsPage<'_>, metrics: &GatewayMetrics) -> fmt::Result {
+    let requested = || {
+        let used = Operation::ALL.iter().zip(&metrics.operations).filter(|(_, counted)| counted.total() > 0);
+        used.map(|(operation, counted)| (("operation", operation.name().to_owned()), counted))
+    };
+    let by_code = requested().flat_map(|(operation, counted)| {
+        counted.codes.iter().map(read).enumerate().filter(|(_, count)| *count > 0).map(move |(at, count)| {
+            (vec![operation.clone(), ("code", CODES.get(at).map_or("other".to_owned(), u16::to_string))], count)
+        })
+    });
+    page.counter("holdfast_s3_requests_total", "Requests completed, by operation and HTTP status code.", by_code)?;
+    page.histogram(
+        "holdfast_s3_time_to_first_byte_seconds",
+        "Time from receiving the request headers to sending the response headers.",
+        requested().map(|(operation, counted)| (vec![operation], counted.first_byte.counts())),
+    )?;
+    page.histogram(
+        "holdfast_s3_request_duration_seconds",
         "Time from receiving the request headers to sending the last byte of the response.",
-    );
-    for (operation, counted) in asked() {
-        counted.took.counts().render(&mut text, DURATION_METRIC, &format!("operation=\"{}\"", operation.name()));
-    }
-    head(
-        &mut text,
+        requested().map(|(operation, counted)| (vec![operation], counted.took.counts())),
+    )?;
+    let by_cause =
+        RefusalCause::ALL.iter().map(|&cause| (vec![("cause", cause.label().to_owned())], metrics.refusals(cause)));
+    page.counter(
         "holdfast_gateway_refusals_total",
-        "counter",
         "Requests rejected before an operation started, by cause.",
-    );
-    for (cause, count) in RefusalCause::ALL.iter().zip(&metrics.refused) {
-        let labels = format!("{{cause=\"{}\"}}", cause.label());
-        line(&mut text, "holdfast_gateway_refusals_total", &labels, read(count));
-    }
-    for (name, kind, help, counter) in [
-        ("holdfast_gateway_received_bytes_total", "counter", "Bytes received in request bodies.", &metrics.received),
-        ("holdfast_gateway_sent_bytes_total", "counter", "Bytes sent in response bodies.", &metrics.sent),
-        (
-            "holdfast_gateway_aborted_total",
-            "counter",
-            "Responses that were aborted before completion.",
-            &metrics.aborted,
-        ),
-        ("holdfast_gateway_connections_total", "counter", "Connections accepted.", &metrics.accepted),
-        ("holdfast_gateway_connections", "gauge", "Connections currently open.", &metrics.connections),
-        ("holdfast_gateway_requests_in_flight", "gauge", "Requests currently in progress.", &metrics.in_flight),
+        by_cause,
+    )?;
+    for (name, help, counter) in [
+        ("holdfast_gateway_received_bytes_total", "Bytes received in request bodies.", &metrics.received),
+        ("holdfast_gateway_sent_bytes_total", "Bytes sent in response bodies.", &metrics.sent),
+        ("holdfast_gateway_aborted_total", "Responses that were aborted before completion.", &metrics.aborted),
+        ("holdfast_gateway_connections_total", "Connections accepted.", &metrics.accepted),
     ] {
-        head(&mut text, name, kind, help);
-        line(&mut text, name, "", read(counter));
+        page.counter(name, help, unlabeled(read(counter)))?;
     }
-    text
+    page.gauge("holdfast_gateway_connections", "Connections currently open.", unlabeled(metrics.connections()))?;
+    page.gauge("holdfast_gateway_requests_in_flight", "Requests currently in progress.", unlabeled(metrics.in_flight()))
 }
 
 impl OperationCounters {
@@ -191,12 +175,12 @@ impl OperationCounters {
     }
 }
 
-fn head(text: &mut String, name: &str, kind: &str, help: &str) {
-    writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("writing to a string cannot fail");
-}
-
-fn line(text: &mut String, name: &str, labels: &str, value: impl std::fmt::Display) {
-    writeln!(text, "{name}{labels} {value}").expect("writing to a string cannot fail");
+/// The text of one scrape.
+#[cfg(test)]
+pub(crate) fn render(metrics: std::sync::Arc<GatewayMetrics>) -> String {
+    let mut registry = holdfast_wire::metrics::MetricsRegistry::default();
+    registry.register(move |page| collect(page, &metrics));
+    registry.render()
 }
 
 #[cfg(test)]
@@ -220,7 +204,7 @@ mod tests {
             let status = StatusCode::from_u16(status).unwrap();
             metrics.ended(Operation::GetObject, status, Duration::from_micros(micros), 10, status != 503);
         }
-        let text = render(&metrics);
+        let text = render(metrics.into());
         for expected in [
             "holdfast_s3_requests_total{operation=\"GetObject\",code=\"200\"} 1\n",
             "holdfast_s3_requests_total{operation=\"GetObject\",code=\"503\"} 1\n",

@@ -15,8 +15,6 @@ use self::folder::FolderTier;
 use self::redis::RedisTier;
 use crate::config::CacheTier;
 
-pub use self::redis::same_redis;
-
 /// Opens the cache, if any tiers are configured. A tier that cannot be opened is skipped: that slows reads down, but
 /// does not prevent startup.
 pub async fn open(

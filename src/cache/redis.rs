@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
 use holdfast_replica::file::{Files, Lane};
 use parking_lot::Mutex;
-use redis::{Client, Connection, IntoConnectionInfo, RedisResult, cmd};
+use redis::{Client, Connection, RedisResult, cmd};
 
 /// Number of connections, each served by its own thread.
 const LANES: usize = 4;
@@ -15,12 +15,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Time to live of a block, in seconds.
 const DAY: u64 = 24 * 60 * 60;
-
-/// Whether two URLs point to the same server.
-pub fn same_redis(one: &str, other: &str) -> bool {
-    let server = |url: &str| url.into_connection_info().ok().map(|info| info.addr().to_string());
-    server(one).is_some() && server(one) == server(other)
-}
 
 pub struct RedisTier {
     client: Client,

@@ -184,10 +184,7 @@ pub mod tests {
     use holdfast_wire::seam::MemoryNet;
 
     use super::*;
-
     use crate::cluster::status::is_alive;
-
-    use crate::cluster::status::tests::healthy;
 
     /// A handle on a cluster of which only the view exists. Its live nodes stay alive for an hour.
     pub fn cluster(view: Option<ClusterView>) -> Cluster {

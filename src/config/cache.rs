@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use holdfast_replica::index::engine::check_url;
+use redis::IntoConnectionInfo;
 
 use super::Secret;
-use crate::cache::same_redis;
 use crate::text::size;
 
 /// Minimum size of a memory or directory tier, in bytes.
@@ -65,6 +65,12 @@ fn tier(text: &str) -> Result<CacheTier, CacheConfigError> {
         _ => return Err(CacheConfigError::Form),
     };
     if bytes < TIER_BYTES_MIN { Err(CacheConfigError::Small) } else { Ok(tier) }
+}
+
+/// Whether two URLs point to the same server.
+fn same_redis(one: &str, other: &str) -> bool {
+    let server = |url: &str| url.into_connection_info().ok().map(|info| info.addr().to_string());
+    server(one).is_some() && server(one) == server(other)
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ pub use client::{ClientConfig, ImportConfig, ProbeAddress, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use error::ConfigError;
 pub use example::example;
+use holdfast_wire::handshake::ClusterSecret;
 use key::{CommandRole, ConfigKey};
 use layer::{Layer, Setting, Value};
 pub use log::{LogConfig, LogFormat};
@@ -196,6 +197,12 @@ fn required(flag: &str, why: &'static str) -> ConfigError {
 }
 
 impl Config {
+    /// The shared secret that authenticates nodes and gateways, with the other secret during a rotation.
+    pub fn shared_secret(&self) -> ClusterSecret {
+        let other = self.other_cluster_secret.as_ref().map(Secret::reveal);
+        ClusterSecret::new(self.cluster_secret.reveal()).or(other).speaking(self.release.protocol)
+    }
+
     /// The configuration of a process of this role.
     pub fn new(role: CommandRole, layer: &Layer, read: ReadFile<'_>) -> Result<Config, ConfigError> {
         let from = ConfigReader { layer, read };

@@ -8,21 +8,19 @@ use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
-use holdfast_gateway::auth::KeyError;
-use holdfast_gateway::http::{Gateway, GatewayError};
+use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::remote::{RemoteRegistry, RemoteShared};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
-use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::log::LogOptions;
-use holdfast_replica::node::format::{self, FormatError};
+use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
 use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::acl::Acl;
-use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::BucketName;
+use holdfast_wire::metrics::MetricsRegistry;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::seam::{OutsideNet, Seams};
@@ -39,16 +37,18 @@ use crate::cache;
 use crate::cluster::Cluster;
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
+use crate::config::cgroup::MemoryLimit;
 use crate::console::{Console, ConsoleParts};
+use crate::host;
 use crate::http::HttpServer;
+use crate::process::error::StartError;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
-use crate::process::sockets::{BindError, Sockets};
+use crate::process::sockets::Sockets;
 use crate::process::{gateway, index, metrics};
 use crate::resource::provision::{Provision, apply};
 use crate::resource::{self, key, remote};
-use crate::text::TextFileError;
-use crate::tls::{self, Port, Tls, TlsError};
+use crate::tls::{self, Port, Tls};
 
 /// Retry delay for creating a default bucket.
 const BUCKET_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -63,33 +63,6 @@ const REMOTE_RETRY_DELAY: Duration = Duration::from_secs(10);
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval for polling whether the nodes are ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// A startup error. Each message is one line.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    #[error(transparent)]
-    Bind(#[from] BindError),
-    /// The data directory cannot be created.
-    #[error("data directory {}: {error}", path.display())]
-    Data { path: std::path::PathBuf, error: std::io::Error },
-    #[error("data directory {}: {error}", path.display())]
-    Index { path: std::path::PathBuf, error: EngineError },
-    #[error(transparent)]
-    Format(#[from] FormatError),
-    #[error(transparent)]
-    Node(#[from] NodeError),
-    #[error(transparent)]
-    Gateway(#[from] GatewayError),
-    #[error(transparent)]
-    Key(#[from] KeyError),
-    /// The CA bundle for identity providers is invalid.
-    #[error("oidc-ca: {0}")]
-    Authorities(#[from] TlsError),
-    #[error("provision: {0}")]
-    Provision(#[from] TextFileError),
-    #[error("audit log {}: {error}", path.display())]
-    Audit { path: std::path::PathBuf, error: std::io::Error },
-}
 
 /// Everything needed to start a process.
 pub struct ProcessPlan {
@@ -135,7 +108,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         bootstrap_wait: config.bootstrap_wait,
         listen: config.peer_listen.clone(),
         address: config.peer_address.clone(),
-        secret: secret(config),
+        secret: config.shared_secret(),
         shards: config.shards,
         replicas: config.replicas,
         timings: Timings {
@@ -153,19 +126,13 @@ pub fn node_config(config: &Config) -> NodeConfig {
         zone: config.zone.clone(),
         weight: config.weight,
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
-        memory_limit: crate::config::cgroup::MemoryLimit::read(&crate::read).lowest,
+        memory_limit: MemoryLimit::read(&host::read).lowest,
         rests: Cooldowns::after(config.rebalance_rest),
         // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
         split_rows: if config.index.is_some() { 0 } else { config.split_rows },
         faults: config.enable_faults.then(Arc::default),
         ..NodeConfig::default()
     }
-}
-
-/// The shared secret that authenticates nodes and gateways.
-pub fn secret(config: &Config) -> ClusterSecret {
-    let other = config.other_cluster_secret.as_ref().map(|other| other.reveal());
-    ClusterSecret::new(config.cluster_secret.reveal()).or(other).speaking(config.release.protocol)
 }
 
 impl Process {
@@ -197,33 +164,34 @@ impl Process {
         };
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
         let provision = config.provision.as_ref().map(|path| Provision::load(path, &read)).transpose()?;
-        let client = Client::new(seams.clone(), secret(&config));
+        let client = Client::new(seams.clone(), config.shared_secret());
         let membership = match &nodes[..] {
             [only] => only.membership().clone(),
             nodes => Membership::start(client.clone(), nodes.first().map(Node::service), seeds, seams.clone()),
         };
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();
-        let mut sources: Vec<metrics::MetricsSource> = vec![Box::new(move || {
+        let mut registry = MetricsRegistry::default();
+        registry.register(move |page| {
             let counted = meters.iter().filter_map(|(name, meter)| Some((name.clone(), meter()?)));
-            metrics::nodes(&counted.collect::<Vec<_>>())
-        })];
+            metrics::node::collect(page, &counted.collect::<Vec<_>>())
+        });
         let shown = certificates.clone();
-        sources.push(Box::new(move || shown.metrics()));
+        registry.register(move |page| metrics::certificates(page, &shown.expiries()));
         let (mut gateway, mut watched, mut keys, mut remotes) = (None, None, None, None);
         let (buckets, stop) = (TaskTracker::new(), CancellationToken::new());
         if let Some(root) = &config.root {
             let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-            let elsewhere = RemoteRegistry::new(Arc::new(router.clone()), &secret(&config), common.clone());
+            let elsewhere = RemoteRegistry::new(Arc::new(router.clone()), &config.shared_secret(), common.clone());
             let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
             let counters = Arc::new(GatewayMetrics::default());
-            let kept = secret(&config);
+            let kept = config.shared_secret();
             let kept = (!config.cluster_secret.reveal().is_empty()).then_some(&kept);
             let cache = cache::open(&config.cache, kept, seams.random.clone(), &files).await;
             let counted = cache.clone();
-            sources.push(Box::new(move || {
-                metrics::cache(&counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
-            }));
+            registry.register(move |page| {
+                metrics::cache(page, &counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
+            });
             let (server, service, keyring) = gateway::start(
                 &config,
                 root,
@@ -237,9 +205,9 @@ impl Process {
             let tasks = service.tasks().clone();
             tasks.spawn(stop.clone().run_until_cancelled_owned(service.clone().move_buckets(seams.clone())));
             (watched, keys) = (Some(counters.clone()), Some((keyring, service)));
-            sources.push(Box::new(move || gateway_metrics::render(&counters)));
+            registry.register(move |page| gateway_metrics::collect(page, &counters));
             let counters = router.metrics().clone();
-            sources.push(Box::new(move || metrics::router(&counters)));
+            registry.register(move |page| metrics::router(page, &counters));
             let making = create_buckets(
                 router.clone(),
                 config.default_buckets.clone(),
@@ -254,7 +222,7 @@ impl Process {
             Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason).collect();
-        let ops = Ops::new(config.release.version, cluster.clone(), files, names, sources);
+        let ops = Ops::new(config.release.version, cluster.clone(), files, names, registry);
         let ops = ops.with_profiles(profiles).with_waiting(waiting);
         let ops = Arc::new(ops);
         let admin = Admin {
@@ -263,9 +231,9 @@ impl Process {
             day_ms: config.lifecycle_day_ms,
             ownership: config.default_ownership,
             region: config.region.as_str().into(),
-            remote_access: Some(RemoteAccess::new(common, &secret(&config))),
+            remote_access: Some(RemoteAccess::new(common, &config.shared_secret())),
             gateway: watched,
-            ..Admin::new(cluster.clone(), &secret(&config), seams.clone())
+            ..Admin::new(cluster.clone(), &config.shared_secret(), seams.clone())
         };
         if config.other_cluster_secret.is_some() {
             buckets.spawn(stop.clone().run_until_cancelled_owned(renew_keys(admin.clone())));
@@ -288,7 +256,7 @@ impl Process {
                 api,
                 activity: activity.clone(),
                 oidc: gateway::relying_party(&config, providers),
-                secret: (!config.cluster_secret.reveal().is_empty()).then(|| secret(&config)),
+                secret: (!config.cluster_secret.reveal().is_empty()).then(|| config.shared_secret()),
                 stop: stop.clone(),
             });
             server.open(listener, config.tls.covers(Port::Console), Arc::new(console));

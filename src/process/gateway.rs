@@ -16,7 +16,7 @@ use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::FaultInjector;
 use holdfast_wire::seam::{Net, Seams};
 
-use super::compose::{StartError, secret};
+use super::error::StartError;
 use super::ops;
 use crate::audit::log::AuditLog;
 use crate::config::{Config, oidc};
@@ -81,7 +81,7 @@ pub async fn start(
     gateway.secure = config.tls.covers(Port::S3);
     gateway.trusted_proxies.clone_from(&config.trusted_proxies);
     let source = Arc::new(router.clone());
-    let keyring = Arc::new(Keyring::new(key, &secret(config), seams.clock.clone(), Some(source)));
+    let keyring = Arc::new(Keyring::new(key, &config.shared_secret(), seams.clock.clone(), Some(source)));
     gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
     gateway.sampling = config.sampling;

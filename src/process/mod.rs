@@ -5,6 +5,7 @@ pub mod command;
 pub mod compose;
 pub mod container;
 pub mod dev;
+pub mod error;
 pub mod gateway;
 pub mod index;
 pub mod lock;

@@ -17,26 +17,24 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_replica::file::Files;
 use holdfast_wire::heartbeat::ClusterView;
+use holdfast_wire::metrics::{CONTENT_TYPE, MetricsRegistry};
 use http::{Method, Request, Response, StatusCode};
 use serde_json::json as object;
 
 use crate::cluster::Cluster;
-use crate::cluster::status::{ClusterStatus, Health};
+use crate::cluster::status::Health;
 use crate::http::{HttpBody, HttpHandler, error, json, text};
-use crate::process::metrics::{self, ProcessStats};
+use crate::process::metrics;
+use crate::process::metrics::process::ProcessStats;
 use crate::process::profile::Profiles;
 use crate::resource::cluster::load;
 
-const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
-
 /// The state behind the ops listener. Shared with the shutdown code, which marks it as draining.
 pub struct Ops {
-    version: &'static str,
     cluster: Cluster,
-    files: Arc<dyn Files>,
     /// Names of the nodes in this process.
     own: Vec<String>,
-    sources: Vec<metrics::MetricsSource>,
+    metrics: MetricsRegistry,
     /// One callback for each node of this process.
     waiting: Vec<WaitReason>,
     draining: AtomicBool,
@@ -47,16 +45,22 @@ pub struct Ops {
 pub type WaitReason = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 impl Ops {
-    /// `own` names the nodes in this process; `sources` supply additional metrics.
+    /// `own` names the nodes in this process; the build, process and cluster metrics are added to `registry`.
     pub fn new(
         version: &'static str,
         cluster: Cluster,
         files: Arc<dyn Files>,
         own: Vec<String>,
-        sources: Vec<metrics::MetricsSource>,
+        mut registry: MetricsRegistry,
     ) -> Self {
         let (waiting, draining) = (Vec::new(), AtomicBool::new(false));
-        Self { version, cluster, files, own, sources, waiting, draining, profiles: None }
+        let observed = cluster.clone();
+        registry.register(move |page| {
+            metrics::build(page, version)?;
+            ProcessStats::read(&*files).map_or(Ok(()), |stats| stats.collect(page))?;
+            observed.status().map_or(Ok(()), |status| metrics::cluster::collect(page, &status))
+        });
+        Self { cluster, own, metrics: registry, waiting, draining, profiles: None }
     }
 
     /// Adds the callbacks that explain why nodes are still starting.
@@ -72,12 +76,6 @@ impl Ops {
     /// Makes the readiness check fail from now on.
     pub fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
-    }
-
-    fn metrics(&self, status: Option<&ClusterStatus>) -> String {
-        let mut page = metrics::page(self.version, ProcessStats::read(&*self.files), status);
-        self.sources.iter().for_each(|source| page.push_str(&source()));
-        page
     }
 }
 
@@ -121,10 +119,7 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
             Some(profiles) => profiles.answer(request.uri(), request.headers()).await,
             None => error(StatusCode::NOT_FOUND, "profiling is disabled; set HOLDFAST_PROFILES=true to enable it"),
         },
-        "/metrics" => {
-            let status = ops.cluster.status();
-            text(StatusCode::OK, PROMETHEUS, ops.metrics(status.as_ref()))
-        }
+        "/metrics" => text(StatusCode::OK, CONTENT_TYPE, ops.metrics.render()),
         "/load" => match load::utilization(&ops.cluster).await {
             Some(used) => json(StatusCode::OK, &used),
             None => error(StatusCode::SERVICE_UNAVAILABLE, "no cluster state has been received yet"),
@@ -169,8 +164,9 @@ mod tests {
     use crate::cluster::tests::cluster;
 
     fn ops(view: Option<ClusterView>) -> OpsHandler {
-        let source: metrics::MetricsSource = Box::new(|| "own_metric 7\n".to_owned());
-        OpsHandler(Arc::new(Ops::new("0", cluster(view), Arc::new(RealFiles), vec!["n1".to_owned()], vec![source])))
+        let mut registry = MetricsRegistry::default();
+        registry.register(|page| page.gauge("own_metric", "A test.", holdfast_wire::metrics::unlabeled(7_u64)));
+        OpsHandler(Arc::new(Ops::new("0", cluster(view), Arc::new(RealFiles), vec!["n1".to_owned()], registry)))
     }
 
     async fn get(ops: &OpsHandler, path: &str) -> (u16, String) {

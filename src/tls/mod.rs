@@ -36,7 +36,7 @@ pub use dial::{Dialer, TlsNet, server_name, unverified};
 pub use explain::certificate;
 pub use external::ExternalNets;
 pub use material::{CertificateMaterial, TlsError, certificates, facts};
-pub use reload::Tls;
+pub use reload::{CertificateExpiry, Tls};
 pub use trust::{authorities, system_authorities};
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];

@@ -106,19 +106,6 @@ impl Tls {
         server.chain(self.peers.iter().map(|peers| of("peers", &peers.not_after))).collect()
     }
 
-    /// [`expiries`](Self::expiries) for Prometheus.
-    pub fn metrics(&self) -> String {
-        const NAME: &str = "holdfast_certificate_expiry_timestamp_seconds";
-        let mut page = String::new();
-        for (at, CertificateExpiry { purpose, not_after }) in self.expiries().into_iter().enumerate() {
-            if at == 0 {
-                page += &format!("# HELP {NAME} Expiry of a certificate in use, Unix time.\n# TYPE {NAME} gauge\n");
-            }
-            page += &format!("{NAME}{{purpose=\"{purpose}\"}} {not_after}\n");
-        }
-        page
-    }
-
     /// Reloads rotated files. Runs forever.
     pub async fn watch(&self) {
         let mut seen = (self.server_print(), self.peers_print());

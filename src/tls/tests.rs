@@ -193,7 +193,7 @@ async fn rotated_files_are_taken_over_and_open_connections_go_on() {
         tokio::time::sleep(LOOKS).await;
         let (second, ..) = presented(&listener, &address, &ours).await;
         assert_ne!(second, first, "the new certificate is shown");
-        assert_eq!(tls.expiries(), [reload::CertificateExpiry { purpose: "server", not_after: 3_786_912_000 }]);
+        assert_eq!(tls.expiries(), [CertificateExpiry { purpose: "server", not_after: 3_786_912_000 }]);
         near.write_all(b"y").await.unwrap();
         assert_eq!(far.read_u8().await.unwrap(), b'y', "the old connection goes on");
     };

@@ -1,6 +1,5 @@
 //! Latency histograms with Prometheus-compatible buckets.
 
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -34,26 +33,6 @@ impl HistogramCounts {
     /// The total number of samples.
     pub fn total(&self) -> u64 {
         self.buckets.iter().sum()
-    }
-
-    /// Adds the samples of the histogram `name` to a page of Prometheus text; `labels` are `a="b"` pairs or empty.
-    pub fn render(&self, page: &mut String, name: &str, labels: &str) {
-        let comma = if labels.is_empty() { "" } else { "," };
-        let mut below = 0;
-        let mut line = |text: std::fmt::Arguments<'_>| page.write_fmt(text).expect("writing to a String cannot fail");
-        for (at, count) in self.buckets.iter().enumerate() {
-            below += count;
-            match BOUNDS.get(at) {
-                Some(bound) => {
-                    let seconds = *bound as f64 / 1e6;
-                    line(format_args!("{name}_bucket{{{labels}{comma}le=\"{seconds}\"}} {below}\n"));
-                }
-                None => line(format_args!("{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {below}\n")),
-            }
-        }
-        let braced = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
-        line(format_args!("{name}_sum{braced} {}\n", self.sum_micros as f64 / 1e6));
-        line(format_args!("{name}_count{braced} {below}\n"));
     }
 }
 
@@ -92,16 +71,6 @@ mod tests {
         }
         let counts = histogram.counts();
         assert_eq!((counts.buckets[0], counts.buckets[1], counts.buckets[BUCKETS - 1], counts.total()), (1, 1, 1, 3));
-        let mut page = String::new();
-        counts.render(&mut page, "x", "a=\"b\"");
-        assert!(page.starts_with("x_bucket{a=\"b\",le=\"0.0001\"} 1\nx_bucket{a=\"b\",le=\"0.00025\"} 2\n"), "{page}");
-        assert!(
-            page.ends_with("x_bucket{a=\"b\",le=\"+Inf\"} 3\nx_sum{a=\"b\"} 40.000201\nx_count{a=\"b\"} 3\n"),
-            "{page}"
-        );
-        let (mut one, mut page) = (HistogramCounts::default(), String::new());
-        one.record(Duration::ZERO);
-        one.render(&mut page, "x", "");
-        assert!(page.contains("x_bucket{le=\"0.0001\"} 1\n") && page.ends_with("x_sum 0\nx_count 1\n"), "{page}");
+        assert_eq!(counts.sum_micros, 40_000_201);
     }
 }

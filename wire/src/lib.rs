@@ -28,6 +28,7 @@ pub mod id;
 pub mod identity;
 pub mod lifecycle;
 pub mod lock;
+pub mod metrics;
 pub mod moving;
 pub mod object;
 pub mod placement;

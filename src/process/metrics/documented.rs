@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_cluster::router::RouterMetrics;
 use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_wire::metrics::MetricsRegistry;
 
 use super::*;
+use crate::cluster::status::ClusterStatus;
 use crate::cluster::status::tests::healthy;
 
 const METRICS: &str = include_str!("../../../docs/metrics.md");
@@ -19,14 +21,17 @@ const CERTIFICATES: &str = "holdfast_certificate_expiry_timestamp_seconds";
 
 /// Type and help of every family, by name.
 fn exported() -> BTreeMap<String, (String, String)> {
-    let pages = [
-        page("0", Some(ProcessStats::default()), Some(&ClusterStatus::of(&healthy()))),
-        nodes(&[]),
-        router(&RouterMetrics::default()),
-        cache(&[]),
-        holdfast_gateway::metrics::render(&GatewayMetrics::default()),
-    ]
-    .concat();
+    let mut registry = MetricsRegistry::default();
+    registry.register(|page| {
+        build(page, "0")?;
+        process::ProcessStats::default().collect(page)?;
+        cluster::collect(page, &ClusterStatus::of(&healthy()))?;
+        node::collect(page, &[])?;
+        router(page, &RouterMetrics::default())?;
+        cache(page, &[])?;
+        holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())
+    });
+    let pages = registry.render();
     let (mut help, mut found) = (String::new(), BTreeMap::new());
     for line in pages.lines() {
         if let Some(rest) = line.strip_prefix("# HELP ") {

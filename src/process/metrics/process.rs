@@ -1,6 +1,9 @@
 //! Process statistics from the kernel: proc(5).
 
+use std::fmt;
+
 use holdfast_replica::file::Files;
+use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use rustix::process::{Resource, getrlimit};
 
 use crate::host;
@@ -30,6 +33,15 @@ impl ProcessStats {
         let open_fds = files.read_dir("/proc/self/fd".as_ref()).map_or(0, |fds| fds.len() as u64);
         let max_fds = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         Some(ProcessStats { open_fds, max_fds, ..process })
+    }
+
+    pub fn collect(&self, page: &mut MetricsPage<'_>) -> fmt::Result {
+        page.counter("process_cpu_seconds_total", "CPU time used.", unlabeled(self.cpu_seconds))?;
+        page.gauge("process_resident_memory_bytes", "Resident memory.", unlabeled(self.resident_bytes))?;
+        page.gauge("process_threads", "Number of threads.", unlabeled(self.threads))?;
+        page.gauge("process_start_time_seconds", "Start time of the process, Unix time.", unlabeled(self.started))?;
+        page.gauge("process_open_fds", "Open file descriptors.", unlabeled(self.open_fds))?;
+        page.gauge("process_max_fds", "Limit on open file descriptors.", unlabeled(self.max_fds))
     }
 
     fn parse(stat: &str, statm: &str, machine: &str) -> Option<ProcessStats> {

@@ -184,9 +184,8 @@ mod tests {
     use holdfast_replica::file::RealFiles;
     use holdfast_wire::seam::Clock;
 
+    use super::command::{CertsAction, Validity, run};
     use super::*;
-
-    use super::command::{Action, Validity, run};
     use crate::tls::{CertKeyPair, PeerTls, Tls, TlsConfig};
 
     /// A fixed clock, so that the number of remaining days does not change during a test.
@@ -207,11 +206,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         let subjects = vec!["n1".to_owned(), "n2=n2.hf.svc,*.hf.svc,10.0.0.2,::1".to_owned()];
-        let init = Action::Init { dir: dir.path().to_owned(), subjects, validity: Validity { days: 30 } };
+        let init = CertsAction::Init { dir: dir.path().to_owned(), subjects, validity: Validity { days: 30 } };
         assert_eq!(run(&init, &sources()).unwrap().len(), 3);
         assert!(run(&init, &sources()).unwrap_err().to_string().contains("never overwritten"));
-        let issue =
-            Action::Issue { dir: dir.path().to_owned(), subject: "n3".to_owned(), validity: Validity { days: 30 } };
+        let issue = CertsAction::Issue {
+            dir: dir.path().to_owned(),
+            subject: "n3".to_owned(),
+            validity: Validity { days: 30 },
+        };
         assert!(run(&issue, &sources()).unwrap()[0].contains("for n3, localhost"));
         for name in ["n1", "n2", "n3"] {
             let pair = CertKeyPair { cert: at(&format!("{name}.crt")), key: at(&format!("{name}.key")) };
@@ -221,7 +223,7 @@ mod tests {
         for key in ["ca.key", "n1.key"] {
             assert_eq!(std::fs::metadata(at(key)).unwrap().permissions().mode() & 0o777, 0o600);
         }
-        let shown = run(&Action::Show { paths: vec![at("ca.crt"), at("n1.crt")] }, &sources()).unwrap();
+        let shown = run(&CertsAction::Show { paths: vec![at("ca.crt"), at("n1.crt")] }, &sources()).unwrap();
         assert!(shown[0].contains("(3650 days)") && shown[1].contains("(30 days)"), "{shown:?}");
     }
 
@@ -229,7 +231,7 @@ mod tests {
     fn what_is_no_name_or_authority_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         for subject in ["", "ca", "a/b", "../x", "n1=", "n1=a b", "n1=*x"] {
-            let init = Action::Init {
+            let init = CertsAction::Init {
                 dir: dir.path().to_owned(),
                 subjects: vec![subject.to_owned()],
                 validity: Validity { days: 1 },
@@ -237,7 +239,7 @@ mod tests {
             assert!(matches!(run(&init, &sources()), Err(CertsError::Subject(_))), "{subject}");
         }
         let issue =
-            Action::Issue { dir: dir.path().to_owned(), subject: "n1".to_owned(), validity: Validity { days: 1 } };
+            CertsAction::Issue { dir: dir.path().to_owned(), subject: "n1".to_owned(), validity: Validity { days: 1 } };
         assert!(run(&issue, &sources()).unwrap_err().to_string().contains("ca.key: no such file"));
         let other = KeyPair::generate().unwrap();
         let foreign = CertificateParams::new(vec!["x".to_owned()]).unwrap().self_signed(&other).unwrap();

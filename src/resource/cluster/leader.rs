@@ -50,7 +50,6 @@ pub async fn transfer(cluster: &Cluster, group: GroupId, node: &str) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
     use holdfast_wire::id::NodeId;

@@ -140,7 +140,6 @@ pub fn text(clusters: &[ClusterLoad]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::cluster::status::tests::healthy;
 
     fn one(remote: &str, used: [Option<u32>; 3], answers_ms: Option<f64>, new_buckets: u32) -> ClusterLoad {

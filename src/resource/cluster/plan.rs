@@ -269,7 +269,6 @@ fn why(why: MoveReason, from: &str, to: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::cluster::status::tests::healthy;
 
     #[test]

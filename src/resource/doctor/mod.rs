@@ -241,7 +241,6 @@ mod tests {
     use holdfast_wire::seam::{SystemClock, TcpNet};
 
     use super::*;
-
     use crate::config::key::CommandRole;
 
     struct At(u64);

@@ -36,7 +36,6 @@ pub fn beyond(status: &ClusterStatus, count: u64) -> Result<Vec<&NodeView>, Node
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::cluster::status::tests::healthy;
 
     fn status(names: &[&str]) -> ClusterStatus {

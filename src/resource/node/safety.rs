@@ -69,7 +69,6 @@ mod tests {
     use holdfast_wire::id::NodeId;
 
     use super::*;
-
     use crate::cluster::status::tests::healthy;
 
     fn may_go(view: &ClusterView, node: usize) -> Result<(), RemovalRisk> {

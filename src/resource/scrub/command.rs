@@ -106,7 +106,6 @@ mod tests {
     use holdfast_wire::scrub::ScrubReport;
 
     use super::*;
-    use crate::resource::scrub::Findings;
     use crate::resource::scrub::ScrubFindings;
 
     fn findings(started_ms: u64, bytes: u64) -> Option<ScrubFindings> {

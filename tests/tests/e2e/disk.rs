@@ -5,17 +5,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::body;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::cluster::node::Node;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::fault;
 use holdfast_tests::history::gap::Through;
 use holdfast_tests::history::workload::Plan;
 use holdfast_tests::skip::Need;
 use holdfast_tests::storm::{Storm, line, rounds};
-use holdfast_tests::wait;
+use holdfast_tests::{body, fault, wait};
 use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;

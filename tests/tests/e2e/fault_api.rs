@@ -9,8 +9,7 @@ use holdfast_tests::client::plain;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::fault;
-use holdfast_tests::wait;
+use holdfast_tests::{fault, wait};
 use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;

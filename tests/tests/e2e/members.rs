@@ -6,9 +6,8 @@ use holdfast_tests::bench::load::{self, Case, Kind, Target};
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::fault;
 use holdfast_tests::storm::{Storm, rounds};
-use holdfast_tests::wait;
+use holdfast_tests::{fault, wait};
 use http::Method;
 
 type Test = Result<(), Failure>;

@@ -4,12 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_tests::body;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::fault;
-use holdfast_tests::wait;
+use holdfast_tests::{body, fault, wait};
 use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;

@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
-use holdfast_tests::body;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::wait;
+use holdfast_tests::{body, wait};
 use http::{Method, StatusCode};
 use serde_json::Value;
 

@@ -15,9 +15,8 @@ use holdfast_tests::client::sdk;
 use holdfast_tests::cluster::balancer::Balancer;
 use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::fault;
 use holdfast_tests::rng::Rng;
-use holdfast_tests::wait;
+use holdfast_tests::{fault, wait};
 use tokio::task::JoinSet;
 
 type Test = Result<(), Failure>;

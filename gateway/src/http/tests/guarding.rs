@@ -245,7 +245,7 @@ async fn what_happens_is_counted() {
     harness.signed("PUT", "/bucket/new", "seven b").await;
     harness.signed("GET", "/bucket/absent", "").await;
     until("all requests ended", || harness.metrics.in_flight() == 0).await;
-    let text = crate::metrics::render(&harness.metrics);
+    let text = crate::metrics::render(harness.metrics.clone());
     for expected in [
         "holdfast_s3_requests_total{operation=\"GetObject\",code=\"200\"} 1\n",
         "holdfast_s3_requests_total{operation=\"GetObject\",code=\"404\"} 1\n",

@@ -1,0 +1,114 @@
+//! The metrics of the whole cluster, derived from the status that this process sees.
+
+use std::fmt;
+
+use holdfast_wire::metrics::{MetricsPage, unlabeled};
+
+use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
+
+/// The name of a gauge, its help text, and a function that reads its value.
+type Gauge<Read> = (&'static str, &'static str, Read);
+/// Returns `None` if the node has not reported the value.
+type OfNode = fn(&NodeView) -> Option<u64>;
+type OfGroup = fn(&RaftGroupView) -> u64;
+type OfMember = fn(&RaftGroupView, &MemberView) -> u64;
+
+const NODES: &[Gauge<OfNode>] = &[
+    ("holdfast_node_alive", "Whether the node sent a heartbeat in the last 1.5 seconds.", |node| {
+        Some(node.alive.into())
+    }),
+    ("holdfast_node_ready", "Whether the node is alive and reports ready.", |node| {
+        Some((node.alive && node.not_ready.is_none()).into())
+    }),
+    ("holdfast_node_full", "Whether the node rejects new objects because its disk is full.", |node| {
+        Some(node.full.into())
+    }),
+    ("holdfast_node_disk_free_bytes", "Free bytes on the node's data file system.", |node| {
+        Some(node.load.as_ref()?.disk_free_bytes)
+    }),
+    ("holdfast_node_disk_size_bytes", "Size of the node's data file system.", |node| {
+        Some(node.load.as_ref()?.disk_total_bytes)
+    }),
+    ("holdfast_node_resident_memory_bytes", "Resident memory of the node's process.", |node| {
+        Some(node.load.as_ref()?.memory_bytes)
+    }),
+    ("holdfast_node_in_flight", "Requests in flight on the node.", |node| Some(node.load.as_ref()?.in_flight.into())),
+];
+
+const GROUPS: &[Gauge<OfGroup>] = &[
+    ("holdfast_group_copies", "Active copies of the Raft group.", |group| group.copies as u64),
+    ("holdfast_group_copies_wanted", "Target number of copies of the Raft group.", |group| group.copies_wanted as u64),
+    ("holdfast_group_has_leader", "Whether a live node leads the group.", |group| group.leader.is_some().into()),
+    ("holdfast_group_term", "Raft term of the group.", |group| group.term),
+];
+
+const MEMBERS: &[Gauge<OfMember>] = &[
+    ("holdfast_group_applied_index", "Log index that the node has applied in the group.", |_, member| member.applied),
+    ("holdfast_group_committed_index", "Commit index of the group as known to the node.", |_, member| member.committed),
+    ("holdfast_group_leader", "Whether the node leads the group.", |group, member| {
+        (group.leader == Some(member.node)).into()
+    }),
+    ("holdfast_group_lag_entries", "Committed entries that the node has yet to apply.", |group, member| {
+        let newest = group.members.iter().map(|member| member.committed).max().unwrap_or_default();
+        newest.saturating_sub(member.applied)
+    }),
+    ("holdfast_group_missing_blobs", "Blobs that the node has yet to fetch.", |_, member| member.missing_blobs),
+];
+
+pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Result {
+    let health: u64 = match status.health {
+        Health::Ok => 0,
+        Health::Degraded => 1,
+        Health::Unavailable => 2,
+    };
+    page.gauge(
+        "holdfast_cluster_health",
+        "Cluster health as seen by this process: 0 ok, 1 degraded, 2 unavailable.",
+        unlabeled(health),
+    )?;
+    for (name, help, read) in NODES {
+        page.gauge(
+            name,
+            help,
+            status.nodes.iter().filter_map(|node| Some((vec![("node", node.name.clone())], read(node)?))),
+        )?;
+    }
+    for (name, help, read) in GROUPS {
+        page.gauge(name, help, status.groups.iter().map(|group| (vec![("group", group.id.to_string())], read(group))))?;
+    }
+    let node =
+        |id: u64| status.nodes.iter().find(|node| node.id == id).map_or(id.to_string(), |node| node.name.clone());
+    for (name, help, read) in MEMBERS {
+        let members = status.groups.iter().flat_map(|group| group.members.iter().map(move |member| (group, member)));
+        let samples = members.map(|(group, member)| {
+            (vec![("group", group.id.to_string()), ("node", node(member.node))], read(group, member))
+        });
+        page.gauge(name, help, samples)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::metrics::MetricsRegistry;
+
+    use super::*;
+    use crate::cluster::status::tests::healthy;
+
+    #[test]
+    fn nodes_groups_and_members_are_labeled() {
+        let mut registry = MetricsRegistry::default();
+        registry.register(|page| collect(page, &ClusterStatus::of(&healthy())));
+        let text = registry.render();
+        for expected in [
+            "holdfast_cluster_health 0",
+            r#"holdfast_node_alive{node="n3"} 1"#,
+            r#"holdfast_group_term{group="0"} 2"#,
+            r#"holdfast_group_applied_index{group="1",node="n2"} 10"#,
+            r#"holdfast_group_leader{group="1",node="n1"} 0"#,
+            r#"holdfast_group_leader{group="1",node="n2"} 1"#,
+        ] {
+            assert!(text.lines().any(|line| line == expected), "{expected}:\n{text}");
+        }
+    }
+}
