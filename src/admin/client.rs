@@ -81,8 +81,8 @@ impl AdminClient {
     }
 
     pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
-        let answer = self.call(Method::GET, "/v1/cluster", Bytes::new()).await?;
-        serde_json::from_slice(&answer).map_err(|_| self.unexpected_response())
+        let reply = self.call(Method::GET, "/v1/cluster", Bytes::new()).await?;
+        serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
     }
 
     /// Posts `body` to `path` and discards the response.
@@ -92,21 +92,21 @@ impl AdminClient {
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        let answer = self.call(Method::GET, path, Bytes::new()).await?;
-        serde_json::from_slice(&answer).map_err(|_| self.unexpected_response())
+        let reply = self.call(Method::GET, path, Bytes::new()).await?;
+        serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
     }
 
     /// Posts `body` to `path` and parses the response.
-    pub async fn ask<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, ClientError> {
+    pub async fn request<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, ClientError> {
         let body = serde_json::to_vec(body).expect("requests are always serializable");
-        let answer = self.call(Method::POST, path, body.into()).await?;
-        serde_json::from_slice(&answer).map_err(|_| self.unexpected_response())
+        let reply = self.call(Method::POST, path, body.into()).await?;
+        serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
     }
 
     /// Sends any request and returns the response as JSON.
     pub async fn raw(&self, method: Method, path: &str, body: Vec<u8>) -> Result<serde_json::Value, ClientError> {
-        let answer = self.call(method, path, body.into()).await?;
-        serde_json::from_slice(&answer).map_err(|_| self.unexpected_response())
+        let reply = self.call(method, path, body.into()).await?;
+        serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
     }
 
     /// The error for a response that cannot be parsed.
@@ -119,14 +119,14 @@ impl AdminClient {
     }
 
     async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, ClientError> {
-        let (status, answer) = timeout(TIMEOUT, self.exchange(method, path, body))
+        let (status, reply) = timeout(TIMEOUT, self.exchange(method, path, body))
             .await
             .map_err(|_| self.unreachable("the request timed out"))??;
         if status == StatusCode::OK {
-            return Ok(answer);
+            return Ok(reply);
         }
-        let answer: serde_json::Value = serde_json::from_slice(&answer).map_err(|_| self.unexpected_response())?;
-        let reason = answer["error"].as_str().ok_or_else(|| self.unexpected_response())?.to_owned();
+        let reply: serde_json::Value = serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())?;
+        let reason = reply["error"].as_str().ok_or_else(|| self.unexpected_response())?.to_owned();
         let invalid = status == StatusCode::BAD_REQUEST;
         Err(if invalid { ClientError::Invalid(reason) } else { ClientError::Refused(reason) })
     }
@@ -152,9 +152,9 @@ impl AdminClient {
     }
 
     async fn refused(&self, body: Limited<Incoming>) -> ClientError {
-        let Ok(answer) = body.collect().await else { return self.unexpected_response() };
-        let answer: Result<serde_json::Value, _> = serde_json::from_slice(&answer.to_bytes());
-        match answer.ok().and_then(|answer| answer["error"].as_str().map(str::to_owned)) {
+        let Ok(reply) = body.collect().await else { return self.unexpected_response() };
+        let reply: Result<serde_json::Value, _> = serde_json::from_slice(&reply.to_bytes());
+        match reply.ok().and_then(|reply| reply["error"].as_str().map(str::to_owned)) {
             Some(refusal) => ClientError::Refused(refusal),
             None => self.unexpected_response(),
         }
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn only_urls_of_an_admin_api_are_taken() {
+    fn only_admin_api_urls_are_accepted() {
         assert_eq!(client("http://n1", None).unwrap().authority, "n1:80");
         assert_eq!(client("http://[::1]:9001/", None).unwrap().authority, "[::1]:9001");
         for url in ["n1:9001", "https://n1:9001", "http://n1:9001/v1", ""] {

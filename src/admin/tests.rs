@@ -46,7 +46,7 @@ async fn the_status_is_json() {
 }
 
 #[tokio::test]
-async fn a_token_is_asked_for_if_there_is_one() {
+async fn a_configured_token_is_required() {
     let guarded = server(Some(healthy()), Some("sixteen-letters!"));
     for headers in [&[][..], &[("authorization", "Bearer sixteen-letters?")], &[("authorization", "sixteen-letters!")]]
     {
@@ -67,7 +67,7 @@ async fn without_a_token_web_pages_are_refused() {
 }
 
 #[tokio::test]
-async fn operations_are_parsed_strictly_and_answered_in_words() {
+async fn requests_are_parsed_strictly_and_errors_have_messages() {
     let open = server(Some(healthy()), None);
     let transfer = "/v1/cluster/transfer-leader";
     assert_eq!(ask(&open, "POST", transfer, &[], r#"{"group":1,"node":"n2"}"#).await.0, 200);

@@ -26,7 +26,7 @@ pub struct AuditExchange {
     client: Client,
     name: String,
     /// The number of the last record that a node has accepted.
-    told: AtomicU64,
+    last_sent: AtomicU64,
 }
 
 pub struct AuditSearchResult {
@@ -39,7 +39,7 @@ pub struct AuditSearchResult {
 impl AuditExchange {
     /// `name` identifies this process in the records of `log`.
     pub fn new(log: AuditLog, cluster: Cluster, client: Client, name: String) -> Self {
-        Self { log, cluster, client, name, told: AtomicU64::new(0) }
+        Self { log, cluster, client, name, last_sent: AtomicU64::new(0) }
     }
 
     pub fn name(&self) -> &str {
@@ -49,25 +49,25 @@ impl AuditExchange {
     /// Sends new records periodically. Never returns.
     pub async fn watch(&self) {
         loop {
-            sleep(if self.tell().await { INTERVAL } else { RETRY_DELAY }).await;
+            sleep(if self.publish().await { INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
     /// Sends new records once. Returns `false` if no node accepted them. One node is enough, because searches query
     /// all.
-    pub async fn tell(&self) -> bool {
-        let entries = self.named(self.log.since(self.told.load(Ordering::Relaxed)));
+    pub async fn publish(&self) -> bool {
+        let entries = self.named(self.log.since(self.last_sent.load(Ordering::Relaxed)));
         let Some(last) = entries.last() else { return true };
-        let taken = !self.ask_nodes(AUDIT_PUBLISH, encode(&entries)).await.is_empty();
+        let taken = !self.call_nodes(AUDIT_PUBLISH, encode(&entries)).await.is_empty();
         if taken {
-            self.told.store(last.number, Ordering::Relaxed);
+            self.last_sent.store(last.number, Ordering::Relaxed);
         }
         taken
     }
 
     /// The newest matching records of all processes, without duplicates.
     pub async fn find(&self, filter: &AuditFilter) -> AuditSearchResult {
-        let answers = self.ask_nodes(AUDIT_FIND, encode(filter)).await;
+        let answers = self.call_nodes(AUDIT_FIND, encode(filter)).await;
         let answers: Vec<Vec<AuditEntry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
         let everywhere = !answers.is_empty();
         let mut entries = self.named(self.log.find(filter));
@@ -83,7 +83,7 @@ impl AuditExchange {
     }
 
     /// Sends a request to all live nodes, and returns the successful responses.
-    async fn ask_nodes(&self, path: &'static str, head: Bytes) -> Vec<Bytes> {
+    async fn call_nodes(&self, path: &'static str, head: Bytes) -> Vec<Bytes> {
         let Some(view) = self.cluster.view() else { return Vec::new() };
         let mut asks = Vec::new();
         for (heartbeat, age_ms) in &view.heartbeats {

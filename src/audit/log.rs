@@ -81,7 +81,12 @@ impl AuditSink for AuditLog {
             Ok(()) => *end += line.len() as u64,
             Err(error) => {
                 let lost = String::from_utf8_lossy(&line);
-                tracing::error!(target: "holdfast_audit", %error, record = lost.trim_end(), "failed to write to the audit log; the record is in this message instead");
+                tracing::error!(
+                    target: "holdfast_audit",
+                    %error,
+                    record = lost.trim_end(),
+                    "failed to write to the audit log; the record is in this message instead"
+                );
             }
         }
     }

@@ -35,7 +35,7 @@ pub async fn blob(cluster: &Cluster, group: GroupId, blob: BlobId) -> Result<Bod
 
 /// Suspends the deletion of blobs on all live nodes for `for_ms`. A value of 0 releases the hold of `backup`.
 pub async fn hold_blobs(cluster: &Cluster, backup: Option<u64>, for_ms: u32) -> Result<(), OperationError> {
-    cluster.heard()?;
+    cluster.known_view()?;
     let hold = |view: Arc<MembershipView>| async move {
         let living = view.nodes().filter(|node| node.alive(Instant::now()));
         let request = BackupRequest::Hold { for_ms, backup: TrailingField(backup) };
@@ -53,7 +53,7 @@ async fn call_member(
     group: GroupId,
     request: &BackupRequest,
 ) -> Result<(Response, Body), OperationError> {
-    cluster.heard()?.map().group(group).ok_or(OperationError::NoSuchGroup(group))?;
+    cluster.known_view()?.map().group(group).ok_or(OperationError::NoSuchGroup(group))?;
     let round = |view: Arc<MembershipView>| async move {
         let mut last = CallError::NotLeader { leader: None };
         for member in view.members(group, Instant::now()).collect::<Vec<_>>() {

@@ -111,14 +111,14 @@ impl Cluster {
     /// Sends a request to the leader of the root group. A rejection is returned as a response.
     pub async fn root(&self, request: RootRequest) -> Result<Response, OperationError> {
         let group = GroupId::ROOT;
-        self.led(group)?;
+        self.require_quorum(group)?;
         let asked = self.router.ask_leader(group, &Request::Root(request), Instant::now() + WRITE_TIMEOUT).await;
         asked.map_err(|error| OperationError::of(group, error))
     }
 
     /// Sends the same read to the leader of every shard.
     pub async fn every_shard(&self, read: &Read) -> Result<Vec<Response>, OperationError> {
-        self.heard()?;
+        self.known_view()?;
         self.router.every_shard(read, READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
     }
 
@@ -145,17 +145,17 @@ impl Cluster {
     }
 
     /// The membership view, once it includes a shard map.
-    pub fn heard(&self) -> Result<Arc<MembershipView>, OperationError> {
+    pub fn known_view(&self) -> Result<Arc<MembershipView>, OperationError> {
         Some(self.router.membership().view()).filter(|view| !view.map().groups.is_empty()).ok_or(OperationError::NoView)
     }
 
     /// Fails at once if the group has no quorum, so that an operator waits only for elections that can succeed.
-    pub fn led(&self, group: GroupId) -> Result<(), OperationError> {
-        self.heard()?.can_lead(group, Instant::now()).then_some(()).ok_or(OperationError::NoLeader(group))
+    pub fn require_quorum(&self, group: GroupId) -> Result<(), OperationError> {
+        self.known_view()?.can_lead(group, Instant::now()).then_some(()).ok_or(OperationError::NoLeader(group))
     }
 
     /// Sends a request to one node on an internal path, bypassing the router.
-    pub async fn ask_node<Q: Serialize, A: DeserializeOwned>(
+    pub async fn call_node<Q: Serialize, A: DeserializeOwned>(
         &self,
         node: NodeId,
         path: &'static str,

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_yes_is_one() {
+    fn only_yes_confirms() {
         assert!(is_yes("Yes\n") && is_yes(" y \r\n"));
         assert!(["", "\n", "no", "yess", "j"].iter().all(|answer| !is_yes(answer)));
     }

@@ -39,8 +39,8 @@ impl OutputArgs {
 }
 
 /// Formats any response: a list of objects as a table, and an object as one line per member.
-pub fn plain(answer: &Value) -> String {
-    match answer {
+pub fn plain(response: &Value) -> String {
+    match response {
         Value::Array(rows) if rows.iter().all(Value::is_object) => records(rows),
         Value::Array(items) => items.iter().map(|item| cell(item) + "\n").collect(),
         Value::Object(members) => {

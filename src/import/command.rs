@@ -74,7 +74,7 @@ impl Run for ImportCommand {
             };
             let imported = tokio::select! {
                 imported = import.run() => imported.map_err(failed)?,
-                () = stopping => return Err(failed("exited immediately: incomplete multipart uploads may remain in the target")),
+                () = stopping => return Err(failed("exited immediately: incomplete uploads may remain in the target")),
             };
             output.print(&imported, Imported::text)?;
             if imported.whole() {

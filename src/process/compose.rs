@@ -322,7 +322,7 @@ impl Process {
         self.buckets.wait().await;
         if let Some(S3Components { server, tasks, .. }) = self.gateway {
             server.stop().await;
-            self.activity.tell().await;
+            self.activity.publish().await;
             tasks.close();
             if timeout(TASKS_TIMEOUT, tasks.wait()).await.is_err() {
                 tracing::warn!(

@@ -160,7 +160,7 @@ pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<Principal
 }
 
 /// One sentence for each kind of thing that was affected.
-pub fn report(answer: &Value) -> String {
+pub fn report(response: &Value) -> String {
     let sentences = [
         (
             "owned_buckets",
@@ -173,8 +173,8 @@ pub fn report(answer: &Value) -> String {
             "The policies of these buckets still mention the name; check them before you use it again",
         ),
     ];
-    let affected = sentences.into_iter().filter(|(field, _)| !answer[field].is_null());
-    affected.map(|(field, sentence)| format!("{sentence}: {}\n", cell(&answer[field]))).collect()
+    let affected = sentences.into_iter().filter(|(field, _)| !response[field].is_null());
+    affected.map(|(field, sentence)| format!("{sentence}: {}\n", cell(&response[field]))).collect()
 }
 
 #[cfg(test)]
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_and_exemptions_go_and_denials_stay() {
+    fn grants_and_exemptions_are_removed_and_denials_stay() {
         let allow = |principal: Value| json!({ "Effect": "Allow", "Principal": principal });
         assert_eq!(erased(&allow(json!({ "AWS": [ANN, BOB] }))), Some(allow(json!({ "AWS": [BOB] }))));
         assert_eq!(erased(&allow(json!({ "AWS": ANN, "CanonicalUser": "ann" }))), None);

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_dates_or_durations() {
+    fn times_are_dates_or_durations() {
         assert_eq!(parse("never", 5).unwrap(), None);
         assert_eq!(parse("2h", 5).unwrap(), Some(7_200_005));
         assert_eq!(parse("1970-01-02T00:00:00Z", 5).unwrap(), Some(86_400_000));

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_founder_of_a_grown_cluster_is_asked_to_disable_bootstrap() {
+    fn a_grown_cluster_should_disable_bootstrap() {
         let mut view = healthy();
         view.heartbeats[0].0.may_bootstrap = true;
         let status = ClusterStatus::of(&view);

@@ -74,7 +74,7 @@ fn a_healthy_cluster_has_no_problems() {
 }
 
 #[test]
-fn a_silent_node_is_told_with_the_reason() {
+fn a_down_node_is_reported_with_the_reason() {
     let mut view = healthy();
     view.heartbeats[2].1 = 9000;
     let mut since = StatusHistory::default();
@@ -86,7 +86,7 @@ fn a_silent_node_is_told_with_the_reason() {
 }
 
 #[test]
-fn too_few_copies_are_not_well_and_it_is_told_since_when() {
+fn under_replication_is_reported_with_its_start_time() {
     let mut view = healthy();
     view.heartbeats.iter_mut().for_each(|(heartbeat, _)| heartbeat.groups[1].voters.truncate(2));
     view.heartbeats[2].0.groups[1].role = RaftRole::Learner;
@@ -112,7 +112,7 @@ fn too_few_copies_are_not_well_and_it_is_told_since_when() {
 }
 
 #[test]
-fn a_cluster_is_well_with_as_many_copies_as_it_was_founded_with() {
+fn a_cluster_is_healthy_with_as_many_copies_as_at_bootstrap() {
     let mut view = healthy();
     view.layout.nodes.truncate(1);
     view.heartbeats.truncate(1);
@@ -156,7 +156,7 @@ fn a_store_that_takes_no_writes_is_unavailable_however_much_is_free() {
 }
 
 #[test]
-fn a_majority_that_was_crashed_by_order_is_missed_though_it_is_heard() {
+fn injected_crashes_lose_quorum_although_heartbeats_arrive() {
     let mut view = healthy();
     for (heartbeat, _) in &mut view.heartbeats[1..] {
         heartbeat.groups.clear();
@@ -168,7 +168,7 @@ fn a_majority_that_was_crashed_by_order_is_missed_though_it_is_heard() {
 }
 
 #[test]
-fn one_silent_node_degrades_and_its_leadership_is_not_believed() {
+fn a_down_node_degrades_the_cluster_and_does_not_count_as_leader() {
     let mut view = healthy();
     view.heartbeats[1].1 = 4000;
     let status = ClusterStatus::of(&view);
@@ -189,7 +189,7 @@ fn one_silent_node_degrades_and_its_leadership_is_not_believed() {
 }
 
 #[test]
-fn a_lost_majority_is_unavailable_and_says_what_stops() {
+fn lost_quorum_is_unavailable() {
     let mut view = healthy();
     view.heartbeats.truncate(1);
     let status = ClusterStatus::of(&view);
@@ -251,7 +251,7 @@ fn json_is_stable_and_text_has_every_node_and_group() {
 }
 
 #[test]
-fn what_is_wrong_comes_with_what_is_done_about_it_and_what_is_left_to_do() {
+fn problems_come_with_recovery_work_and_advice() {
     let well = ClusterStatus::of(&healthy());
     assert!(well.doing.is_empty() && well.todo.is_empty(), "{well:?}");
     let mut view = healthy();
@@ -274,7 +274,7 @@ fn what_is_wrong_comes_with_what_is_done_about_it_and_what_is_left_to_do() {
 }
 
 #[test]
-fn a_drain_is_told_until_nothing_is_left() {
+fn a_drain_is_reported_until_the_node_is_empty() {
     use drain::{DrainProgress, progress};
     let mut view = healthy();
     assert_eq!(progress(&ClusterStatus::of(&view), "n9"), None);
@@ -300,7 +300,7 @@ fn a_drain_is_told_until_nothing_is_left() {
 }
 
 #[test]
-fn a_voter_that_lacks_old_blobs_is_no_copy() {
+fn a_voter_that_is_missing_old_blobs_does_not_count_as_a_copy() {
     let (mut view, mut since) = (healthy(), StatusHistory::default());
     let mut copies = |view: &ClusterView, now_ms| ClusterStatus::seen(view, &mut since, now_ms).groups[1].copies;
     let set = |view: &mut ClusterView, (applied, whole_to)| {
@@ -319,7 +319,7 @@ fn a_voter_that_lacks_old_blobs_is_no_copy() {
 }
 
 #[test]
-fn a_clock_that_is_off_is_told_of_the_node_whose_it_is() {
+fn clock_skew_is_attributed_to_the_right_node() {
     let mut view = healthy();
     view.heartbeats[2].0.clock_ms += 86_400_000;
     let status = ClusterStatus::of(&view);

@@ -174,8 +174,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_are_shown_with_who_gets_in() {
-        let policy = |principal: &str| json!({ "Statement": { "Effect": "Allow", "Principal": principal, "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*" } });
+    fn buckets_are_listed_with_their_access() {
+        let policy = |principal: &str| {
+            let (action, resource) = ("s3:GetObject", "arn:aws:s3:::b/*");
+            json!({ "Statement": { "Effect": "Allow", "Principal": principal, "Action": action, "Resource": resource } })
+        };
         let named = |policy: Value| json!({ "name": "b", "policy": policy });
         let mut ann = policy("*");
         ann["Statement"]["Principal"] = json!({ "AWS": "arn:aws:iam:::user/ann" });

@@ -155,8 +155,9 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_is_a_statement_that_comes_and_goes_beside_the_others() {
-        let own = r#"{"Version":"2012-10-17","Statement":{"Sid":"own","Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::b/*"}}"#;
+    fn grants_and_revocations_preserve_other_statements() {
+        let own = r#"{"Version":"2012-10-17","Statement":
+            {"Sid":"own","Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::b/*"}}"#;
         let resources = ["arn:aws:s3:::b".to_owned(), "arn:aws:s3:::b/*".to_owned()];
         for (sid, actions) in [("read ann", READ), ("write ann", WRITE)] {
             let new = statement(sid, &json!({ "AWS": "arn:aws:iam::000000000000:user/ann" }), actions, &resources);

@@ -24,7 +24,7 @@ const CA_NAME: &str = "Holdfast cluster CA";
 
 #[derive(Debug, thiserror::Error)]
 pub enum CertsError {
-    #[error("{} already exists: a CA is never overwritten (use `holdfast certs issue` to issue certificates with it)", .0.display())]
+    #[error("{} already exists: a CA is never overwritten (`holdfast certs issue` uses it)", .0.display())]
     Exists(PathBuf),
     #[error(
         "{0:?} is not a valid subject: expected NAME or NAME=HOST,HOST with letters, digits, `.`, `-` and `_` \
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_and_its_pairs_are_what_nodes_take() {
+    fn nodes_accept_the_ca_and_its_certificates() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         let subjects = vec!["n1".to_owned(), "n2=n2.hf.svc,*.hf.svc,10.0.0.2,::1".to_owned()];
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_name_or_authority_is_refused() {
+    fn invalid_subjects_and_foreign_cas_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         for subject in ["", "ca", "a/b", "../x", "n1=", "n1=a b", "n1=*x"] {
             let init = CertsAction::Init {

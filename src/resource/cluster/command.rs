@@ -83,7 +83,7 @@ impl Run for ClusterCommand {
             ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
             ClusterAction::Rebalance(action) => {
                 let request = Rebalance { pause: matches!(action, RebalanceAction::Pause) };
-                api.output.print(&api.client.ask("/v1/cluster/rebalance", &request).await?, ClusterPlan::to_string)
+                api.output.print(&api.client.request("/v1/cluster/rebalance", &request).await?, ClusterPlan::to_string)
             }
             ClusterAction::TransferLeader { group, node } => {
                 api.client.post("/v1/cluster/transfer-leader", &TransferLeader { group, node }).await?;
@@ -96,7 +96,7 @@ impl Run for ClusterCommand {
 }
 
 async fn split(api: &ApiConnection, group: u32, wait: bool, dry_run: bool) -> CommandResult {
-    let started: ShardSplit = api.client.ask("/v1/cluster/split", &SplitShard { group, dry_run }).await?;
+    let started: ShardSplit = api.client.request("/v1/cluster/split", &SplitShard { group, dry_run }).await?;
     if wait {
         wait_for_split(&api.client, &started).await?;
     }

@@ -31,8 +31,8 @@ pub async fn transfer(cluster: &Cluster, group: GroupId, node: &str) -> Result<(
     if !place.voters.contains(&to) {
         return Err(OperationError::NotAVoter { node: to, group });
     }
-    cluster.led(group)?;
-    let hand_over = |leader: Arc<NodeLink>, _| async move {
+    cluster.require_quorum(group)?;
+    let attempt = |leader: Arc<NodeLink>, _| async move {
         if cluster.view().is_some_and(|view| status::leader(&view, group) == Some(to)) {
             return Ok(Ok(()));
         }
@@ -43,7 +43,7 @@ pub async fn transfer(cluster: &Cluster, group: GroupId, node: &str) -> Result<(
             answer => Ok(answer.map(drop)),
         }
     };
-    let done = cluster.router.at_leader(group, WRITE_TIMEOUT, Instant::now() + WRITE_TIMEOUT, hand_over).await;
+    let done = cluster.router.at_leader(group, WRITE_TIMEOUT, Instant::now() + WRITE_TIMEOUT, attempt).await;
     done.flatten().map_err(|error| OperationError::of(group, error))
 }
 

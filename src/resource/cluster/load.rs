@@ -75,7 +75,7 @@ async fn remote_utilization(admin: &Admin, remote: &Remote) -> Utilization {
 /// The latency of a remote, or `None` if it is unreachable.
 async fn latency_ms(admin: &Admin, name: &str) -> Option<f64> {
     let store = remote::connect(admin, name).await.ok()?;
-    let asking = async {
+    let probing = async {
         let mut took = Vec::new();
         for _ in 0..PROBES {
             let began = Instant::now();
@@ -85,7 +85,7 @@ async fn latency_ms(admin: &Admin, name: &str) -> Option<f64> {
         took.sort_by(f64::total_cmp);
         took.get(PROBES / 2).copied()
     };
-    timeout(TIMEOUT, asking).await.ok().flatten()
+    timeout(TIMEOUT, probing).await.ok().flatten()
 }
 
 impl Utilization {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_counts_and_among_those_alike_the_fastest() {
+    fn the_busiest_resource_decides_and_latency_breaks_ties() {
         let (all, ms) = (|used| [Some(used); 3], Some(5.0));
         assert_eq!(chosen(&[one("a", all(40), ms, 0), one("b", [Some(1), Some(1), Some(55)], ms, 0)]), Some("a"));
         assert_eq!(chosen(&[one("a", all(40), ms, 0), one("b", all(49), Some(1.0), 0)]), Some("b"));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_are_told_by_their_nodes() {
+    fn disk_utilization_comes_from_the_nodes() {
         let used = Utilization::of(&ClusterStatus::of(&healthy()), None);
         assert_eq!(used, Utilization { cpu: None, memory: None, disk: Some(10) });
     }

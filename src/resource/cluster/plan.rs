@@ -42,8 +42,8 @@ pub struct SplitShard {
 
 /// Returns the rebalancing plan, after pausing or resuming rebalancing if `pause` is set.
 pub async fn balance(cluster: &Cluster, pause: Option<bool>) -> Result<ClusterPlan, OperationError> {
-    cluster.led(ROOT)?;
-    let ask = |leader: Arc<NodeLink>, within| cluster.ask_node(leader.node, BALANCE, &pause, within);
+    cluster.require_quorum(ROOT)?;
+    let ask = |leader: Arc<NodeLink>, within| cluster.call_node(leader.node, BALANCE, &pause, within);
     let asked = cluster.router.at_leader(ROOT, WRITE_TIMEOUT, Instant::now() + WRITE_TIMEOUT, ask).await;
     let balance: Balance = asked.map_err(|error| OperationError::of(ROOT, error))?;
     let view = cluster.view().ok_or(OperationError::NoView)?;
@@ -52,12 +52,12 @@ pub async fn balance(cluster: &Cluster, pause: Option<bool>) -> Result<ClusterPl
 
 /// Starts an online split of a shard, or previews it.
 pub async fn split(cluster: &Cluster, order: SplitRequest) -> Result<ShardSplit, OperationError> {
-    cluster.led(ROOT)?;
-    if cluster.heard()?.map().group(order.shard).is_some() {
-        cluster.led(order.shard)?;
+    cluster.require_quorum(ROOT)?;
+    if cluster.known_view()?.map().group(order.shard).is_some() {
+        cluster.require_quorum(order.shard)?;
     }
     let ask = |leader: Arc<NodeLink>, within| async move {
-        match cluster.ask_node(leader.node, SPLIT, &order, within).await {
+        match cluster.call_node(leader.node, SPLIT, &order, within).await {
             // A retry could split the shard twice.
             Err(error @ CallError::Unknown { .. }) => Ok(Err(error)),
             Err(CallError::Malformed { .. }) => {

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_too_little_is_said_with_what_would_do() {
+    fn a_low_limit_is_reported_with_the_required_value() {
         let low = at_least(Some(1024), DESCRIPTORS, CheckStatus::Warn, "file descriptors");
         assert_eq!(low.status, CheckStatus::Warn);
         assert_eq!(low.found, "1024 file descriptors; a busy node needs 16384");

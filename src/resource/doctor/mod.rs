@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sound_machine_is_sound_and_left_as_it_was() {
+    async fn a_healthy_machine_passes_and_is_not_changed() {
         let dir = tempfile::tempdir().unwrap();
         let holder = TcpNet.listen("127.0.0.1:0").await.unwrap();
         let taken = holder.local_addr().unwrap().to_string();
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_judged_by_those_who_will_see_them() {
+    fn certificates_are_verified_as_clients_and_peers_would() {
         let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let sources = Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) };
         for (dir, subjects) in [(&dir, vec!["n1=localhost".to_owned()]), (&other, Vec::new())] {

@@ -70,7 +70,7 @@ impl Run for FaultCommand {
                     return output.print(&client.get(&path).await?, NodeVersion::to_string);
                 }
             };
-            let nodes: Vec<NodeFaults> = client.ask("/v1/fault", &FaultRequest { node, fault }).await?;
+            let nodes: Vec<NodeFaults> = client.request("/v1/fault", &FaultRequest { node, fault }).await?;
             output.print(&nodes, |nodes| nodes.iter().map(|node| format!("{node}\n")).collect())
         })
     }

@@ -99,7 +99,7 @@ async fn request_state(cluster: &Cluster, node: &NodeInfo, order: FaultCommand) 
 }
 
 async fn send(cluster: &Cluster, node: &NodeInfo, order: FaultCommand) -> Result<FaultResponse, OperationError> {
-    match cluster.ask_node(node.id, FAULT, &order, FAULT_TIMEOUT).await {
+    match cluster.call_node(node.id, FAULT, &order, FAULT_TIMEOUT).await {
         Ok(FaultResponse::Refused) => Err(OperationError::FaultsOff(node.name.clone())),
         Ok(answer) => Ok(answer),
         Err(error) => Err(OperationError::NodeCall { node: node.name.clone(), error }),

@@ -61,16 +61,16 @@ fn default_health() -> Health {
 /// A failed probe.
 #[derive(Debug)]
 pub enum HealthError {
-    Silent(String),
+    Unreachable(String),
     /// The process reports that it is not ready.
-    Says(String),
+    NotReady(String),
 }
 
 impl fmt::Display for HealthError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Silent(why) => write!(f, "no response: {why}"),
-            Self::Says(why) => write!(f, "not ready: {why}"),
+            Self::Unreachable(why) => write!(f, "no response: {why}"),
+            Self::NotReady(why) => write!(f, "not ready: {why}"),
         }
     }
 }
@@ -86,7 +86,7 @@ pub async fn query(
     } else {
         net
     };
-    let silent = |why: String| HealthError::Silent(format!("{} ({why})", endpoint.address));
+    let silent = |why: String| HealthError::Unreachable(format!("{} ({why})", endpoint.address));
     match timeout(TIMEOUT, exchange(net, &endpoint.address, probe)).await {
         Err(_) => Err(silent(format!("timed out after {TIMEOUT:?}"))),
         Ok(Err(why)) => Err(silent(why)),
@@ -96,7 +96,11 @@ pub async fn query(
             let answer: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
             let reasons = answer.as_ref().and_then(|answer| answer["reasons"].as_array());
             let reasons: Vec<_> = reasons.into_iter().flatten().filter_map(|reason| reason.as_str()).collect();
-            Err(HealthError::Says(if reasons.is_empty() { "no reason given".to_owned() } else { reasons.join("; ") }))
+            Err(HealthError::NotReady(if reasons.is_empty() {
+                "no reason given".to_owned()
+            } else {
+                reasons.join("; ")
+            }))
         }
     }
 }

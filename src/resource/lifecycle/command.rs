@@ -49,19 +49,19 @@ impl Run for LifecycleCommand {
 }
 
 /// Formats a bucket's rules, one per line, followed by the statistics for all buckets.
-fn text(answer: &Value) -> String {
-    let rules: Vec<&Value> = answer["rules"].as_array().into_iter().flatten().collect();
+fn text(response: &Value) -> String {
+    let rules: Vec<&Value> = response["rules"].as_array().into_iter().flatten().collect();
     let mut text: String = rules.iter().map(|rule| format!("{}: {}\n", cell(&rule["id"]), sentence(rule))).collect();
     if rules.is_empty() {
         text += "no rules\n";
     }
-    if answer["indexing"] == true {
+    if response["indexing"] == true {
         text += "indexing: the rules do not apply to all existing objects yet\n";
     }
-    if answer["day_seconds"] != 86_400 {
-        text += &format!("a day lasts {} seconds\n", cell(&answer["day_seconds"]));
+    if response["day_seconds"] != 86_400 {
+        text += &format!("a day lasts {} seconds\n", cell(&response["day_seconds"]));
     }
-    let done = &answer["done"];
+    let done = &response["done"];
     let counts =
         [("objects", "objects"), ("versions", "versions"), ("markers", "delete markers"), ("uploads", "uploads")];
     let counts: Vec<String> = counts.iter().map(|(name, what)| format!("{} {what}", cell(&done[*name]))).collect();
@@ -109,8 +109,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_and_counts_are_told() {
-        let answer = json!({
+    fn rules_and_statistics_are_printed() {
+        let response = json!({
             "rules": [
                 { "id": "drafts", "prefix": "d/", "expire_days": 30, "enabled": true },
                 { "id": "old", "noncurrent_days": 1, "noncurrent_keep": 3, "abort_uploads_days": 2, "enabled": false },
@@ -124,6 +124,6 @@ mod tests {
             incomplete uploads are aborted after 2 days (disabled)\n\
             expired in all buckets since the nodes started: 7 objects, 0 versions, 1 delete markers, 2 uploads; \
             last 2026-12-01T00:00:00Z\n";
-        assert_eq!(text(&answer), expected);
+        assert_eq!(text(&response), expected);
     }
 }

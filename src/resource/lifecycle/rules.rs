@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_those_of_s3_and_come_back_as_they_went() {
+    fn rules_are_validated_and_round_trip() {
         let entries = [
             RuleEntry {
                 id: "logs".into(),

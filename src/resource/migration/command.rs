@@ -98,14 +98,14 @@ impl Run for MigrateCommand {
         api.run(async |ApiConnection { client, output }| {
             let path = format!("/v1/buckets/{}/move", bucket.parse::<BucketName>().map_err(usage_error)?);
             let mut view = match action {
-                None => client.ask(&path, &StartMigrationRequest { from, existing, owner }).await?,
+                None => client.request(&path, &StartMigrationRequest { from, existing, owner }).await?,
                 Some(MigrateAction::Status { .. }) => client.get(&path).await?,
                 Some(MigrateAction::Finish { accept: file, .. }) => {
                     let accept = file.as_deref().map(exceptions).transpose()?.unwrap_or_default();
-                    client.ask(&format!("{path}/finish"), &FinishMigrationRequest { accept }).await?
+                    client.request(&format!("{path}/finish"), &FinishMigrationRequest { accept }).await?
                 }
                 Some(MigrateAction::Abort { accept, .. }) => {
-                    client.ask(&format!("{path}/abort"), &AbortMigrationRequest { accept }).await?
+                    client.request(&format!("{path}/abort"), &AbortMigrationRequest { accept }).await?
                 }
             };
             if wait {
@@ -152,7 +152,7 @@ async fn watch(
     Ok(view)
 }
 
-pub fn progress(view: &MigrationView) -> String {
+fn progress(view: &MigrationView) -> String {
     let mut line = format!("{} from {}: {}", view.bucket, view.from, view.stage);
     if view.keys > 0 {
         line += &format!(

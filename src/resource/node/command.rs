@@ -19,8 +19,8 @@ use crate::command::{CommandError, CommandResult, failed, progress};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the responding process may take to see a drain that has just been started.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
-const NODE_IS_OLDER: &str = "the responding node runs an older release that can lose objects during drains, removals and splits: \
- upgrade all nodes first";
+const NODE_IS_OLDER: &str = "the responding node runs an older release that can lose objects during drains, removals \
+    and splits: upgrade all nodes first";
 
 #[derive(Debug, Subcommand)]
 pub enum NodeAction {
@@ -221,7 +221,7 @@ async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool) ->
         last_spare = confirm(&format!("{costs}.\nRemove {} anyway?", leaving.name));
     }
     let request = RemoveNode { node: node.to_owned(), last_spare, lose_data, no_wait: true };
-    let mut progress = client.ask("/v1/cluster/remove-node", &request).await?;
+    let mut progress = client.request("/v1/cluster/remove-node", &request).await?;
     let mut reporter = ReportThrottle::default();
     while !matches!(progress, DrainProgress::Removed { .. }) {
         let text = progress.to_string();
@@ -231,7 +231,7 @@ async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool) ->
         sleep(POLL_INTERVAL).await;
         progress = match progress {
             DrainProgress::Leaving { id, .. } => client.get(&format!("/v1/cluster/drained?removed={id}")).await?,
-            _ => client.ask("/v1/cluster/remove-node", &request).await?,
+            _ => client.request("/v1/cluster/remove-node", &request).await?,
         };
     }
     println!("{} is removed", leaving.name);

@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_numbers_go_and_names_without_one_are_left_to_people() {
+    fn the_highest_ordinals_are_selected_and_other_names_are_rejected() {
         let grown = status(&["my-db-0", "my-db-10", "my-db-1", "my-db-2", "my-db-3"]);
         let names =
             |count| beyond(&grown, count).map(|nodes| nodes.iter().map(|node| &node.name[..]).collect::<Vec<_>>());

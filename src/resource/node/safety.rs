@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_while_the_majority_is_lost() {
+    fn no_node_is_removed_without_quorum() {
         let mut view = healthy();
         (view.heartbeats[1].1, view.heartbeats[2].1) = (9000, 9000);
         for node in [0, 1, 2] {
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_copy_to_spare_goes_only_when_it_is_said_or_replaced() {
+    fn losing_fault_tolerance_needs_confirmation_or_a_replacement() {
         let mut view = healthy();
         assert!(matches!(may_go(&view, 2), Err(RemovalRisk::LastSpare { .. })));
         fourth(&mut view);

@@ -94,13 +94,13 @@ async fn check(api: &ApiConnection, accept: bool) -> CommandResult {
 }
 
 /// One paragraph for each finding.
-fn findings(answer: &Value) -> String {
+fn findings(response: &Value) -> String {
     let paragraph = |finding: &Value| {
         let [policy, index, issue, remedy] = ["policy", "index", "issue", "remedy"].map(|name| cell(&finding[name]));
         let accepted = if finding["accepted"] == true { " (accepted)" } else { "" };
         format!("{policy}, statement {index}{accepted}: {issue}.\n  {}\n  {remedy}\n", finding["statement"])
     };
-    match list(answer) {
+    match list(response) {
         [] => "No stored policy needs attention.\n".to_owned(),
         findings => findings.iter().map(paragraph).collect::<Vec<_>>().join("\n"),
     }

@@ -204,7 +204,11 @@ mod tests {
     fn the_file_is_read_strictly_with_the_files_that_it_names() {
         let read = |path: &Path| {
             Ok(match path.to_str() {
-                Some("/etc/p.toml") => Some(b"[[policies]]\nname='r'\ndocument_file='r.json'\n[[keys]]\nuser='u'\naccess_key='A'\nsecret_key_file='/s'".to_vec()),
+                Some("/etc/p.toml") => Some(
+                    b"[[policies]]\nname='r'\ndocument_file='r.json'\n\
+                      [[keys]]\nuser='u'\naccess_key='A'\nsecret_key_file='/s'"
+                        .to_vec(),
+                ),
                 Some("/etc/r.json") => Some(b"{}".to_vec()),
                 Some("/s") => Some(b"secret\n".to_vec()),
                 Some("/etc/bad.toml") => Some(b"[[user]]\nname='x'".to_vec()),
@@ -226,7 +230,8 @@ mod tests {
     fn dates_need_no_quotation_marks() {
         let load = |expires: &str| {
             let text = format!(
-                "[[keys]]\nuser='u'\naccess_key='A'\nexpires = {expires}\n[[buckets]]\nname='b'\n[[buckets.lifecycle]]\nid='r'\nexpire_at = {expires}"
+                "[[keys]]\nuser='u'\naccess_key='A'\nexpires = {expires}\n\
+                 [[buckets]]\nname='b'\n[[buckets.lifecycle]]\nid='r'\nexpire_at = {expires}"
             );
             Provision::load(Path::new("/p.toml"), &|_| Ok(Some(text.clone().into_bytes())))
         };

@@ -42,7 +42,7 @@ enum ScrubAction {
 impl Run for ScrubCommand {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |ApiConnection { client, output }| {
-            let start = async || client.ask::<ClusterScrub>("/v1/scrub", &json!({})).await;
+            let start = async || client.request::<ClusterScrub>("/v1/scrub", &json!({})).await;
             let scrub = match self.action {
                 ScrubAction::Status { wait: false } => client.get("/v1/scrub").await?,
                 ScrubAction::Status { wait: true } => wait(client, None).await?,
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scrub_is_over_when_another_one_than_before_has_ended() {
+    fn waiting_ends_when_a_newer_scrub_has_finished() {
         let node = |running, last| NodeScrub { node: "n1".to_owned(), reached: true, running, last };
         let before = LastScrubs::from([("n1".to_owned(), 5)]);
         for (running, last, over) in

@@ -184,9 +184,9 @@ impl From<ScrubReport> for ScrubFindings {
 
 /// Queries or starts the scrub of every node.
 pub async fn on_all_nodes(cluster: &Cluster, order: ScrubCommand) -> Result<Vec<NodeScrub>, OperationError> {
-    let view = cluster.heard()?;
+    let view = cluster.known_view()?;
     let asks = view.layout().nodes.iter().map(|info| async {
-        let state: Result<ScrubState, CallError> = cluster.ask_node(info.id, SCRUB, &order, READ_TIMEOUT).await;
+        let state: Result<ScrubState, CallError> = cluster.call_node(info.id, SCRUB, &order, READ_TIMEOUT).await;
         let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
         NodeScrub { node: info.name.clone(), reached, running: running.map(Into::into), last: last.map(Into::into) }
     });

@@ -49,7 +49,7 @@ impl Run for UndeleteCommand {
                 return api.show(Method::GET, &format!("{bucket}/deleted{query}")).await;
             }
             let request = UndeleteRequest { keys, prefix, version, replace };
-            let results: Vec<Value> = api.client.ask(&format!("{bucket}/undelete"), &request).await?;
+            let results: Vec<Value> = api.client.request(&format!("{bucket}/undelete"), &request).await?;
             api.output.print(&results, |results| output::records(results))?;
             failure(&results).map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
         })

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_of_every_key_that_has_no_object_comes_back() {
+    fn the_newest_version_of_each_deleted_key_is_restored() {
         let page = |deleted| DeletedPage { deleted, more: false };
         let kept = merged(vec![
             page(vec![gone("a", 9, false), gone("a", 4, false), gone("c", 3, true)]),

@@ -29,7 +29,7 @@ pub fn run(export: &Path, file: &Path) -> CommandResult {
     };
     let export = Export::read(read).map_err(failed)?;
     let secrets = format!("{}-secrets", file.file_stem().unwrap_or_default().to_string_lossy());
-    let ConvertedExport { provision, secrets, notes, problems } = export.moved(&secrets);
+    let ConvertedExport { provision, secrets, notes, problems } = export.convert(&secrets);
     let text = toml::to_string_pretty(&provision).map_err(failed)?;
     write(file, &text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
     for (name, secret) in &secrets {

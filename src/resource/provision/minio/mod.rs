@@ -121,7 +121,7 @@ impl Export {
     }
 
     /// Converts users, keys, groups and policies. The secrets are placed in the folder `secrets`.
-    pub fn moved(&self, secrets: &str) -> ConvertedExport {
+    pub fn convert(&self, secrets: &str) -> ConvertedExport {
         let mut moved = ConvertedExport::default();
         let failed = self.translate_policies(&mut moved);
         let kept: BTreeSet<_> = moved.provision.policies.iter().map(|policy| policy.name.clone()).collect();
@@ -131,15 +131,15 @@ impl Export {
                 moved.problems.push(format!("user {name:?} is left out: {error}"));
                 continue;
             }
-            let obstacles = self.obstacles(name, &failed);
-            moved.problems.extend(obstacles.iter().map(|why| format!("user {name:?} is disabled: {why}")));
+            let differences = self.differences(name, &failed);
+            moved.problems.extend(differences.iter().map(|why| format!("user {name:?} is disabled: {why}")));
             let closed = self.disabled_group_of(name);
             moved.notes.extend(
                 closed.map(|group| {
                     format!("user {name:?} is disabled, because its group {group:?} is disabled in MinIO")
                 }),
             );
-            let enabled = Some(user.status == MinioStatus::Enabled && obstacles.is_empty() && closed.is_none());
+            let enabled = Some(user.status == MinioStatus::Enabled && differences.is_empty() && closed.is_none());
             moved.provision.users.push(UserEntry {
                 name: name.clone(),
                 enabled,
@@ -206,7 +206,7 @@ impl Export {
     }
 
     /// The reasons why a user would not have the same permissions in Holdfast.
-    fn obstacles(&self, user: &str, failed: &BTreeMap<&str, String>) -> BTreeSet<String> {
+    fn differences(&self, user: &str, failed: &BTreeMap<&str, String>) -> BTreeSet<String> {
         let is_member = |group: &MinioGroup| group.members.iter().flatten().any(|member| member == user);
         let groups: Vec<&String> =
             self.groups.iter().filter(|(_, group)| is_member(group)).map(|(name, _)| name).collect();

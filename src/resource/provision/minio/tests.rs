@@ -8,11 +8,13 @@ use super::*;
 fn export(name: &str) -> Result<Option<Vec<u8>>, String> {
     let text = match name {
         "users.json" => {
-            r#"{"app1": {"secretKey": "foobar123", "status": "enabled"}, "app-2": {"secretKey": "12345678", "status": "disabled"},
+            r#"{"app1": {"secretKey": "foobar123", "status": "enabled"}, "app-2": {"secretKey": "12345678",
+                    "status": "disabled"},
                 "a/b": {"secretKey": "12345678"}}"#
         }
         "groups.json" => {
-            r#"{"devs": {"version": 1, "status": "enabled", "members": ["app1", "gone"], "updatedAt": "2024-04-23T21:34:43Z"},
+            r#"{"devs": {"version": 1, "status": "enabled", "members": ["app1", "gone"],
+                    "updatedAt": "2024-04-23T21:34:43Z"},
                 "none": {"status": "disabled", "members": null}}"#
         }
         "policies.json" => {
@@ -20,14 +22,19 @@ fn export(name: &str) -> Result<Option<Vec<u8>>, String> {
                     {"Effect": "Allow", "Action": ["admin:ServerInfo", "kms:*"]},
                     {"Effect": "Allow", "Action": ["s3:*"], "Resource": ["arn:aws:s3:::*"]}]},
                 "unused": {"Version": "2012-10-17", "Statement": []},
-                "diagnostics": {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:Profiling"]}]}}"#
+                "diagnostics": {"Version": "2012-10-17", "Statement": [{"Effect": "Allow",
+                    "Action": ["admin:Profiling"]}]}}"#
         }
         "svcaccts.json" => {
-            r#"{"KEY1": {"parent": "app1", "accessKey": "KEY1", "secretKey": "secret-of-key1", "groups": null, "status": "on",
-                    "claims": {"accessKey": "KEY1", "parent": "app1", "sa-policy": "inherited-policy"}, "sessionPolicy": null,
+            r#"{"KEY1": {"parent": "app1", "accessKey": "KEY1", "secretKey": "secret-of-key1", "groups": null,
+                    "status": "on",
+                    "claims": {"accessKey": "KEY1", "parent": "app1", "sa-policy": "inherited-policy"},
+                    "sessionPolicy": null,
                     "expiration": "1970-01-01T00:00:00Z"},
-                "KEY2": {"parent": "app1", "secretKey": "secret-of-key2", "status": "on", "sessionPolicy": {"Version": "2012-10-17"}},
-                "KEY3": {"parent": "minioadmin", "secretKey": "secret-of-key3", "status": "off", "expiration": "2030-01-01T00:00:00Z"},
+                "KEY2": {"parent": "app1", "secretKey": "secret-of-key2", "status": "on",
+                    "sessionPolicy": {"Version": "2012-10-17"}},
+                "KEY3": {"parent": "minioadmin", "secretKey": "secret-of-key3", "status": "off",
+                    "expiration": "2030-01-01T00:00:00Z"},
                 "KEY4": {"parent": "uid=x,dc=io", "secretKey": "secret-of-key4", "claims": {"ldapUser": "x"}}}"#
         }
         "user_mappings.json" => r#"{"app1": {"version": 0, "policy": "readwrite,diagnostics", "updatedAt": "x"}}"#,
@@ -39,7 +46,7 @@ fn export(name: &str) -> Result<Option<Vec<u8>>, String> {
 
 #[test]
 fn users_keep_their_keys_groups_and_rights() {
-    let moved = Export::read(export).unwrap().moved("secrets");
+    let moved = Export::read(export).unwrap().convert("secrets");
     let Provision { users, groups, keys, policies, .. } = &moved.provision;
     let names = |policies: &Option<BTreeSet<String>>| policies.iter().flatten().cloned().collect::<Vec<_>>().join(",");
     let users: Vec<_> = users.iter().map(|user| (&*user.name, user.enabled, names(&user.policies))).collect();
@@ -70,7 +77,7 @@ fn users_keep_their_keys_groups_and_rights() {
 
 fn moved(files: &Value) -> ConvertedExport {
     let read = |name: &str| Ok(files.get(name.trim_end_matches(".json")).map(|file| file.to_string().into_bytes()));
-    Export::read(read).unwrap().moved("secrets")
+    Export::read(read).unwrap().convert("secrets")
 }
 
 fn statement(effect: &str, actions: &[&str], resource: &str) -> Value {
@@ -176,7 +183,7 @@ fn conditions_apply_to_the_actions_that_have_their_keys() {
 
 #[test]
 fn the_file_that_is_written_is_the_one_that_is_read() {
-    let moved = Export::read(export).unwrap().moved("secrets");
+    let moved = Export::read(export).unwrap().convert("secrets");
     let text = toml::to_string_pretty(&moved.provision).unwrap();
     let read = |path: &std::path::Path| {
         let secret = moved.secrets.iter().find(|(file, _)| path == std::path::Path::new("/p").join(file));
@@ -192,14 +199,14 @@ fn the_file_that_is_written_is_the_one_that_is_read() {
 }
 
 #[test]
-fn an_unknown_status_lets_nobody_in() {
+fn an_unknown_status_is_rejected() {
     let users = br#"{"ann": {"secretKey": "12345678", "status": "Disabled"}}"#;
     let refused = Export::read(|name| Ok((name == "users.json").then(|| users.to_vec()))).unwrap_err();
     assert!(refused.contains("`Disabled`") && refused.contains("`disabled`"), "{refused}");
 }
 
 #[test]
-fn a_folder_without_users_is_no_export() {
+fn a_folder_without_users_is_not_an_export() {
     assert!(Export::read(|_| Ok(None)).unwrap_err().contains("users.json"));
     let broken = Export::read(|_| Ok(Some(b"[]".to_vec()))).unwrap_err();
     assert!(broken.starts_with("users.json: "), "{broken}");
