@@ -141,7 +141,7 @@ const TABLE: &[Row] = &[
     row(&[], "server --data binary.toml/data", 2, "binary.toml/data"),
     row(&[], "server --data taken", 2, "in use by another process"),
     row(&[], "server --data newer", 2, "a newer version of Holdfast wrote it"),
-    row(&[], "server --data damaged", 2, "identity: damaged"),
+    row(&[], "server --data damaged", 2, "identity is damaged"),
     // The command line's own side.
     row(&[], "cluster status --admin nonsense", 2, "is not a valid admin URL"),
     row(&[], "cluster status --admin https://127.0.0.1:1", 2, "--ca"),

@@ -50,7 +50,7 @@ async fn a_smaller_stateful_set_is_drained_first_and_forgotten_afterwards() {
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "2"]).await?;
         assert!(code == Some(1) && said.contains("too few for a replication factor of 3"), "{code:?} {said}");
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "3", "--remove"]).await?;
-        assert!(code == Some(1) && said.contains("`holdfast cluster fit 3` comes first"), "{code:?} {said}");
+        assert!(code == Some(1) && said.contains("run `holdfast cluster fit 3` first"), "{code:?} {said}");
 
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "3"]).await?;
         assert_eq!(code, Some(0), "{said}");

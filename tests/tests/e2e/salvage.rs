@@ -115,7 +115,7 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
         assert!(code == Some(1) && said.contains("nothing was changed") && said.contains(&old), "{code:?} {said}");
         let (code, said) = salvage(cluster, 0, &["--yes"]).await?;
         assert_eq!(code, Some(0), "{said}");
-        for told in ["present, up to 20", "cannot be listed", "start it, and then the other nodes"] {
+        for told in ["present, up to 20", "cannot be listed", "start it first, and then the other nodes"] {
             assert!(said.contains(told) && !said.contains("lost:"), "{told}: {said}");
         }
         fault::counted("disk-loss", "a majority of disks lost for good", 2, "disks")?;
