@@ -128,7 +128,7 @@ manifests-tools:
 	@KUBERNETES_VALIDATE="$(KUBERNETES_VALIDATE)" HELM="$(HELM)" .ci/manifests-tools
 
 # A released directory never changes, so this fails if the directory exists. For a change that an older binary could not
-# read, raise NEWEST in replica/src/node/format.rs first.
+# read, raise NEWEST in replica/src/format.rs first.
 golden: toolchain
 	cargo build --profile test --locked --workspace --all-targets
 	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture

@@ -2,21 +2,27 @@
 //!
 //! From the bottom up: [`file`] (the file seam), [`log`] (the write-ahead log), [`index`] (the pure state machine and
 //! its tables), [`blob`] (immutable data), [`raft`] (adapters to openraft, no decisions), [`group`] (one Raft group),
-//! [`custody`] (blob replication and deletion rules), [`plan`] (group placement), [`service`] (request handlers),
-//! [`task`] (background work), [`node`] (the process).
+//! `member` (this node's groups and its view of the cluster), `worker` (the runner of background work), [`custody`]
+//! (blob replication and deletion rules), `coordinator` (operations that span all shards), `report` (heartbeats),
+//! [`plan`] (group placement), [`task`] (the background workers), `service` (request handlers), [`node`] (the process).
 
 pub mod blob;
+mod coordinator;
 pub mod custody;
 pub mod file;
+pub mod format;
 mod gather;
 pub mod group;
 pub mod index;
 pub mod log;
+mod member;
 pub mod node;
 pub mod peers;
 pub mod plan;
 pub mod position;
 pub mod raft;
-pub mod service;
+mod report;
+mod service;
 pub mod task;
 pub mod verify;
+mod worker;

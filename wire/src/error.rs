@@ -62,6 +62,11 @@ pub enum CallError {
 }
 
 impl CallError {
+    /// Creates [`Unavailable`](Self::Unavailable) with an error or a message as its reason.
+    pub fn unavailable(reason: impl std::fmt::Display) -> Self {
+        Self::Unavailable { reason: reason.to_string() }
+    }
+
     /// Whether a write that failed with this error was definitely not applied.
     pub fn certainly_not_applied(&self) -> bool {
         !matches!(self, Self::Unknown { .. })

@@ -43,3 +43,4 @@ pub mod service;
 pub mod split;
 pub mod transport;
 pub mod usage;
+pub mod worker;

@@ -14,11 +14,11 @@ use holdfast_wire::object::{NewBody, Piece, PieceSource};
 use holdfast_wire::request::Write;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::Custody;
 use super::holders::{BlobQuery, held_by};
 use super::report;
 use crate::group::RaftGroup;
 use crate::index::{IndexError, IndexReader};
-use crate::node::Host;
 
 /// How many blobs are checked concurrently on one voter.
 const CONCURRENCY: usize = 16;
@@ -86,7 +86,7 @@ pub struct CommittedWrite<'a> {
 /// # Errors
 /// Always [`CallError::Unknown`], because the write is committed regardless.
 pub async fn wait(
-    host: &Host,
+    custody: &Custody,
     group: &RaftGroup,
     stored: CommittedWrite<'_>,
     deadline: Instant,
@@ -103,7 +103,8 @@ pub async fn wait(
         if lacking.is_empty() {
             break;
         }
-        let proofs = join_all(lacking.iter().map(|voter| until_proven(host, group, *voter, blobs.as_deref(), index)));
+        let proofs =
+            join_all(lacking.iter().map(|voter| until_proven(custody, group, *voter, blobs.as_deref(), index)));
         let proofs =
             timeout_at(deadline, proofs).await.map_err(|_| unknown("not every voter stored the data in time"))?;
         reported |= proofs.contains(&Evidence::Report);
@@ -126,7 +127,7 @@ enum Evidence {
 }
 
 async fn until_proven(
-    host: &Host,
+    custody: &Custody,
     group: &RaftGroup,
     voter: NodeId,
     mut blobs: Option<&[BlobId]>,
@@ -136,14 +137,15 @@ async fn until_proven(
         let mut advanced = false;
         if let Some(left) = blobs {
             let (next, rest) = left.split_at(left.len().min(CONCURRENCY));
-            let asked = next.iter().map(|&blob| held_by(host, voter, BlobQuery { group: group.id(), blob }, TIMEOUT));
+            let asked =
+                next.iter().map(|&blob| held_by(custody, voter, BlobQuery { group: group.id(), blob }, TIMEOUT));
             advanced = join_all(asked).await.iter().all(Option::is_some);
             if advanced && rest.is_empty() {
                 return Evidence::Blobs;
             }
             blobs = Some(if advanced { rest } else { left });
         }
-        if report::of(host, group.id(), voter).await.is_some_and(|report| report.whole_to >= index) {
+        if report::of(custody, group.id(), voter).await.is_some_and(|report| report.whole_to >= index) {
             return Evidence::Report;
         }
         if !advanced {

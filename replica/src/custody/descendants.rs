@@ -13,9 +13,8 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
 use parking_lot::Mutex;
 
-use super::ProofError;
+use super::{Custody, ProofError};
 use crate::group::RaftGroup;
-use crate::node::Host;
 
 /// Blobs that are linked in one step.
 const PAGE: usize = 1000;
@@ -34,28 +33,29 @@ pub(super) struct Descendants {
 
 impl Descendants {
     /// The heirs of the shard whose last split is `split`.
-    pub async fn after(host: &Host, split: Split) -> Result<Self, ProofError> {
-        let cache = &host.custody().heirs.0;
+    pub async fn after(custody: &Custody, split: Split) -> Result<Self, ProofError> {
+        let cache = &custody.heirs.0;
         let cached = cache.lock().get(&split.parent).cloned();
-        if let Some((_, heirs)) = cached.filter(|(of, heirs)| *of == split && heirs.check(host).is_ok()) {
+        if let Some((_, heirs)) = cached.filter(|(of, heirs)| *of == split && heirs.check(custody).is_ok()) {
             return Ok(heirs);
         }
-        let heirs = Self::search(host, split).await?;
+        let heirs = Self::search(custody, split).await?;
         cache.lock().insert(split.parent, (split, heirs.clone()));
         Ok(heirs)
     }
 
     /// As [`after`](Self::after), without the cache.
-    pub async fn search(host: &Host, split: Split) -> Result<Self, ProofError> {
+    pub async fn search(custody: &Custody, split: Split) -> Result<Self, ProofError> {
         let mut heirs = Self { ancestor: split.parent, local: Vec::new() };
         let mut family = BTreeSet::from([split.parent]);
         let (mut shard, mut point) = (split.child, split.at);
         // An older shard is not a descendant, and neither is any shard after it.
         while shard > split.parent {
-            let (found, local) = match host.group(shard).ok().as_deref().map(local_state).transpose()?.flatten() {
-                Some(found) => (found, true),
-                None => (handover(host, shard).await?, false),
-            };
+            let (found, local) =
+                match custody.member.group(shard).ok().as_deref().map(local_state).transpose()?.flatten() {
+                    Some(found) => (found, true),
+                    None => (handover(custody, shard).await?, false),
+                };
             // The map lags: it may show an ancestor of the shard that begins here.
             let range = found.range.filter(|range| range.first == point).ok_or(ProofError::Changed)?;
             if shard != split.child && !found.parent.is_some_and(|parent| family.contains(&parent)) {
@@ -67,7 +67,7 @@ impl Descendants {
             family.insert(shard);
             heirs.local.extend(local.then_some((shard, range)));
             let Some(next) = range.last.checked_add(1) else { break };
-            let by_map = || host.heard().shard_of(next);
+            let by_map = || custody.member.view().shard_of(next);
             let successor = found.last_split.map(|split| split.child).or_else(by_map);
             (shard, point) = (successor.filter(|shard| !family.contains(shard)).ok_or(ProofError::Changed)?, next);
         }
@@ -75,45 +75,45 @@ impl Descendants {
     }
 
     /// Links those of `blobs` that a younger shard references into that shard's directory.
-    pub async fn link(&self, host: &Host, blobs: &[BlobId]) -> Result<(), ProofError> {
-        for heir in self.younger(host) {
+    pub async fn link(&self, custody: &Custody, blobs: &[BlobId]) -> Result<(), ProofError> {
+        for heir in self.younger(custody) {
             let (reader, mut named) = (heir.index().reader(), Vec::new());
             for blob in blobs {
                 named.extend((reader.references(*blob)? > 0).then_some(*blob));
             }
             drop(reader);
             if !named.is_empty() {
-                host.blobs().share(heir.id(), named).await?;
+                custody.blobs.share(heir.id(), named).await?;
             }
         }
-        self.check(host)
+        self.check(custody)
     }
 
     /// Links every blob that a younger shard references into that shard's directory.
-    pub async fn link_all(&self, host: &Host) -> Result<(), ProofError> {
-        for heir in self.younger(host) {
+    pub async fn link_all(&self, custody: &Custody) -> Result<(), ProofError> {
+        for heir in self.younger(custody) {
             let mut after = None;
             loop {
                 let page: Vec<BlobId> = heir.index().blobs(after, PAGE)?.into_iter().map(|(blob, _)| blob).collect();
                 let Some(last) = page.last() else { break };
                 after = Some(*last);
-                host.blobs().share(heir.id(), page).await?;
+                custody.blobs.share(heir.id(), page).await?;
             }
         }
-        self.check(host)
+        self.check(custody)
     }
 
     /// The younger shards here that came from any split. A salvage can leave gaps in the lineage, and a link does no
     /// harm.
-    fn younger(&self, host: &Host) -> Vec<Arc<RaftGroup>> {
-        let mut groups = host.groups();
+    fn younger(&self, custody: &Custody) -> Vec<Arc<RaftGroup>> {
+        let mut groups = custody.member.groups();
         groups.retain(|group| group.id() > self.ancestor && group.index().lineage().parent.is_some());
         groups
     }
 
-    fn check(&self, host: &Host) -> Result<(), ProofError> {
+    fn check(&self, custody: &Custody) -> Result<(), ProofError> {
         let same = |(shard, range): &(GroupId, HashRange)| {
-            host.group(*shard).is_ok_and(|group| group.index().range() == Some(*range))
+            custody.member.group(*shard).is_ok_and(|group| group.index().range() == Some(*range))
         };
         self.local.iter().all(same).then_some(()).ok_or(ProofError::Changed)
     }
@@ -126,11 +126,12 @@ fn local_state(group: &RaftGroup) -> Result<Option<Handover>, ProofError> {
 }
 
 /// Asks a group's leader to run the handover test for this node.
-pub(super) async fn handover(host: &Host, group: GroupId) -> Result<Handover, ProofError> {
-    let request = HandoverRequest { group, node: host.id(), while_member: false };
-    let mut found = host.router().handover(request).await.map_err(|error| ProofError::Unconfirmed(group, error))?;
+pub(super) async fn handover(custody: &Custody, group: GroupId) -> Result<Handover, ProofError> {
+    let request = HandoverRequest { group, node: custody.member.id(), while_member: false };
+    let mut found =
+        custody.member.router().handover(request).await.map_err(|error| ProofError::Unconfirmed(group, error))?;
     if PlantedBug::MapTrusted.is_planted() {
-        let layout = host.layout().borrow().clone();
+        let layout = custody.member.layout();
         found.range = layout.map.group(group).and_then(|place| place.range);
         found.last_split.take_if(|split| layout.map.group(split.child).is_none());
     }

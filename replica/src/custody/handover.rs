@@ -13,14 +13,12 @@ use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::missing;
 use super::report::{self, CustodyReports};
+use super::{Custody, missing};
 use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
 use crate::index::IndexError;
-use crate::node::Host;
 use crate::raft::types::{LeaderId, LogId};
-use crate::service::unavailable;
 
 /// How long one request waits for the voters to catch up.
 const WAIT: Duration = Duration::from_secs(1);
@@ -47,17 +45,17 @@ impl HandoverMarks {
 ///
 /// # Errors
 /// Fails if this node is not the group's leader, or cannot confirm that in time.
-pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> Result<Handover, CallError> {
+pub async fn test(custody: &Custody, request: HandoverRequest, deadline: Instant) -> Result<Handover, CallError> {
     let HandoverRequest { group: id, node, while_member } = request;
-    let group = host.group(id)?;
+    let group = custody.member.group(id)?;
     let leadership = group.leadership()?;
     let committed = group.confirm(deadline).await?;
-    let before = describe(&group).map_err(unavailable)?;
+    let before = describe(&group).map_err(CallError::unavailable)?;
     let membership = group.membership();
     let member = membership.nodes.contains(&node) || membership.id.is_some_and(|id| id.index > committed);
     let index = match member {
         true => committed,
-        false => host.custody().handovers.get_or_set(id, (leadership, membership.id), committed),
+        false => custody.handovers.get_or_set(id, (leadership, membership.id), committed),
     };
     let mut sets = membership.sets.clone();
     sets.iter_mut().for_each(|voters| voters.retain(|voter| *voter != node.0));
@@ -65,12 +63,13 @@ pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> R
     let whole = |reports: &CustodyReports| is_quorum(&sets, &reports.nodes_with(|report| report.whole_to >= index));
     let blocked = member && !while_member;
     let until = Instant::now() + if blocked { Duration::ZERO } else { WAIT };
-    let reports = report::gather(host, id, &others, until, whole).await;
+    let reports = report::gather(custody, id, &others, until, whole).await;
 
     // A voter that has applied a split reports only on the half that the shard has kept. So the range is read
     // afterwards.
     group.confirm(deadline).await?;
-    let handover = if PlantedBug::RangeFirst.is_planted() { before } else { describe(&group).map_err(unavailable)? };
+    let handover =
+        if PlantedBug::RangeFirst.is_planted() { before } else { describe(&group).map_err(CallError::unavailable)? };
     let changed = group.leadership()? != leadership || group.membership().id != membership.id;
     if !blocked && !changed && whole(&reports) {
         return Ok(handover);
@@ -81,7 +80,7 @@ pub async fn test(host: &Host, request: HandoverRequest, deadline: Instant) -> R
         member: blocked || changed,
         lacking: lacking.map(|(node, report)| (*node, report.missing)).collect(),
         silent: others.into_iter().filter(|other| !reports.0.contains_key(other)).collect(),
-        objects: missing::objects(host, &group, failing).await,
+        objects: missing::objects(custody, &group, failing).await,
     };
     Ok(Handover { pending: Some(pending), ..handover })
 }

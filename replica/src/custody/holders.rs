@@ -12,11 +12,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::living_nodes_upgraded;
+use super::{Custody, fetch, living_nodes_upgraded};
 use crate::group::quorum::{self, is_quorum};
 use crate::group::{Holders, ProposalPermit, RaftGroup};
-use crate::node::Host;
-use crate::task::repair;
 
 /// The RPC path for checking whether a node holds a blob. It takes a [`BlobQuery`] and returns the blob's length as
 /// `Option<u64>`.
@@ -49,33 +47,32 @@ pub struct BlobQuery {
 pub(super) struct Uploads(Mutex<HashMap<BlobQuery, (Holders, u64)>>);
 
 /// Records which nodes have confirmed an upload.
-pub fn uploaded(host: &Host, blob: BlobQuery, holders: Holders, len: u64) {
-    let mut uploads = host.custody().uploads.0.lock();
+pub fn uploaded(custody: &Custody, blob: BlobQuery, holders: Holders, len: u64) {
+    let mut uploads = custody.uploads.0.lock();
     uploads.retain(|_, (holders, _)| holders.counted.elapsed() < UPLOAD_RETENTION);
     uploads.insert(blob, (holders, len));
 }
 
 /// Handles [`HOLDS`]. The blob is pinned, because the leader is about to rely on the response.
-pub async fn holds(host: &Host, BlobQuery { group, blob }: BlobQuery) -> Result<Option<u64>, CallError> {
-    if !host.blobs().pin(group, blob) {
+pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<Option<u64>, CallError> {
+    if !custody.blobs.pin(group, blob) {
         return Ok(None);
     }
-    Ok(host.blobs().durable_len(group, blob).await?)
+    Ok(custody.blobs.durable_len(group, blob).await?)
 }
 
 /// The length of a node's copy; `None` if it has none or does not answer.
-pub(super) async fn held_by(host: &Host, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
-    let held = match node == host.id() {
-        true => holds(host, blob).await,
-        false => host.ask_peer(node, HOLDS, &blob, within).await,
+pub(super) async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
+    let held = match node == custody.member.id() {
+        true => holds(custody, blob).await,
+        false => custody.member.ask_peer(node, HOLDS, &blob, within).await,
     };
     held.ok().flatten()
 }
 
 /// The voters that the map gives a group, if they are not its voters yet.
-pub fn next_voters(host: &Host, group: GroupId, sets: &[BTreeSet<u64>]) -> Option<Vec<NodeId>> {
-    let layout = host.layout();
-    let layout = layout.borrow();
+pub fn next_voters(custody: &Custody, group: GroupId, sets: &[BTreeSet<u64>]) -> Option<Vec<NodeId>> {
+    let layout = custody.member.layout();
     let voters = &layout.map.group(group)?.voters;
     let arrived =
         matches!(sets, [set] if set.len() == voters.len() && voters.iter().all(|voter| set.contains(&voter.0)));
@@ -88,7 +85,7 @@ pub fn next_voters(host: &Host, group: GroupId, sets: &[BTreeSet<u64>]) -> Optio
 /// # Errors
 /// Fails if no majority of the voters has the blob or can fetch it in time.
 pub async fn admit<'a>(
-    host: &Host,
+    custody: &Custody,
     group: &'a RaftGroup,
     (blob, len): (BlobId, u64),
     ack: AckMode,
@@ -96,7 +93,7 @@ pub async fn admit<'a>(
 ) -> Result<(ProposalPermit<'a>, Vec<NodeId>), CallError> {
     let blob = BlobQuery { group: group.id(), blob };
     let other_length = || CallError::Malformed { reason: "the blob has an unexpected length".to_owned() };
-    let upload = host.custody().uploads.0.lock().remove(&blob);
+    let upload = custody.uploads.0.lock().remove(&blob);
     if let Some((holders, held)) = upload {
         if held != len {
             return Err(other_length());
@@ -106,15 +103,15 @@ pub async fn admit<'a>(
         }
     }
     // Older releases do not send uploads to learners, so each of theirs would reset the barrier.
-    let mut supply_learners = living_nodes_upgraded(host).is_err();
+    let mut supply_learners = living_nodes_upgraded(&custody.member).is_err();
     for _ in 0..ATTEMPTS {
         let (membership, sets) = (group.membership().id, group.voter_sets());
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
         // A copy that is not counted resets the barrier, or makes `ack=all` ask again.
-        let mut wanted = next_voters(host, group.id(), &sets).unwrap_or_default();
+        let mut wanted = next_voters(custody, group.id(), &sets).unwrap_or_default();
         wanted.extend(voters.iter().filter(|_| ack == AckMode::All));
-        wanted.retain(|node| *node == host.id() || host.peer(*node).is_some());
-        let found = count(host, blob, &sets, &wanted, deadline).await;
+        wanted.retain(|node| *node == custody.member.id() || custody.member.peer(*node).is_some());
+        let found = count(custody, blob, &sets, &wanted, deadline).await;
         if found.iter().any(|(_, held)| *held != len) {
             return Err(other_length());
         }
@@ -122,7 +119,7 @@ pub async fn admit<'a>(
         if !is_quorum(&sets, &nodes) {
             // The voters may have changed during the upload. The former ones still have the blob.
             let lacking: Vec<NodeId> = voters.iter().copied().filter(|voter| !nodes.contains(voter)).collect();
-            if pull(host, blob, &lacking, deadline).await {
+            if pull(custody, blob, &lacking, deadline).await {
                 continue;
             }
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
@@ -130,7 +127,7 @@ pub async fn admit<'a>(
         }
         wanted.retain(|node| !voters.contains(node) && !nodes.contains(node));
         if std::mem::take(&mut supply_learners)
-            && pull(host, blob, &wanted, deadline.min(Instant::now() + LEARNER_PULL_TIMEOUT)).await
+            && pull(custody, blob, &wanted, deadline.min(Instant::now() + LEARNER_PULL_TIMEOUT)).await
         {
             continue;
         }
@@ -145,17 +142,17 @@ pub async fn admit<'a>(
 /// Returns the nodes that have the blob on disk, with the length of each copy. Queries a quorum of `sets` and all of
 /// `wanted`, and other voters only if that is not enough. An unresponsive node causes only a short delay.
 async fn count(
-    host: &Host,
+    custody: &Custody,
     blob: BlobQuery,
     sets: &[BTreeSet<u64>],
     wanted: &[NodeId],
     deadline: Instant,
 ) -> Vec<(NodeId, u64)> {
     let within = deadline.saturating_duration_since(Instant::now()).min(TIMEOUT);
-    let ask = |node: NodeId| async move { (node, held_by(host, node, blob, within).await) };
+    let ask = |node: NodeId| async move { (node, held_by(custody, node, blob, within).await) };
     let mut spare: Vec<NodeId> =
         sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
-    spare.sort_by_cached_key(|voter| (*voter != host.id(), host.peer(*voter).is_none()));
+    spare.sort_by_cached_key(|voter| (*voter != custody.member.id(), custody.member.peer(*voter).is_none()));
     let mut awaited: BTreeSet<NodeId> = wanted.iter().copied().collect();
     let mut first = awaited.clone();
     first.extend(quorum::missing(sets, wanted, &spare).unwrap_or_default());
@@ -193,12 +190,15 @@ async fn count(
 }
 
 /// Makes the live nodes among `nodes` fetch a blob from any holder. Returns whether any succeeded.
-async fn pull(host: &Host, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
+async fn pull(custody: &Custody, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
     let within = deadline.saturating_duration_since(Instant::now());
     let pulls = nodes.iter().map(|&node| async move {
-        match node == host.id() {
-            true => timeout_at(deadline, repair::pull(host, blob)).await.unwrap_or(false),
-            false => host.peer(node).is_some() && host.ask_peer(node, PULL, &blob, within).await.unwrap_or(false),
+        match node == custody.member.id() {
+            true => timeout_at(deadline, fetch::pull(custody, blob)).await.unwrap_or(false),
+            false => {
+                custody.member.peer(node).is_some()
+                    && custody.member.ask_peer(node, PULL, &blob, within).await.unwrap_or(false)
+            }
         }
     });
     join_all(pulls).await.contains(&true)

@@ -8,9 +8,9 @@ use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::Custody;
 use crate::group::RaftGroup;
 use crate::index::{BlobReference, Index, ReferenceKind};
-use crate::node::Host;
 
 /// The minimum interval between scans of one shard.
 const SCAN_INTERVAL: Duration = Duration::from_secs(15);
@@ -31,11 +31,11 @@ struct MissingScan {
 }
 
 /// Describes some of the objects that reference one of `blobs`.
-pub(super) async fn objects(host: &Host, group: &RaftGroup, blobs: BTreeSet<BlobId>) -> Vec<String> {
+pub(super) async fn objects(custody: &Custody, group: &RaftGroup, blobs: BTreeSet<BlobId>) -> Vec<String> {
     if blobs.is_empty() {
         return Vec::new();
     }
-    let (id, cache) = (group.id(), &host.custody().missing.0);
+    let (id, cache) = (group.id(), &custody.missing.0);
     let due = {
         let mut cache = cache.lock();
         let scan = cache.entry(id).or_default();
@@ -47,7 +47,7 @@ pub(super) async fn objects(host: &Host, group: &RaftGroup, blobs: BTreeSet<Blob
     };
     if due {
         let (index, cache) = (group.index().clone(), cache.clone());
-        let scan = host.tasks().lane.run(move || {
+        let scan = custody.lane.run(move || {
             let objects = describe(&index, &blobs);
             cache.lock().entry(id).and_modify(|scan| (scan.running, scan.objects) = (false, objects));
         });

@@ -10,31 +10,57 @@
 //! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
 //!    node, and [`missing`] names the objects that it waits for.
 //!
+//! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes.
+//!
 //! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.
 
 pub(crate) mod ack_all;
 mod descendants;
+pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
 mod missing;
 mod proof;
 pub(crate) mod report;
+pub(crate) mod wanted;
+
+use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 pub use proof::DeletionProof;
 
-use crate::blob::BlobError;
+use crate::blob::{BlobError, BlobStore};
+use crate::file::Lane;
 use crate::index::IndexError;
-use crate::node::Host;
+use crate::member::Member;
 
 /// The state that a node keeps for these rules. None of it has to survive a restart.
-#[derive(Default)]
 pub(crate) struct Custody {
+    pub member: Arc<Member>,
+    pub blobs: BlobStore,
+    pub repair: Arc<wanted::Repair>,
+    /// Runs long scans of the index.
+    lane: Lane,
     uploads: holders::Uploads,
     handovers: handover::HandoverMarks,
     heirs: descendants::DescendantCache,
     missing: missing::MissingScanCache,
+}
+
+impl Custody {
+    pub fn new(member: Arc<Member>, blobs: BlobStore, lane: Lane) -> Self {
+        Self {
+            member,
+            blobs,
+            repair: Arc::default(),
+            lane,
+            uploads: Default::default(),
+            handovers: Default::default(),
+            heirs: Default::default(),
+            missing: Default::default(),
+        }
+    }
 }
 
 /// Why there is no proof yet.
@@ -72,18 +98,18 @@ pub enum UpgradePending {
 }
 
 /// Checks that no node that is alive runs a release without these rules.
-pub(crate) fn living_nodes_upgraded(host: &Host) -> Result<(), UpgradePending> {
-    let layout = host.layout().borrow().clone();
-    match layout.nodes.iter().filter_map(|node| host.peer(node.id)).find(|heartbeat| !heartbeat.custody) {
+pub(crate) fn living_nodes_upgraded(member: &Member) -> Result<(), UpgradePending> {
+    let layout = member.layout();
+    match layout.nodes.iter().filter_map(|node| member.peer(node.id)).find(|heartbeat| !heartbeat.custody) {
         Some(older) => Err(UpgradePending::Older(older.node.name.clone())),
         None => Ok(()),
     }
 }
 
 /// Checks that every node, alive or not, is known to run a release with these rules.
-pub(crate) fn all_nodes_upgraded(host: &Host) -> Result<(), UpgradePending> {
-    let (view, layout) = (host.heard(), host.layout().borrow().clone());
-    for node in layout.nodes.iter().filter(|node| node.id != host.id()) {
+pub(crate) fn all_nodes_upgraded(member: &Member) -> Result<(), UpgradePending> {
+    let (view, layout) = (member.view(), member.layout());
+    for node in layout.nodes.iter().filter(|node| node.id != member.id()) {
         match view.node(node.id).and_then(|node| node.heard.as_ref()) {
             Some(heard) if heard.heartbeat.custody => {}
             Some(_) => return Err(UpgradePending::Older(node.name.clone())),

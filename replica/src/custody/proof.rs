@@ -4,11 +4,10 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
 
-use super::ProofError;
 use super::descendants::{self, Descendants};
+use super::{Custody, ProofError};
 use crate::blob::DeletionGuard;
 use crate::group::RaftGroup;
-use crate::node::Host;
 
 /// Evidence that no shard relies on some files of this node. Only [`BlobStore::delete`](crate::blob::BlobStore::delete)
 /// takes one, and only this module makes one.
@@ -42,17 +41,17 @@ impl DeletionProof {
     /// The caller makes sure that the applied state is recent enough: it has the blobs in its trash, or is at a read
     /// index.
     pub(crate) async fn unreferenced(
-        host: &Host,
+        custody: &Custody,
         group: &RaftGroup,
         candidates: &[BlobId],
     ) -> Result<Self, ProofError> {
         let split = group.index().last_split();
         let heirs = match split.filter(|_| !PlantedBug::OrphanEarly.is_planted()) {
-            Some(split) => Some(Descendants::after(host, split).await?),
+            Some(split) => Some(Descendants::after(custody, split).await?),
             None => None,
         };
         // Condemn before reading the index, because a pin ends when its entry is applied.
-        let condemned = host.blobs().condemn(group.id(), candidates);
+        let condemned = custody.blobs.condemn(group.id(), candidates);
         let careless = PlantedBug::CollectsUploads.is_planted();
         let mut blobs = Vec::new();
         for blob in if careless { candidates } else { condemned.blobs() } {
@@ -62,7 +61,7 @@ impl DeletionProof {
             return Err(ProofError::Changed);
         }
         if let Some(heirs) = heirs {
-            heirs.link(host, &blobs).await?;
+            heirs.link(custody, &blobs).await?;
         }
         Ok(Self { group: group.id(), blobs: Some(blobs), _condemned: Some(condemned) })
     }
@@ -74,9 +73,9 @@ impl DeletionProof {
 
     /// *Never proposed*, for the links that were made for a split that did not happen: the parent still holds the point
     /// at which it was to be cut, and so has its own name for every file.
-    pub(crate) fn split_abandoned(host: &Host, parent: &RaftGroup, split: Split) -> Option<Self> {
+    pub(crate) fn split_abandoned(custody: &Custody, parent: &RaftGroup, split: Split) -> Option<Self> {
         let whole = parent.index().range().is_some_and(|range| range.contains(split.at));
-        let abandoned = whole && parent.index().planned() != Some(split) && host.group(split.child).is_err();
+        let abandoned = whole && parent.index().planned() != Some(split) && custody.member.group(split.child).is_err();
         // The range is read once more, because applying the split also ends the plan.
         (abandoned && parent.index().covers(&[split.at])).then(|| Self::directory(split.child))
     }
@@ -84,13 +83,13 @@ impl DeletionProof {
     /// *Handed over*: the group and every shard that was split off it have passed the handover test, except those that
     /// run here, which have their own links on return. The caller makes sure that the node has not rejoined the group
     /// since.
-    pub(crate) async fn handed_over(host: &Host, group: GroupId) -> Result<Self, ProofError> {
-        let handover = descendants::handover(host, group).await?;
+    pub(crate) async fn handed_over(custody: &Custody, group: GroupId) -> Result<Self, ProofError> {
+        let handover = descendants::handover(custody, group).await?;
         if handover.pending.is_some() {
             return Err(ProofError::Needed(group));
         }
         if let Some(split) = handover.last_split.filter(|_| !PlantedBug::ParentOnly.is_planted()) {
-            Descendants::search(host, split).await?.link_all(host).await?;
+            Descendants::search(custody, split).await?.link_all(custody).await?;
         }
         Ok(Self::directory(group))
     }

@@ -9,7 +9,7 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::node::Host;
+use super::Custody;
 
 /// The RPC path that takes a [`GroupId`] and returns a [`CustodyReport`].
 pub const REPORT: &str = "/custody/report";
@@ -44,20 +44,20 @@ impl CustodyReports {
 }
 
 /// This node's own report.
-pub fn own(host: &Host, group: GroupId) -> Result<CustodyReport, CallError> {
+pub fn own(custody: &Custody, group: GroupId) -> Result<CustodyReport, CallError> {
     // Read the applied index first: an entry's missing blobs are registered before the entry counts as applied.
-    let applied = host.group(group)?.applied();
-    Ok(host.repair().report(group, applied))
+    let applied = custody.member.group(group)?.applied();
+    Ok(custody.repair.report(group, applied))
 }
 
 /// A member's report; `None` if it does not answer.
-pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<CustodyReport> {
-    if node == host.id() {
-        return own(host, group).ok();
+pub(super) async fn of(custody: &Custody, group: GroupId, node: NodeId) -> Option<CustodyReport> {
+    if node == custody.member.id() {
+        return own(custody, group).ok();
     }
-    let heartbeat = host.peer(node)?;
+    let heartbeat = custody.member.peer(node)?;
     if heartbeat.custody {
-        return host.ask_peer(node, REPORT, &group, TIMEOUT).await.ok();
+        return custody.member.ask_peer(node, REPORT, &group, TIMEOUT).await.ok();
     }
     // Older releases report only by heartbeat.
     let status = heartbeat.groups.iter().find(|status| status.group == group)?;
@@ -67,7 +67,7 @@ pub(super) async fn of(host: &Host, group: GroupId, node: NodeId) -> Option<Cust
 
 /// Asks `nodes`, at least once, until one round of their reports is `enough` or the time is up. Returns the last round.
 pub async fn gather(
-    host: &Host,
+    custody: &Custody,
     group: GroupId,
     nodes: &BTreeSet<NodeId>,
     until: Instant,
@@ -75,7 +75,7 @@ pub async fn gather(
 ) -> CustodyReports {
     let mut pause = PAUSE_MIN;
     loop {
-        let asked = nodes.iter().map(|&node| async move { Some((node, of(host, group, node).await?)) });
+        let asked = nodes.iter().map(|&node| async move { Some((node, of(custody, group, node).await?)) });
         let reports = CustodyReports(join_all(asked).await.into_iter().flatten().collect());
         if enough(&reports) || Instant::now() + pause >= until {
             return reports;

@@ -104,6 +104,15 @@ impl RaftGroup {
         GroupMembership { id: *stored.log_id(), sets: stored.get_joint_config().clone(), nodes }
     }
 
+    /// Whether the members are exactly `voters`, with no learner and no joint configuration. Does not allocate.
+    pub(crate) fn has_only(&self, voters: &[NodeId]) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let stored = &metrics.membership_config;
+        matches!(&stored.get_joint_config()[..], [set] if voters.iter().all(|voter| set.contains(&voter.0)))
+            && stored.nodes().all(|(id, ())| voters.contains(&NodeId(*id)))
+    }
+
     /// The voter sets in each of which a new blob needs a majority, including the set of a change just submitted.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<u64>> {
         // Read the barrier first: it becomes invalid as soon as the membership reflects the change.

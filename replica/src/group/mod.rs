@@ -2,6 +2,7 @@
 
 mod barrier;
 mod config;
+mod former;
 mod propose;
 mod quiescence;
 pub(crate) mod quorum;
@@ -32,12 +33,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::file::Lane;
+use crate::format::Format;
 use crate::index::Index;
 use crate::index::command::CommandOutcome;
 use crate::index::engine::EngineOutage;
 use crate::log::{GroupLog, Log};
-use crate::node::FormerGroup;
-use crate::node::format::Format;
 use crate::peers::Peers;
 use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
@@ -51,6 +51,7 @@ use crate::raft::types::{Raft, Types, position};
 use barrier::BarrierGate;
 pub(crate) use barrier::{Holders, ProposalPermit};
 pub use config::{Guards, Timings, raft_config};
+pub use former::FormerGroup;
 use read_index::ReadIndex;
 pub use round::ReadRounds;
 use timers::RaftTimers;

@@ -4,7 +4,7 @@
 //! envelope   form | postcard(Envelope)
 //! ```
 //!
-//! The first byte is the oldest [format version](crate::node::format) that has this command. `0x00` and `0xff` are
+//! The first byte is the oldest [format version](crate::format) that has this command. `0x00` and `0xff` are
 //! never format versions, because the log uses them for blank and membership entries.
 
 use std::fmt;
@@ -24,7 +24,7 @@ use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
 
-use crate::node::format::NEWEST;
+use crate::format::NEWEST;
 
 /// The format versions that an envelope can have.
 const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=NEWEST as u8;

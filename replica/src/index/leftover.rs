@@ -61,6 +61,11 @@ impl Leftovers {
 }
 
 impl Index {
+    /// Whether [`sweep`](Self::sweep) has anything to do. Does not read the engine.
+    pub fn has_leftovers(&self) -> bool {
+        !self.0.leftovers.0.lock().is_empty()
+    }
+
     /// Removes one batch of obsolete rows. Returns whether there may be more.
     pub fn sweep(&self) -> Result<bool, IndexError> {
         let inner = &*self.0;

@@ -59,7 +59,7 @@ impl Node {
 
     /// The id of its cluster, once its groups run.
     pub fn cluster_id(&self) -> Option<ClusterId> {
-        self.inner.host().ok().map(|host| host.identity().cluster)
+        self.inner.host().ok().map(|host| host.identity.cluster)
     }
 
     /// A group's voters as of its last applied entry: one set, or two during a joint change.

@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout};
 use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
 use super::stamp::{Hello, IdentityStamp};
-use crate::service::join::without_quorum;
+use crate::coordinator::join::without_quorum;
 
 /// The path of a [`Hello`].
 pub const HELLO: &str = "/hello";

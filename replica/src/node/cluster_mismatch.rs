@@ -17,6 +17,8 @@ use super::stamp::IdentityStamp;
 use super::{NodeConfig, NodeIdentity};
 use crate::index::Index;
 use crate::index::engine::Engine;
+use crate::member::Health;
+use crate::worker::{Activity, Next, Worker};
 
 /// Timeout of one handshake, and the interval between attempts at start.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -137,24 +139,33 @@ fn stored_members(identity: &NodeIdentity, engine: &Arc<dyn Engine>) -> Vec<Node
     layout.map(|layout| layout.nodes.clone()).unwrap_or_default()
 }
 
-/// Repeats the check until a peer of the node's own cluster responds, or `met` reports other contact with that cluster:
-/// the configured peers may have left long ago. Returns only if the peers belong to another cluster.
-pub async fn watch(
-    identity: &NodeIdentity,
-    config: &NodeConfig,
-    seams: &Seams,
-    met: impl Fn() -> bool,
-) -> ClusterMismatch {
-    loop {
-        sleep(RECHECK_INTERVAL).await;
-        if met() {
-            return std::future::pending().await;
+/// Repeats the check after the start, until a member of this node's cluster has been met. Fails the node on a mismatch.
+pub struct MismatchCheck {
+    /// Whether a member of this node's cluster has been in contact.
+    pub met: Box<dyn Fn() -> bool + Send>,
+    pub health: Arc<Health>,
+    pub identity: NodeIdentity,
+    pub config: NodeConfig,
+    pub seams: Seams,
+}
+
+impl Worker for MismatchCheck {
+    const NAME: &'static str = "cluster-check";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(RECHECK_INTERVAL)
+    }
+
+    async fn work(&mut self, _: &Activity) -> Next {
+        if (self.met)() {
+            return Next::Stop;
         }
-        match meet(identity, config, seams).await {
-            Ok(PeerProbe::Kin) => return std::future::pending().await,
-            Ok(PeerProbe::Nobody) => {}
-            Err(stray) => return stray,
+        match meet(&self.identity, &self.config, &self.seams).await {
+            Ok(PeerProbe::Nobody) => return Next::Interval,
+            Ok(PeerProbe::Kin) => {}
+            Err(mismatch) => self.health.fail(mismatch.to_string()),
         }
+        Next::Stop
     }
 }
 
@@ -164,9 +175,10 @@ mod tests {
     use holdfast_wire::seam::{MemoryNet, OsRandom};
 
     use super::*;
+    use crate::worker::Workers;
 
     /// A node whose only peer is of another cluster, if there is one yet.
-    async fn watches(foreign: bool, met: bool) -> Option<ClusterMismatch> {
+    async fn watches(foreign: bool, met: bool) -> Option<String> {
         let net = MemoryNet::default();
         let config = NodeConfig { peers: vec![("n2".to_owned(), "n2:1".to_owned())], ..NodeConfig::default() };
         let listener = net.host("n2").listen("n2:1").await.unwrap();
@@ -180,13 +192,17 @@ mod tests {
         });
         let identity = NodeIdentity::joined(ClusterId(7), NodeId(1), "n1".to_owned());
         let seams = Seams { net: net.host("n1"), ..Seams::real() };
-        timeout(RECHECK_INTERVAL * 20, watch(&identity, &config, &seams, || met)).await.ok()
+        let (failed, reason) = tokio::sync::watch::channel(None);
+        let health = Arc::new(Health::new(failed));
+        let check = MismatchCheck { met: Box::new(move || met), health, identity, config, seams };
+        let _ = timeout(RECHECK_INTERVAL * 20, Workers::new(Default::default(), Default::default()).run(check)).await;
+        reason.borrow().clone()
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_has_met_its_own_is_not_astray_whoever_has_the_addresses_of_its_peers_now() {
         assert_eq!(watches(true, true).await, None);
-        let stray = watches(true, false).await.expect("nobody else has been met").to_string();
+        let stray = watches(true, false).await.expect("nobody else has been met");
         assert!(stray.contains("(n2) belong to another cluster"), "{stray}");
         assert_eq!(watches(false, false).await, None, "a peer that belongs to no cluster yet says nothing");
     }

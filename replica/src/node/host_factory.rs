@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::format::Format;
 use super::frozen::FrozenGroups;
 use super::{Host, NodeConfig, NodeError, NodeInner, bootstrap, faults};
 use crate::blob::{BlobOptions, BlobStore};
 use crate::file::Files;
+use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::log::Log;
 
@@ -58,7 +58,7 @@ impl HostFactory {
             let host = self.inner.host.write().take();
             let mut frozen = FrozenGroups::default();
             if let Some(host) = host {
-                *self.inner.last_heartbeat.write() = Some(last_heartbeat(host.heartbeat()));
+                *self.inner.last_heartbeat.write() = Some(last_heartbeat(host.reporter().heartbeat()));
                 let groups = host.groups();
                 host.stop().await;
                 frozen = FrozenGroups::of(&groups);
@@ -78,7 +78,7 @@ impl HostFactory {
     }
 
     async fn live(&self, log: Log, blobs: BlobStore, life: CancellationToken) {
-        let Self { inner, config, seams, client, router, tasks, .. } = self;
+        let Self { inner, config, seams, client, router, .. } = self;
         let identity = match bootstrap::settle(
             &inner.stamp,
             config,
@@ -95,12 +95,14 @@ impl HostFactory {
                 return;
             }
         };
-        let host = Host::new(self, identity, log, blobs);
+        let host = Arc::new(Host::new(self, identity, log, blobs, life));
         *inner.host.write() = Some(host.clone());
-        if let Err(error) = router.membership().hear(host.heartbeat(), HeartbeatSource::Local, Instant::now()) {
-            return host.fail(error.to_string());
+        if let Err(error) =
+            router.membership().hear(host.reporter().heartbeat(), HeartbeatSource::Local, Instant::now())
+        {
+            return host.handler.health.fail(error.to_string());
         }
-        host.run(tasks.clone(), life).await;
+        host.run().await;
     }
 }
 

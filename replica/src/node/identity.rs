@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::salvage;
 use crate::file::{self, Files};
-use crate::position::{Ballot, Position};
+use crate::group::FormerGroup;
 
 const VERSION: u8 = 1;
 
@@ -30,25 +30,6 @@ pub struct NodeIdentity {
     /// Groups that this node has left, and whose log and votes it has deleted.
     #[serde(skip)]
     pub left: BTreeMap<GroupId, FormerGroup>,
-}
-
-/// What a node must remember about a group that it has left, in case it rejoins. Until its own log reaches `reached`
-/// again, it must not vote for a candidate whose log is shorter. It also never follows a leader older than those that
-/// it knew.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FormerGroup {
-    /// The newest vote or leader that is known.
-    pub ballot: Ballot,
-    /// A log position that the group had committed without this node.
-    pub reached: Position,
-}
-
-impl FormerGroup {
-    /// Merges two records, taking the newer value of each field.
-    pub fn and(self, other: Self) -> Self {
-        let newer = (other.ballot.term, other.ballot.node) > (self.ballot.term, self.ballot.node);
-        Self { ballot: if newer { other.ballot } else { self.ballot }, reached: self.reached.max(other.reached) }
-    }
 }
 
 /// The initial layout of a cluster.
@@ -154,6 +135,7 @@ impl NodeIdentity {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::position::{Ballot, Position};
 
     fn past(led: u64, voted: u64, index: u64) -> FormerGroup {
         let ballot = Ballot { term: voted, node: NodeId(2), committed: false };

@@ -1,18 +1,14 @@
-//! A replica process: its data directory, its groups, and the tasks that keep them.
+//! A storage node: its data directory, its Raft groups, and the workers that maintain them.
 
 mod audit;
 mod bootstrap;
-mod clock;
 mod cluster_mismatch;
 mod config;
 pub mod faults;
-pub mod format;
 mod frozen;
 mod host;
 mod host_factory;
 mod identity;
-mod leave;
-mod load;
 mod log_start;
 mod restore;
 mod rollback;
@@ -50,14 +46,13 @@ use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
 use crate::task::invite::INVITE;
-use crate::task::split;
 
+pub use crate::format;
 pub use audit::SplitStep;
 pub use cluster_mismatch::ClusterMismatch;
 pub use config::{Bootstrap, NodeConfig};
-pub(crate) use host::witness::MARKS;
-pub use host::{Host, NodeMetrics};
-pub use identity::{FormerGroup, IdentityError, InitialLayout, NodeIdentity};
+pub use host::NodeMetrics;
+pub use identity::{IdentityError, InitialLayout, NodeIdentity};
 pub use restore::{Restore, RestoreError};
 pub use salvage::{LostObject, Salvage, SalvageError, SurvivingData, SurvivingGroup};
 pub use stamp::Hello;
@@ -65,52 +60,39 @@ pub use stamp::Hello;
 use bootstrap::{BEGIN, BOOTSTRAP_PATH, HELLO};
 use faults::FaultInjector;
 use format::{Format, FormatError};
+use host::Host;
 use host_factory::{HostFactory, open};
 use stamp::IdentityStamp;
 
-/// How often a node that is crashed by order says so.
+/// The interval between the heartbeats of a node with an injected crash.
 const LAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Why a node does not start. Each text says what to do.
+/// Why a node cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The peer port.
+    /// The peer port cannot be opened.
     #[error("cannot listen for peers on {address}: {source}")]
-    Listen {
-        /// Where.
-        address: String,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// The data directory.
+    Listen { address: String, source: std::io::Error },
+    /// The data directory cannot be read or written.
     #[error("data directory {path}: {source}")]
-    Data {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// Its form.
+    Data { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The stamp.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The peers are another cluster's.
+    /// The peers belong to another cluster.
     #[error(transparent)]
     Stray(#[from] ClusterMismatch),
     /// A peer has found the data directory to be older than what this node had acknowledged.
     #[error("{0}")]
     RolledBack(String),
-    /// The log.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The blobs.
     #[error(transparent)]
     Blobs(#[from] BlobError),
 }
 
-/// A running node. [`stop`](Self::stop) ends it in order; dropping it ends its tasks.
+/// A running node. [`stop`](Self::stop) shuts it down gracefully, and dropping it cancels its tasks.
 pub struct Node {
     inner: Arc<NodeInner>,
     membership: Arc<Membership>,
@@ -120,26 +102,26 @@ pub struct Node {
     local_address: String,
 }
 
-/// What the peer port and the local gateway talk to, from the first moment on.
+/// Serves the peer port and the local gateway, also before the node has an identity.
 struct NodeInner {
     stamp: Arc<IdentityStamp>,
     host: RwLock<Option<Arc<Host>>>,
     failed: watch::Sender<Option<String>>,
     faults: Option<Arc<FaultInjector>>,
-    /// What a crashed node goes on to tell of itself.
+    /// The heartbeat that the node repeats after an injected crash.
     last_heartbeat: RwLock<Option<Heartbeat>>,
 }
 
 impl Node {
-    /// Opens the data directory and the peer port, and goes on in the background: founding or joining a cluster,
-    /// starting groups. Until then requests are answered with [`CallError::Unavailable`].
+    /// Opens the data directory and the peer port. Bootstrapping or joining a cluster and starting the groups continue
+    /// in the background. Until then, requests fail with [`CallError::Unavailable`].
     pub fn start(
         config: NodeConfig,
         seams: Seams,
         files: Arc<dyn Files>,
         engine: Arc<dyn Engine>,
     ) -> BoxFuture<'static, Result<Self, NodeError>> {
-        // Boxed, or all that a node does is compiled anew in every crate that starts one.
+        // Without boxing, the node's whole future would be compiled again in every crate that starts one.
         Self::starting(config, seams, files, engine).boxed()
     }
 
@@ -154,7 +136,7 @@ impl Node {
         if let Some(faults) = &config.faults {
             tracing::warn!(
                 name = config.name,
-                "FAULT INJECTION IS ENABLED: whoever may use the admin API can crash this node"
+                "FAULT INJECTION IS ENABLED: anyone with access to the admin API can crash this node"
             );
             (seams.net, files) = (faults.net(seams.net), faults.files(files));
         }
@@ -200,11 +182,11 @@ impl Node {
         let client = Client::new(seams.clone(), config.secret.clone());
         let others = config.peers.iter().filter(|(name, _)| *name != config.name);
         let seeds = others.map(|(_, address)| address.clone()).collect();
-        // With connections of its own, so that Raft's messages queue behind no client's.
+        // Membership has its own connections, so that Raft messages never queue behind client requests.
         let dial = Client::new(seams.clone(), config.secret.clone());
         let membership = Membership::start(dial, Some(inner.clone()), seeds, seams.clone());
         let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-        let lives = HostFactory {
+        let factory = HostFactory {
             inner: inner.clone(),
             router,
             config,
@@ -215,17 +197,17 @@ impl Node {
             client,
             tasks: tasks.clone(),
         };
-        let (living, stopped) = (lives.run(log, blobs, stop.clone()), stop.clone());
-        tasks.spawn(async move { stopped.run_until_cancelled_owned(living).await });
+        let (running, stopped) = (factory.run(log, blobs, stop.clone()), stop.clone());
+        tasks.spawn(async move { stopped.run_until_cancelled_owned(running).await });
         Ok(Self { inner, membership, tasks, stop, serving, local_address })
     }
 
-    /// The replica as a service, without a socket between.
+    /// The node as an in-process service.
     pub fn service(&self) -> Arc<dyn Service> {
         self.inner.clone()
     }
 
-    /// The cluster as this node hears it; the other parts of its process need not listen themselves.
+    /// This node's view of the cluster, which the other parts of the process can share.
     pub fn membership(&self) -> &Arc<Membership> {
         &self.membership
     }
@@ -235,37 +217,37 @@ impl Node {
         &self.local_address
     }
 
-    /// The node's numbers, once it has an identity.
+    /// The node's metrics, once it has an identity.
     pub fn metrics(&self) -> Option<NodeMetrics> {
         self.inner.host().ok().map(|host| host.metrics())
     }
 
-    /// As [`metrics`](Self::metrics), for those who do not hold the node.
+    /// Like [`metrics`](Self::metrics), as a function that does not borrow the node.
     pub fn meter(&self) -> impl Fn() -> Option<NodeMetrics> + Send + Sync + use<> {
         let inner = self.inner.clone();
         move || inner.host().ok().map(|host| host.metrics())
     }
 
-    /// Why it is not ready to serve, if it is not.
+    /// Why the node is not ready to serve requests; `None` if it is ready.
     pub fn not_ready(&self) -> Option<String> {
         match self.inner.host() {
-            Ok(host) => host.not_ready(),
+            Ok(host) => host.reporter().not_ready(),
             Err(_) => self.waiting()().or_else(|| Some("starting".to_owned())),
         }
     }
 
-    /// For whom it waits before it can start, and why; for those who do not hold the node.
+    /// Returns a function that describes what the node is waiting for before it can start.
     pub fn waiting(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
         let inner = self.inner.clone();
         move || inner.stamp.waiting()
     }
 
-    /// Resolves with the reason once the node cannot go on: the process must end at once.
+    /// Resolves with the reason after a fatal error. The process must then exit at once.
     pub async fn failed(&self) -> String {
         self.failure().await
     }
 
-    /// As [`failed`](Self::failed), for those who do not hold the node.
+    /// Like [`failed`](Self::failed), as a future that does not borrow the node.
     pub fn failure(&self) -> impl Future<Output = String> + Send + use<> {
         let mut failed = self.inner.failed.subscribe();
         async move {
@@ -277,31 +259,34 @@ impl Node {
         }
     }
 
-    /// Its groups as they are, for those who watch from outside.
+    /// The status of every group on this node.
     pub fn statuses(&self) -> Vec<GroupStatus> {
-        self.inner.host().map(|host| host.statuses()).unwrap_or_default()
+        self.inner.host().map(|host| host.reporter().statuses()).unwrap_or_default()
     }
 
-    /// Has a shard split, if this node leads root.
+    /// Starts the split of a shard. This node must lead the root group.
     pub fn split(&self, shard: GroupId) -> impl Future<Output = Result<(), String>> + Send + use<> {
         let host = self.inner.host();
         async move {
             let host = host.map_err(|error| error.to_string())?;
-            let begun =
-                split::order(&host, SplitRequest { shard, dry_run: false }).await.map_err(|error| error.to_string())?;
+            let begun = host
+                .handler
+                .splitting
+                .start(SplitRequest { shard, dry_run: false })
+                .await
+                .map_err(|error| error.to_string())?;
             begun.map(drop).map_err(|refusal| refusal.to_string())
         }
     }
 
-    /// Says that it is about to stop, and gives its leaderships away; requests are answered all the same. At most two
-    /// seconds.
+    /// Announces a shutdown and transfers the node's leaderships, for at most two seconds. Requests are still served.
     pub async fn hand_over(&self) {
         if let Ok(host) = self.inner.host() {
             host.hand_over().await;
         }
     }
 
-    /// Hands over what leaderships it has still, stops its groups and the peer port.
+    /// Transfers the remaining leaderships, and stops the groups and the peer port.
     pub async fn stop(self) {
         self.hand_over().await;
         let host = self.inner.host().ok();
@@ -321,13 +306,13 @@ impl Drop for Node {
         self.stop.cancel();
         self.serving.cancel();
         self.membership.close();
-        // The host reaches itself through its router.
+        // Break the reference cycle from the host through its router back to `inner`.
         *self.inner.host.write() = None;
     }
 }
 
-/// A random number that the log's checksums depend on, so that no client can make its bytes look like a record. Drawn
-/// once for a data directory, before there is a log.
+/// Loads the random salt of the log's checksums, which keeps a client from making its data look like a log record. It
+/// is generated once per data directory, before the log is created.
 fn log_salt(files: &dyn Files, config: &NodeConfig, seams: &Seams) -> std::io::Result<u64> {
     let path = config.data.join("log.salt");
     match file::read(files, &path)?.as_deref().map(<[u8; 8]>::try_from) {
@@ -352,7 +337,7 @@ impl NodeInner {
 
     fn answer(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         match self.host() {
-            Ok(host) => crate::service::call(host, request, body).boxed(),
+            Ok(host) => crate::service::call(host.handler.clone(), request, body).boxed(),
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }
     }
@@ -376,7 +361,7 @@ impl NodeInner {
             return futures::future::ready(answer.map(|head| (head, Body::empty()))).boxed();
         }
         match self.host() {
-            Ok(host) => crate::service::handle_peer(host, path, head, payload),
+            Ok(host) => crate::service::handle_peer(host.handler.clone(), path, head, payload),
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }
     }
@@ -384,7 +369,7 @@ impl NodeInner {
     /// A node with an identity needs the address too if none of its `peers` is a running member any more.
     fn invited_by(&self, address: String) {
         match self.host() {
-            Ok(host) => host.router().membership().listen_to(&address),
+            Ok(host) => host.member().router().membership().listen_to(&address),
             Err(_) => self.stamp.invited_by(address),
         }
     }
@@ -396,7 +381,7 @@ impl NodeInner {
             let answer = match faults {
                 Some(faults) => faults.obey(order).await?,
                 None => {
-                    tracing::warn!(?order, "an order of the fault API was refused: this node was not started for it");
+                    tracing::warn!(?order, "refused a fault injection request: fault injection is disabled");
                     FaultResponse::Refused
                 }
             };
@@ -438,7 +423,7 @@ impl Service for NodeInner {
             return futures::stream::iter(first).chain(again).take_until(Box::pin(faults.risen())).boxed();
         }
         match self.host() {
-            Ok(host) => host.heartbeats(),
+            Ok(host) => host.reporter().heartbeats(),
             Err(_) => Box::pin(futures::stream::empty()),
         }
     }
@@ -452,7 +437,7 @@ impl PeerHandler for NodeInner {
         let Some(faults) = &self.faults else { return self.answer_peer(path, head, payload) };
         match faults.life() {
             Ok(life) => until(life, self.answer_peer(path, head, payload)).boxed(),
-            // Who it is remains visible.
+            // A crashed node still reports its identity.
             Err(_) if path == HEARTBEATS => {
                 futures::future::ready(Ok(serve_heartbeats(&head, self.heartbeats()))).boxed()
             }
@@ -461,7 +446,7 @@ impl PeerHandler for NodeInner {
     }
 }
 
-/// Ends an answer, body and all, with the life of the node.
+/// Aborts a response, including its body, when a crash is injected.
 async fn until<T>(
     life: CancellationToken,
     answer: BoxFuture<'static, Result<(T, Body), CallError>>,

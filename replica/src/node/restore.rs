@@ -13,10 +13,10 @@ use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 
-use super::format::{Format, FormatError};
 use super::{IdentityError, NodeConfig, NodeIdentity, log_salt, log_start};
 use crate::blob::{BlobError, BlobStore, BlobWriter};
 use crate::file::Files;
+use crate::format::{Format, FormatError};
 use crate::index::engine::Engine;
 use crate::index::transplant::Transplant;
 use crate::index::{Index, IndexError, RootRecord, reconcile_buckets};

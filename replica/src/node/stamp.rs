@@ -11,9 +11,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
-use super::identity::{FormerGroup, IdentityError, NodeIdentity};
+use super::identity::{IdentityError, NodeIdentity};
 use super::{Bootstrap, NodeConfig};
 use crate::file::Files;
+use crate::group::FormerGroup;
 
 /// What a node reports about itself during bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,8 +16,8 @@ use openraft::{OptionalSend, RaftLogReader};
 use super::commit_tracker::CommitTracker;
 use super::types::{self, LogId, RaftLogEntry, Types, Vote};
 use crate::file::Lane;
+use crate::format::Format;
 use crate::log::GroupLog;
-use crate::node::format::Format;
 
 /// The maximum payload of one batch of entries for a follower, in bytes.
 const READ_BYTES: usize = 4 << 20;

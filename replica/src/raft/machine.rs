@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use super::commit_tracker::CommitTracker;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
 use crate::file::Lane;
+use crate::format::Format;
 use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer};
-use crate::node::format::Format;
 
 /// The content of a snapshot: a frozen view to send, or received rows that are not yet active.
 pub enum SnapshotData {

@@ -8,5 +8,4 @@ pub mod machine;
 pub mod message;
 pub mod network;
 mod piggyback;
-pub mod snapshot;
 pub mod types;

@@ -154,7 +154,7 @@ pub fn is_membership(entry: &LogEntry) -> bool {
     entry.payload.first() == Some(&MEMBERSHIP)
 }
 
-/// The [format version](crate::node::format) that a log entry requires.
+/// The [format version](crate::format) that a log entry requires.
 pub fn form(entry: &LogEntry) -> u32 {
     entry.payload.first().filter(|first| **first != MEMBERSHIP).map_or(1, |form| (*form).into())
 }

@@ -1,41 +1,70 @@
-//! What a node answers: requests of gateways, and of its peers.
+//! Handles the requests of gateways and of other nodes.
 
 mod backup;
-pub(crate) mod format;
-pub(crate) mod join;
 mod peer;
-pub(crate) mod quota;
 mod read;
-pub mod root;
-pub(crate) mod upload;
+mod snapshot;
+mod upload;
 mod write;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::error::CallError;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::custody::handover;
-use crate::node::Host;
+use crate::coordinator::{self, Coordinator};
+use crate::custody::{Custody, handover};
+use crate::log::Log;
+use crate::member::marks::PeerMarks;
+use crate::member::{Divergence, Health, Member};
+use crate::report::Reporter;
+use crate::task::balancing::Balancing;
+use crate::task::hold::BackupHolds;
+use crate::task::lifecycle::LifecycleStats;
+use crate::task::scrub::Scrub;
+use crate::task::split::Splitting;
+use crate::worker::Workers;
 
-pub(crate) use peer::{SHARD, ShardCommand, handle as handle_peer};
+pub use peer::handle as handle_peer;
 
-/// For requests without a deadline of their own.
+/// The timeout of requests that carry no deadline.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(8);
-/// A transfer of a leadership: two elections, with some room.
+/// The timeout of a leadership transfer: two elections and a margin.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
-/// The longest deadline that is granted.
+/// The longest timeout that a request may ask for.
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// Answers one request of a gateway.
-pub async fn call(host: Arc<Host>, request: Request, body: Body) -> ServiceResponse {
-    let _counted = host.load_meter().enter();
-    let (kind, node, began) = (request.kind(), host.id().0, Instant::now());
-    let work = std::pin::pin!(answer(host.clone(), request, body));
+/// The parts of a node that requests use.
+pub struct Handler {
+    pub member: Arc<Member>,
+    pub health: Arc<Health>,
+    pub log: Log,
+    pub custody: Arc<Custody>,
+    pub coordinator: Arc<Coordinator>,
+    pub reporter: Arc<Reporter>,
+    pub divergence: Arc<Divergence>,
+    pub marks: Arc<PeerMarks>,
+    pub holds: Arc<BackupHolds>,
+    pub lifecycle: Arc<LifecycleStats>,
+    pub scrub: Arc<Scrub>,
+    pub splitting: Arc<Splitting>,
+    pub balancing: Arc<Balancing>,
+    pub workers: Workers,
+    /// The audit records that gateways have published.
+    pub audit: Mutex<RecentAuditEntries>,
+}
+
+/// Handles one request from a gateway.
+pub async fn call(handler: Arc<Handler>, request: Request, body: Body) -> ServiceResponse {
+    let _counted = handler.reporter.load.enter();
+    let (kind, node, began) = (request.kind(), handler.member.id().0, Instant::now());
+    let work = std::pin::pin!(answer(handler.clone(), request, body));
     let answer = context::traced(SpanSide::Server, kind, node, work).await;
     let micros = began.elapsed().as_micros() as u64;
     match &answer {
@@ -45,33 +74,37 @@ pub async fn call(host: Arc<Host>, request: Request, body: Body) -> ServiceRespo
     answer
 }
 
-/// What is rare or long is boxed: a read or a small write pays for no larger future than its own.
-async fn answer(host: Arc<Host>, request: Request, body: Body) -> ServiceResponse {
+/// Rare and large futures are boxed, so that they do not enlarge the future of a read or a small write.
+async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceResponse {
     let done = |response| Ok((response, Body::empty()));
     match request {
         Request::Write(write) => {
             let deadline = deadline(write.deadline_ms);
-            done(Box::pin(write::write(&host, write, deadline)).await?)
+            done(Box::pin(write::write(&handler, write, deadline)).await?)
         }
-        Request::UploadBlob { group, blob } => done(Box::pin(upload::upload(&host, group, blob, body)).await?),
+        Request::UploadBlob { group, blob } => done(Box::pin(upload::upload(&handler, group, blob, body)).await?),
         Request::DropBlob { group, blob } => {
-            Box::pin(upload::drop_blob(&host, group, blob)).await?;
+            Box::pin(upload::drop_blob(&handler, group, blob)).await?;
             done(Response::Done)
         }
         Request::Read(read) => {
             let deadline = deadline(read.deadline_ms);
-            host.divergence().check(read.group)?;
-            read::read(&host, read, deadline).await
+            handler.divergence.check(read.group)?;
+            read::read(&handler, read, deadline).await
         }
-        Request::Root(request) => done(Box::pin(root::root(&host, request, Instant::now() + DEFAULT_TIMEOUT)).await?),
-        Request::Backup(request) => Box::pin(backup::backup(&host, request, Instant::now() + DEFAULT_TIMEOUT)).await,
+        Request::Root(request) => done(
+            Box::pin(coordinator::request::handle(&handler.coordinator, request, Instant::now() + DEFAULT_TIMEOUT))
+                .await?,
+        ),
+        Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,
         Request::Handover(request) => {
-            let handover = Box::pin(handover::test(&host, request, Instant::now() + DEFAULT_TIMEOUT)).await?;
+            let handover =
+                Box::pin(handover::test(&handler.custody, request, Instant::now() + DEFAULT_TIMEOUT)).await?;
             done(Response::Handover(Box::new(handover)))
         }
-        Request::View => done(Response::View(Box::new(host.view()))),
+        Request::View => done(Response::View(Box::new(handler.reporter.view()))),
         Request::TransferLeader { group, to } => {
-            match Box::pin(host.group(group)?.transfer(to, Instant::now() + TRANSFER_TIMEOUT)).await? {
+            match Box::pin(handler.member.group(group)?.transfer(to, Instant::now() + TRANSFER_TIMEOUT)).await? {
                 leader if leader == to => done(Response::Done),
                 other => Err(CallError::NotLeader { leader: Some(other) }),
             }
@@ -81,8 +114,4 @@ async fn answer(host: Arc<Host>, request: Request, body: Body) -> ServiceRespons
 
 fn deadline(ms: u32) -> Instant {
     Instant::now() + Duration::from_millis(ms.into()).min(TIMEOUT_MAX)
-}
-
-pub(crate) fn unavailable(error: impl std::fmt::Display) -> CallError {
-    CallError::Unavailable { reason: error.to_string() }
 }

@@ -1,4 +1,4 @@
-//! What peers ask of each other: Raft, blobs, and commands of root's for shards.
+//! Handles the requests that nodes send to each other: Raft, blobs, the root leader's commands, and administration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,112 +11,104 @@ use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::GroupId;
 use holdfast_wire::scrub::SCRUB;
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
-use serde::{Deserialize, Serialize};
+use holdfast_wire::worker::WORKERS;
 use tokio::time::Instant;
 
 use super::upload::{self, RECLAIM};
+use super::{Handler, snapshot};
 use crate::blob::peer as blob_peer;
+use crate::coordinator::{SHARD, ShardCommand};
+use crate::custody::fetch::{self, INTACT_PATH};
 use crate::custody::holders::{self, BlobQuery, HOLDS, PULL};
 use crate::custody::report::{self, REPORT};
-use crate::index::command::Command;
-use crate::node::{Host, MARKS};
+use crate::member::marks::MARKS;
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
 };
-use crate::raft::snapshot;
-use crate::task::repair::{self, INTACT_PATH};
-use crate::task::split;
 
-/// The path of a [`ShardCommand`].
-pub const SHARD: &str = "/shard/propose";
-/// The longest batch of entries, bytes.
+/// The maximum size of a batch of entries, in bytes.
 const ENTRIES_MAX: usize = 64 << 20;
-
-/// A command that root's leader has for a shard; answered with its outcome.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardCommand {
-    /// The shard.
-    pub group: GroupId,
-    /// The command.
-    pub command: Command,
-}
 
 type PeerResult = Result<(Bytes, Body), CallError>;
 
-/// Answers one peer's request.
-pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, PeerResult> {
+/// Handles one request from a peer.
+pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, PeerResult> {
     match path {
         CALL => async move {
             let (context, request, payload) = read_call(&head, payload)?;
-            let (response, body) = context::within(context, super::call(host, request, payload)).await?;
+            let (response, body) = context::within(context, super::call(handler, request, payload)).await?;
             Ok((encode(&response), body))
         }
         .boxed(),
-        HEARTBEATS => futures::future::ready(Ok(serve_heartbeats(&head, host.heartbeats()))).boxed(),
-        APPEND => append(host, head, payload).boxed(),
-        VOTE => vote(host, head).boxed(),
-        TRANSFER => transfer(host, head).boxed(),
+        HEARTBEATS => futures::future::ready(Ok(serve_heartbeats(&head, handler.reporter.heartbeats()))).boxed(),
+        APPEND => append(handler, head, payload).boxed(),
+        VOTE => vote(handler, head).boxed(),
+        TRANSFER => transfer(handler, head).boxed(),
         SNAPSHOT => async move {
-            let ballot = snapshot::receive(&host, decode(&head)?, payload).await?;
+            let ballot = snapshot::receive(&handler, decode(&head)?, payload).await?;
             Ok((encode(&ballot), Body::empty()))
         }
         .boxed(),
-        ROUND => round(host, head).boxed(),
-        MARKS => async move { Ok((encode(&host.marks_of(decode(&head)?)), Body::empty())) }.boxed(),
-        SHARD => shard(host, head).boxed(),
+        ROUND => round(handler, head).boxed(),
+        MARKS => async move { Ok((encode(&handler.marks.of(&handler.member, decode(&head)?)), Body::empty())) }.boxed(),
+        SHARD => shard(handler, head).boxed(),
         AUDIT_PUBLISH => async move {
             let entries: Vec<AuditEntry> = decode(&head)?;
-            host.activity().lock().add(entries);
+            handler.audit.lock().add(entries);
             Ok((Bytes::new(), Body::empty()))
         }
         .boxed(),
         AUDIT_FIND => async move {
-            let found = host.activity().lock().find(&decode(&head)?);
+            let found = handler.audit.lock().find(&decode(&head)?);
             Ok((encode(&found), Body::empty()))
         }
         .boxed(),
         SCRUB => async move {
-            let order = decode(&head)?;
-            let state = host.tasks().scrub.obey(order, host.seams().clock.unix_millis());
+            let state = handler.scrub.execute(decode(&head)?);
             Ok((encode(&state), Body::empty()))
         }
         .boxed(),
+        WORKERS => futures::future::ready(Ok((encode(&handler.workers.statuses()), Body::empty()))).boxed(),
         FIGURES => async move {
-            let pause = host.tasks().balancing.hear(&host, decode(&head)?).map_err(super::unavailable)?;
-            Ok((encode(&host.figures(pause)), Body::empty()))
+            let pause = handler.balancing.adopt_pause(decode(&head)?).map_err(CallError::unavailable)?;
+            Ok((encode(&handler.reporter.figures(pause)), Body::empty()))
         }
         .boxed(),
         BALANCE => async move {
-            let balance = host.tasks().balancing.answer(&host, decode(&head)?).await?;
+            let balance = handler.balancing.handle(decode(&head)?).await?;
             Ok((encode(&balance), Body::empty()))
         }
         .boxed(),
-        SPLIT => async move { Ok((encode(&split::order(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
-        PREPARED => {
-            async move { Ok((encode(&host.tasks().splitting.prepared(&host, decode(&head)?)), Body::empty())) }.boxed()
+        SPLIT => async move { Ok((encode(&handler.splitting.start(decode(&head)?).await?), Body::empty())) }.boxed(),
+        PREPARED => async move { Ok((encode(&handler.splitting.prepared(decode(&head)?)), Body::empty())) }.boxed(),
+        MIDDLE => {
+            async move { Ok((encode(&handler.splitting.split_point(decode(&head)?).await?), Body::empty())) }.boxed()
         }
-        MIDDLE => async move { Ok((encode(&split::middle(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
-        HOLDS => async move { Ok((encode(&holders::holds(&host, decode(&head)?).await?), Body::empty())) }.boxed(),
-        PULL => async move { Ok((encode(&repair::pull(&host, decode(&head)?).await), Body::empty())) }.boxed(),
+        HOLDS => {
+            async move { Ok((encode(&holders::holds(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
+        }
+        PULL => {
+            async move { Ok((encode(&fetch::pull(&handler.custody, decode(&head)?).await), Body::empty())) }.boxed()
+        }
         INTACT_PATH => {
-            async move { Ok((encode(&repair::has_sound_copy(&host, decode(&head)?).await?), Body::empty())) }.boxed()
+            async move { Ok((encode(&fetch::has_intact_copy(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
         }
-        REPORT => async move { Ok((encode(&report::own(&host, decode(&head)?)?), Body::empty())) }.boxed(),
-        blob_peer::DROP => async move { blob_peer::serve_drop(host.blobs(), head).await }.boxed(),
+        REPORT => async move { Ok((encode(&report::own(&handler.custody, decode(&head)?)?), Body::empty())) }.boxed(),
+        blob_peer::DROP => async move { blob_peer::serve_drop(&handler.custody.blobs, head).await }.boxed(),
         RECLAIM => async move {
             let ask: BlobQuery = decode(&head)?;
-            upload::drop_here(&host, ask.group, ask.blob).await?;
+            upload::drop_here(&handler, ask.group, ask.blob).await?;
             Ok((Bytes::new(), Body::empty()))
         }
         .boxed(),
-        blob_peer::WRITE => async move { blob_peer::serve_write(host.blobs(), head, payload).await }.boxed(),
-        blob_peer::READ => async move { blob_peer::serve_read(host.blobs(), head).await }.boxed(),
+        blob_peer::WRITE => async move { blob_peer::serve_write(&handler.custody.blobs, head, payload).await }.boxed(),
+        blob_peer::READ => async move { blob_peer::serve_read(&handler.custody.blobs, head).await }.boxed(),
         other => {
             let reason = format!("no such path: {other}");
             futures::future::ready(Err(CallError::Malformed { reason })).boxed()
@@ -124,20 +116,20 @@ pub fn handle(host: Arc<Host>, path: &str, head: Bytes, payload: Body) -> BoxFut
     }
 }
 
-async fn append(host: Arc<Host>, head: Bytes, payload: Body) -> PeerResult {
+async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerResult {
     let head: Append = decode(&head)?;
-    let group = host.group_soon(head.group).await?;
+    let group = handler.member.running().get_soon(head.group).await?;
     let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
-    host.divergence().compare(&group, head.ballot, positions)?;
+    handler.divergence.compare(&group, head.ballot, positions)?;
     let payload = payload.collect(ENTRIES_MAX).await?;
-    let answer = group.append(head.request(payload)?).await.map_err(super::unavailable)?;
+    let answer = group.append(head.request(payload)?).await.map_err(CallError::unavailable)?;
     Ok((encode(&Appended::from(answer)), Body::empty()))
 }
 
-async fn round(host: Arc<Host>, head: Bytes) -> PeerResult {
+async fn round(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: RoundRequest = decode(&head)?;
     let answers = ask.questions.iter().map(|question| {
-        let group = host.group(question.group);
+        let group = handler.member.group(question.group);
         async move {
             match group {
                 Ok(group) => group.answer(ask.from, question).await,
@@ -149,11 +141,11 @@ async fn round(host: Arc<Host>, head: Bytes) -> PeerResult {
     Ok((encode(&answers), Body::empty()))
 }
 
-async fn vote(host: Arc<Host>, head: Bytes) -> PeerResult {
+async fn vote(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: VoteQuery = decode(&head)?;
-    let group = host.group_soon(ask.group).await?;
+    let group = handler.member.running().get_soon(ask.group).await?;
     if !group.may_vote_for(ask.last) {
-        let reason = "this node has come back to the group, which had come further when it left than the candidate has";
+        let reason = "this node has rejoined the group, and the candidate's log ends before the point where it left";
         return Err(CallError::Unavailable { reason: reason.to_owned() });
     }
     if !ask.transfer && group.timers().refuses_candidate() {
@@ -163,24 +155,24 @@ async fn vote(host: Arc<Host>, head: Bytes) -> PeerResult {
         true => group.raft().pre_vote(ask.request()).await,
         false => group.raft().vote(ask.request()).await,
     };
-    Ok((encode(&VoteReply::from(answer.map_err(super::unavailable)?)), Body::empty()))
+    Ok((encode(&VoteReply::from(answer.map_err(CallError::unavailable)?)), Body::empty()))
 }
 
-async fn transfer(host: Arc<Host>, head: Bytes) -> PeerResult {
+async fn transfer(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: LeadershipTransfer = decode(&head)?;
-    let group = host.group(ask.group)?;
+    let group = handler.member.group(ask.group)?;
     if !group.leads() {
         // If the transfer fails, the followers have to elect a leader.
         group.timers().reset();
     }
-    let answer = group.raft().handle_transfer_leader(ask.request()).await.map_err(super::unavailable)?;
-    answer.map_err(super::unavailable)?;
+    let answer = group.raft().handle_transfer_leader(ask.request()).await.map_err(CallError::unavailable)?;
+    answer.map_err(CallError::unavailable)?;
     Ok((encode(&()), Body::empty()))
 }
 
-async fn shard(host: Arc<Host>, head: Bytes) -> PeerResult {
+async fn shard(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: ShardCommand = decode(&head)?;
-    let group = host.group(ask.group)?;
+    let group = handler.member.group(ask.group)?;
     let deadline = Instant::now() + Duration::from_secs(2);
     let proposed = group.propose(None, ask.command, AckMode::Majority, deadline).await?;
     Ok((encode(&proposed.outcome), Body::empty()))

@@ -1,4 +1,4 @@
-//! Reads: fresh enough first, then from this node's own index and disk.
+//! Serves reads from this node's index and disk, once its replica is as fresh as the request demands.
 
 use std::sync::Arc;
 
@@ -12,33 +12,33 @@ use holdfast_wire::id::{BlobId, BucketId, Seq};
 use holdfast_wire::moving::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response};
 use holdfast_wire::sealed;
 use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
 
+use super::Handler;
 use crate::blob::{BlobError, BlobReader};
 use crate::group::RaftGroup;
-use crate::node::Host;
-use holdfast_wire::planted::PlantedBug;
 
-/// Answers a read.
-pub async fn read(host: &Arc<Host>, request: ReadRequest, deadline: Instant) -> ServiceResponse {
+/// Handles a read request.
+pub async fn read(handler: &Handler, request: ReadRequest, deadline: Instant) -> ServiceResponse {
     let started = Instant::now();
-    let group = host.group_soon(request.group).await?;
+    let group = handler.member.running().get_soon(request.group).await?;
     let bucket = bucket_of(&request.read);
     let stale = PlantedBug::StaleList.is_planted() && matches!(request.read, Read::List(_))
         || PlantedBug::LeaseUnchecked.is_planted() && group.leads();
     let freshness = if stale { Freshness::Mode(ReadMode::Eventual) } else { request.freshness };
     freshen(&group, bucket, freshness, deadline).await?;
-    let answer = answer(host, &group, request.read, request.range.0).await;
+    let answer = answer(handler, &group, request.read, request.range.0).await;
     group.count_read();
-    host.load_meter().read_took(started.elapsed().as_micros() as u64);
+    handler.reporter.load.read_took(started.elapsed().as_micros() as u64);
     answer
 }
 
-/// The bucket that a read is of; `None`: all of them.
+/// The bucket that a read concerns; `None` for all buckets.
 fn bucket_of(read: &Read) -> Option<BucketId> {
     match read {
         Read::Get(get) => Some(get.bucket),
@@ -51,7 +51,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
     }
 }
 
-/// Waits until this replica is as fresh as asked.
+/// Waits until this replica has the requested freshness.
 async fn freshen(
     group: &RaftGroup,
     bucket: Option<BucketId>,
@@ -63,7 +63,8 @@ async fn freshen(
         Freshness::Mode(mode) => (mode, None),
         Freshness::AsBucketSays(session) => {
             let bucket = bucket.and_then(|bucket| group.index().bucket(bucket));
-            // A bucket that is not known here may just not have arrived: only a strong read can say so.
+            // An unknown bucket may not have been replicated here yet. Only a strong read can tell that it does not
+            // exist.
             (bucket.map_or(ReadMode::Strong, |bucket| bucket.read()), session)
         }
     };
@@ -77,11 +78,11 @@ async fn freshen(
     }
 }
 
-async fn answer(host: &Arc<Host>, group: &Arc<RaftGroup>, read: Read, asked: Option<HashRange>) -> ServiceResponse {
+async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Option<HashRange>) -> ServiceResponse {
     let done = |response| Ok((response, Body::empty()));
     let index = group.index();
     let reader = index.reader();
-    // Joined with others' by an old map, it would be short, or show something twice.
+    // A gateway with a stale map would merge this result into one with gaps or duplicates.
     let fits = |held: Option<HashRange>| match asked.is_none_or(|asked| held.is_none_or(|held| held == asked))
         || PlantedBug::GapListed.is_planted()
     {
@@ -98,28 +99,28 @@ async fn answer(host: &Arc<Host>, group: &Arc<RaftGroup>, read: Read, asked: Opt
     match read {
         Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Elsewhere)),
         Read::KeyStates { bucket, keys } => {
-            // Without a range it was sent to this shard alone.
+            // A request without a range was sent to this shard only.
             if let (KeySelection::These(keys), Some(home), None) = (&keys, &home, asked)
                 && !keys.iter().all(|key| reader.holds(home, key))
             {
                 return Err(moved(group));
             }
-            done(Response::KeyStates(reader.key_states(bucket, &keys).map_err(super::unavailable)?))
+            done(Response::KeyStates(reader.key_states(bucket, &keys).map_err(CallError::unavailable)?))
         }
-        Read::Get(get) => get_object(host, group, home.as_deref(), get).await,
-        Read::List(list) => done(Response::Listed(reader.list(&list).map_err(super::unavailable)?)),
+        Read::Get(get) => get_object(handler, group, home.as_deref(), get).await,
+        Read::List(list) => done(Response::Listed(reader.list(&list).map_err(CallError::unavailable)?)),
         Read::ListVersions(list) => {
-            done(Response::ListedVersions(reader.list_versions(&list).map_err(super::unavailable)?))
+            done(Response::ListedVersions(reader.list_versions(&list).map_err(CallError::unavailable)?))
         }
         Read::ListUploads(list) => {
-            let page = reader.list_uploads(&list).map_err(super::unavailable)?;
+            let page = reader.list_uploads(&list).map_err(CallError::unavailable)?;
             done(Response::Uploads { uploads: page.uploads, prefixes: page.prefixes, more: page.more })
         }
         Read::ListParts { bucket, key, upload, after, limit } => {
             if !home.is_some_and(|home| reader.holds(&home, &key)) {
                 return Err(moved(group));
             }
-            match reader.list_parts(bucket, &key, upload, after, limit).map_err(super::unavailable)? {
+            match reader.list_parts(bucket, &key, upload, after, limit).map_err(CallError::unavailable)? {
                 Some((upload, parts, more)) => done(Response::Parts { upload: Box::new(upload), parts, more }),
                 None => done(Response::NotRead(NotRead::NoSuchUpload)),
             }
@@ -129,34 +130,34 @@ async fn answer(host: &Arc<Host>, group: &Arc<RaftGroup>, read: Read, asked: Opt
                 Some(bucket) => vec![BucketUsage { bucket, usage: index.usage(bucket) }],
                 None => index.usages(),
             };
-            // They are as of now, not of the reader.
+            // The usage is current rather than from the reader's snapshot, so check the range again.
             fits(index.range())?;
             done(Response::Usage(usages))
         }
         Read::Deleted(list) => {
-            let page = reader.deleted(&list).map_err(super::unavailable)?;
+            let page = reader.deleted(&list).map_err(CallError::unavailable)?;
             done(Response::Deleted(Box::new(page)))
         }
         Read::Due { bucket, limit } => {
             let Some(home) = index.bucket(bucket) else { return done(Response::NotRead(NotRead::NoSuchBucket)) };
-            let (due, more) = reader.due(&home, limit).map_err(super::unavailable)?;
-            let indexing = reader.indexing(bucket).map_err(super::unavailable)?;
-            let done_here = (host.id(), host.tasks().lifecycle.report());
+            let (due, more) = reader.due(&home, limit).map_err(CallError::unavailable)?;
+            let indexing = reader.indexing(bucket).map_err(CallError::unavailable)?;
+            let done_here = (handler.member.id(), handler.lifecycle.report());
             done(Response::Due(Box::new(DuePage { due, more, indexing, done: done_here })))
         }
     }
 }
 
-/// The refusal of a read that came by an old map.
+/// The error for a read that was routed with a stale map.
 fn moved(group: &RaftGroup) -> CallError {
     group.index().last_split().map_or(CallError::NotHosted, CallError::Moved)
 }
 
-/// How often a body that vanished between record and bytes (the object was replaced meanwhile) is looked up anew.
+/// How often an object is looked up if it keeps being replaced between reading its record and reading its body.
 const ATTEMPTS: usize = 4;
 
 async fn get_object(
-    host: &Arc<Host>,
+    handler: &Handler,
     group: &Arc<RaftGroup>,
     home: Option<&Bucket>,
     get: GetObject,
@@ -165,20 +166,20 @@ async fn get_object(
     for _ in 0..ATTEMPTS {
         let applied = group.applied();
         let reader = group.index().reader();
-        // Asked by an old map: whoever has the key now is to answer.
+        // The request was routed with a stale map, and another shard has the key now.
         if !home.is_some_and(|home| reader.holds(home, &get.key)) && !PlantedBug::MovedRead.is_planted() {
             return Err(moved(group));
         }
         // This reader is newer than `home`: an abort may have begun to remove the copies.
         if home.and_then(MigrationStage::of).is_some_and(MigrationStage::is_moving)
-            && reader.standing(get.bucket).map_err(super::unavailable)? == ShardBucketState::Away
+            && reader.standing(get.bucket).map_err(CallError::unavailable)? == ShardBucketState::Away
         {
             return not_read(NotRead::Elsewhere);
         }
-        let object = match reader.find(&get).map_err(super::unavailable)? {
+        let object = match reader.find(&get).map_err(CallError::unavailable)? {
             Ok(object) => object,
             Err(NotRead::NoSuchKey) => {
-                let index = reader.applied().map_err(super::unavailable)?;
+                let index = reader.applied().map_err(CallError::unavailable)?;
                 return Ok((Response::Absent(Seq { group: group.id(), index }), Body::empty()));
             }
             Err(reason) => return not_read(reason),
@@ -194,10 +195,10 @@ async fn get_object(
             RangeSpec::Stored { .. } => range,
             _ => sealed::stored_range(&object, range),
         };
-        let body = if get.head { Some(Body::empty()) } else { body(host, group, &object, stored).await? };
+        let body = if get.head { Some(Body::empty()) } else { body(handler, group, &object, stored).await? };
         if let Some(body) = body {
-            // The lookup may have seen a write that was applied after `applied` was read: what was seen is the state
-            // of this key at the later of the two places.
+            // The lookup may have seen a write that was applied after `applied` was read. The result is the state of
+            // this key at the later of the two indexes.
             let seen = object.summary.seq;
             let applied = if seen.group == group.id() { applied.max(seen.index) } else { applied };
             let object = Box::new(object);
@@ -207,15 +208,15 @@ async fn get_object(
     Err(CallError::NotHeld)
 }
 
-/// A run of bytes to send.
+/// A contiguous part of a response body.
 enum ByteRun {
-    Here(Bytes),
+    Inline(Bytes),
     Blob(BlobId, BlobReader, std::ops::Range<u64>),
 }
 
 /// The stored bytes of `range`; `None` if an inline body is gone because the object was replaced.
 async fn body(
-    host: &Arc<Host>,
+    handler: &Handler,
     group: &Arc<RaftGroup>,
     object: &Object,
     (first, count): (u64, u64),
@@ -228,19 +229,23 @@ async fn body(
         if from < to {
             let within = from - at..to - at;
             match source {
-                PieceSource::Inline(number) => match group.index().inline_body(*number).map_err(super::unavailable)? {
-                    Some(bytes) => runs.push(ByteRun::Here(bytes.slice(within.start as usize..within.end as usize))),
-                    None => return Ok(None),
-                },
-                PieceSource::Blob(blob) => match host.blobs().open_blob(group.id(), *blob).await {
+                PieceSource::Inline(number) => {
+                    match group.index().inline_body(*number).map_err(CallError::unavailable)? {
+                        Some(bytes) => {
+                            runs.push(ByteRun::Inline(bytes.slice(within.start as usize..within.end as usize)))
+                        }
+                        None => return Ok(None),
+                    }
+                }
+                PieceSource::Blob(blob) => match handler.custody.blobs.open_blob(group.id(), *blob).await {
                     Ok(Some(reader)) => runs.push(ByteRun::Blob(*blob, reader, within)),
                     Ok(None) => {
-                        host.repair().want(group.id(), *blob);
+                        handler.custody.repair.want(group.id(), *blob);
                         return Err(CallError::NotHeld);
                     }
-                    // The store notes the damage, and the repair task sees to it.
+                    // The blob store records the damage, and the repair worker replaces the blob.
                     Err(error) => {
-                        tracing::warn!(group = %group.id(), %blob, %error, "a blob cannot be opened");
+                        tracing::warn!(group = %group.id(), %blob, %error, "failed to open a blob");
                         return Err(CallError::NotHeld);
                     }
                 },
@@ -248,16 +253,16 @@ async fn body(
         }
         at += len;
     }
-    if let [ByteRun::Here(bytes)] = &runs[..] {
+    if let [ByteRun::Inline(bytes)] = &runs[..] {
         return Ok(Some(Body::from(bytes.clone())));
     }
     let id = group.id();
     let stream = futures::stream::iter(runs).flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
         match run {
-            ByteRun::Here(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
+            ByteRun::Inline(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
             ByteRun::Blob(blob, reader, range) => {
                 let failed = move |error: BlobError| {
-                    tracing::warn!(group = %id, %blob, %error, "a blob cannot be read");
+                    tracing::warn!(group = %id, %blob, %error, "failed to read a blob");
                     CallError::NotHeld
                 };
                 reader.read(range).map_err(failed).boxed()

@@ -1,4 +1,4 @@
-//! Large bodies: onto the disks of a majority before an entry names them.
+//! Receives large bodies, which must be on the disks of a majority before a log entry references them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,84 +11,94 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{PeerTarget, encode};
 use tokio::time::Instant;
 
+use super::Handler;
 use crate::blob::fanout::{self, FollowerRole};
 use crate::custody::DeletionProof;
 use crate::custody::holders::{self, BlobQuery};
 use crate::group::{Holders, RaftGroup, quorum};
-use crate::node::Host;
 use crate::task::members::keeps_up;
 
-/// The path of a [`BlobQuery`] to reclaim a blob that no entry names.
+/// The path that takes a [`BlobQuery`] and deletes that blob unless an entry references it.
 pub const RECLAIM: &str = "/blob/reclaim";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Receives a body, fans it out, and answers once a majority of voters, this one included, has it on disk.
-pub async fn upload(host: &Host, id: GroupId, blob: BlobId, body: Body) -> Result<Response, CallError> {
-    let group = host.group(id)?;
+/// Receives a body and replicates it. Responds once a majority of the voters, including this node, has it on disk.
+pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) -> Result<Response, CallError> {
+    let group = handler.member.group(id)?;
     let (membership, sets) = (group.membership().id, group.voter_sets());
     if !group.leads() {
-        let leader = group.leader().filter(|leader| *leader != host.id());
-        let heard = leader.is_some_and(|leader| host.peer(leader).is_some());
-        if !(heard && sets.iter().any(|voters| voters.contains(&host.id().0)) && has_sound_disk(host)) {
+        let leader = group.leader().filter(|leader| *leader != handler.member.id());
+        let heard = leader.is_some_and(|leader| handler.member.peer(leader).is_some());
+        if !(heard && sets.iter().any(|voters| voters.contains(&handler.member.id().0)) && has_healthy_disk(handler)) {
             return Err(CallError::NotLeader { leader });
         }
     }
-    let (followers, majority) = (followers(host, &group, &sets), quorum::enough(&sets));
-    let (nodes, len) =
-        fanout::receive(host.blobs(), host.client(), followers, host.id(), id, blob, body.stream, majority).await?;
+    let (followers, majority) = (followers(handler, &group, &sets), quorum::enough(&sets));
+    let (nodes, len) = fanout::receive(
+        &handler.custody.blobs,
+        handler.member.client(),
+        followers,
+        handler.member.id(),
+        id,
+        blob,
+        body.stream,
+        majority,
+    )
+    .await?;
     if group.leads() {
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
-        holders::uploaded(host, BlobQuery { group: id, blob }, holders, len);
+        holders::uploaded(&handler.custody, BlobQuery { group: id, blob }, holders, len);
     }
     Ok(Response::Uploaded { holders: nodes })
 }
 
-/// The nodes that get a copy: the voters and, while the shard moves, its future voters. One that is known to be dead would
-/// hold the upload up; it fetches the blob when it is back.
-fn followers(host: &Host, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Vec<(NodeId, PeerTarget, FollowerRole)> {
+/// The nodes that get a copy: the voters and, while the shard moves, its future voters. A node that is known to be down
+/// is left out, because it would delay the upload. It fetches the blob when it is back.
+fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Vec<(NodeId, PeerTarget, FollowerRole)> {
     let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
-    let next = holders::next_voters(host, group.id(), sets).unwrap_or_default();
-    let view = host.heard();
+    let next = holders::next_voters(&handler.custody, group.id(), sets).unwrap_or_default();
+    let view = handler.member.view();
     let status = |node: &NodeId| view.alive(*node, Instant::now()).and(view.node(*node)?.status(group.id()));
     // Waiting is pointless while a newcomer is still copying old data: the voters cannot change yet.
     let mut newcomers = next.iter().filter(|node| !voters.contains(node));
     let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(status, group.applied())));
     let learners = next.iter().filter(|node| !voters.contains(node) && status(node).is_some());
     let part = |node: &NodeId| FollowerRole { votes: voters.contains(node), awaited: near && next.contains(node) };
-    let living = voters.iter().chain(learners).filter(|node| host.peer(**node).is_some());
-    living.filter_map(|node| Some((*node, host.peers().target(*node)?, part(node)))).collect()
+    let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());
+    living.filter_map(|node| Some((*node, handler.member.peers().target(*node)?, part(node)))).collect()
 }
 
-/// Whether this node's disk has room and keeps up: a leader whose has not gives its leaderships away, and a follower
-/// whose has not leaves uploads to its leader.
-fn has_sound_disk(host: &Host) -> bool {
-    host.log().has_room(0) && host.blobs().check_space().is_ok() && host.tasks().slow_disk.p99_us() == 0
+/// Whether this node's disk has free space and is not slow. Otherwise a leader transfers its leaderships, and a
+/// follower redirects uploads to its leader.
+fn has_healthy_disk(handler: &Handler) -> bool {
+    handler.log.has_room(0) && handler.custody.blobs.check_space().is_ok() && handler.health.slow_sync_us() == 0
 }
 
-/// Reclaims a blob here and at the other voters, unless an entry names it.
-pub async fn drop_blob(host: &Host, id: GroupId, blob: BlobId) -> Result<(), CallError> {
-    let group = host.group(id)?;
-    drop_here(host, id, blob).await?;
-    let asks = group.status().voters.into_iter().filter(|voter| *voter != host.id()).map(|voter| async move {
-        let Some(target) = host.peers().target(voter) else { return };
-        let head = encode(&BlobQuery { group: id, blob });
-        // What is not reclaimed now is found as an orphan later.
-        let _ = host.client().ask(&target, RECLAIM, head, Bytes::new(), REQUEST_TIMEOUT).await;
-    });
+/// Deletes a blob on this node and the other voters, unless an entry references it.
+pub async fn drop_blob(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(), CallError> {
+    let group = handler.member.group(id)?;
+    drop_here(handler, id, blob).await?;
+    let asks =
+        group.status().voters.into_iter().filter(|voter| *voter != handler.member.id()).map(|voter| async move {
+            let Some(target) = handler.member.peers().target(voter) else { return };
+            let head = encode(&BlobQuery { group: id, blob });
+            // A copy that is not deleted now is later collected as an orphan.
+            let _ = handler.member.client().ask(&target, RECLAIM, head, Bytes::new(), REQUEST_TIMEOUT).await;
+        });
     futures::future::join_all(asks).await;
     Ok(())
 }
 
-/// Reclaims a blob of this node, unless an entry names it.
-pub async fn drop_here(host: &Host, id: GroupId, blob: BlobId) -> Result<(), CallError> {
-    let group = host.group(id)?;
-    // An entry that names it may be committed and not yet applied here.
+/// Deletes a blob on this node, unless an entry references it.
+pub async fn drop_here(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(), CallError> {
+    let group = handler.member.group(id)?;
+    // An entry that references it may be committed but not yet applied here.
     group.confirm(Instant::now() + REQUEST_TIMEOUT).await?;
-    if group.index().references(blob).map_err(super::unavailable)? > 0 {
-        return Err(CallError::Malformed { reason: "an object names the blob".to_owned() });
+    if group.index().references(blob).map_err(CallError::unavailable)? > 0 {
+        return Err(CallError::Malformed { reason: "an object references the blob".to_owned() });
     }
-    host.blobs().unpin(id, blob);
-    let proof = DeletionProof::unreferenced(host, &group, &[blob]).await.map_err(super::unavailable)?;
-    Ok(host.blobs().delete(proof).await?)
+    handler.custody.blobs.unpin(id, blob);
+    let proof = DeletionProof::unreferenced(&handler.custody, &group, &[blob]).await.map_err(CallError::unavailable)?;
+    Ok(handler.custody.blobs.delete(proof).await?)
 }

@@ -1,38 +1,57 @@
-//! A node whose disk is nearly full leads nothing while another voter has room: it refuses what brings bytes, and the
-//! others need not. It takes leaderships again like any other node once there is space.
+//! Transfers this node's leaderships while its disk is nearly full and another voter has space, because a leader with a
+//! full disk refuses new data. Once there is space again, the node gets leaderships like any other.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use super::leader_transfer::{LeadershipHandoff, candidates};
+use crate::blob::BlobStore;
+use crate::log::Log;
+use crate::member::{Health, Member};
+use crate::worker::{Activity, Next, Worker};
 
-use super::leader_transfer::{LeadershipHandoff, heirs};
-use crate::node::Host;
-
-/// Between looks.
-const INTERVAL: Duration = Duration::from_millis(500);
-/// A leadership that could not be handed over is tried again so much later.
+const INTERVAL: Duration = Duration::from_millis(400);
+/// The delay before a failed leadership transfer is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Looks after this node's disk for ever.
-pub async fn run(host: Arc<Host>) {
-    let mut full = false;
-    let mut leaderships = LeadershipHandoff::new("this node's disk is full", RETRY_DELAY);
-    loop {
-        sleep(INTERVAL).await;
-        let now_full = !host.log().has_room(0) || host.blobs().check_space().is_err();
-        if now_full != full {
-            full = now_full;
-            host.tell_full(full);
-            match full {
-                true => tracing::warn!("this node's disk is nearly full: it hands its leaderships over"),
-                false => tracing::info!("this node's disk has room again"),
+/// Monitors the free space.
+pub struct DiskFullMonitor {
+    member: Arc<Member>,
+    health: Arc<Health>,
+    log: Log,
+    blobs: BlobStore,
+    handoff: LeadershipHandoff,
+}
+
+impl DiskFullMonitor {
+    pub fn new(member: Arc<Member>, health: Arc<Health>, log: Log, blobs: BlobStore) -> Self {
+        Self { member, health, log, blobs, handoff: LeadershipHandoff::new("this node's disk is full", RETRY_DELAY) }
+    }
+}
+
+impl Worker for DiskFullMonitor {
+    const NAME: &'static str = "disk-full";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let Self { member, health, log, blobs, handoff } = self;
+        let full = !log.has_room(0) || blobs.check_space().is_err();
+        if full != health.is_disk_full() {
+            health.set_disk_full(full);
+            if full {
+                tracing::warn!("this node's disk is nearly full; transferring its leaderships");
+                activity.failed("the disk is nearly full");
+            } else {
+                tracing::info!("this node's disk has free space again");
             }
         }
         if full {
-            // To the voter with the most room; to nobody where all are full.
-            let most_room = |group: &_| heirs(&host, group).into_iter().max_by_key(|heir| heir.load.disk_free);
-            leaderships.try_all(&host, |group| most_room(group).map(|heir| heir.node)).await;
+            let most_free = |group: &_| candidates(member, blobs, group).into_iter().max_by_key(|it| it.load.disk_free);
+            handoff.try_all(member, |group| most_free(group).map(|candidate| candidate.node)).await;
         }
+        Next::Interval
     }
 }

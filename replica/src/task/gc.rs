@@ -1,6 +1,6 @@
-//! Reclaims blobs that no entry names any more, after a grace: those that the index put into its trash, and orphans of
-//! uploads that were never committed. Leaders also have the index forget old trash and finished uploads, and let go of
-//! objects that could have been brought back for long enough.
+//! Garbage collection. Deletes blobs that no entry references any more, after a grace period: those in the index's
+//! trash, and the orphans of uploads that were never committed. Leaders also purge deleted objects whose undelete
+//! window has passed, and remove old records.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,41 +10,45 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::{BlobId, GroupId, RequestId};
-use tokio::time::{Instant, sleep, sleep_until};
+use holdfast_wire::seam::Seams;
+use tokio::time::{Instant, sleep_until};
 
+use super::hold::BackupHolds;
 use super::leader_transfer::is_full;
-use super::orphans::Orphans;
-use crate::custody::DeletionProof;
+use super::orphans::{OrphanAges, Orphans};
+use crate::custody::{Custody, DeletionProof};
 use crate::group::RaftGroup;
+use crate::index::IndexError;
 use crate::index::command::Command;
-use crate::node::Host;
+use crate::member::Health;
+use crate::worker::{Activity, Grid, IdleGroups, Next, Throttle, Worker};
 
-/// Orphans are looked for in every so many rounds.
-const ORPHANS_INTERVAL: u64 = 20;
-/// Trash rows are kept so long for nodes that are away; later, their copies are orphans.
+/// Directories are searched for orphans once in this many rounds.
+const ROUNDS_PER_ORPHAN_SEARCH: u64 = 20;
+/// How long trash rows are kept for nodes that are down. After that, their copies are collected as orphans.
 const TRASH_MS: u64 = 24 * 3600 * 1000;
-/// The grace while the disk is nearly full: a reader that opens its blob later than that asks another time.
+/// The grace period while the disk is nearly full. A reader that opens its blob later than that has to retry.
 const GRACE_WHEN_FULL_MS: u64 = 5_000;
-/// The interval while a disk is full, and at which that is checked: a client who deletes objects is waiting for the space.
+/// The interval while a disk is full, and at which that is checked: a client that deletes objects is waiting for the
+/// space.
 const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(2);
 /// A disk is treated as full for this long after it last was. The first deletions free only enough for a few writes.
 const FULL_STATE_TTL: Duration = Duration::from_secs(30);
-/// The trash is gone through from its beginning in every so many rounds (clocks of leaders differ); in between only
-/// what is new.
+/// The trash is scanned from its start once in this many rounds, because the clocks of successive leaders differ. Other
+/// rounds scan only new rows.
 const ROUNDS_PER_RESCAN: u64 = 240;
-/// Rows and files looked at in one go.
+/// The number of trash rows per batch.
 const PAGE: usize = 1000;
 /// Commands that are proposed together to displace stale requests, 64 each.
 const DISPLACING_COMMANDS: usize = 32;
-
-/// What can be brought back takes this part of the disk at most, one of so many: beyond, the oldest goes first.
+/// Deleted objects may take the disk's size divided by this. Beyond that, the oldest are purged early.
 const UNDELETE_DISK_DIVISOR: u64 = 20;
-/// Between two commands of one look: clients go first.
-const PAUSE: Duration = Duration::from_millis(20);
-/// How long one look may propose commands that let go of objects.
+const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));
+/// How long one round may propose commands of one kind in one group.
 const PURGE_TIME_BUDGET: Duration = Duration::from_secs(10);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What was reclaimed since the start.
+/// Counters since the node started.
 #[derive(Debug, Default)]
 pub struct GcStats {
     forgotten: AtomicU64,
@@ -53,148 +57,245 @@ pub struct GcStats {
 }
 
 impl GcStats {
-    /// Objects that cannot be brought back any more.
+    /// Deleted objects that were purged and can no longer be restored.
     pub fn forgotten(&self) -> u64 {
         self.forgotten.load(Ordering::Relaxed)
     }
 
-    /// Blobs removed that nothing named any more.
+    /// Blobs that were deleted because nothing referenced them any more.
     pub fn trash(&self) -> u64 {
         self.trash.load(Ordering::Relaxed)
     }
 
-    /// Blobs removed that nothing ever named.
+    /// Blobs that were deleted because nothing ever referenced them.
     pub fn orphans(&self) -> u64 {
         self.orphans.load(Ordering::Relaxed)
     }
 }
 
-/// How far into the trash of each group everything is removed from this node.
-type TrashCursors = HashMap<GroupId, (u64, BlobId)>;
+/// The settings of garbage collection. [`NodeConfig`](crate::node::NodeConfig) describes them.
+pub struct GcSettings {
+    pub interval: Duration,
+    pub grace: Duration,
+    pub undelete: Duration,
+    pub upload_max: Duration,
+}
 
-/// Reclaims for ever.
-pub async fn run(host: Arc<Host>) {
-    let mut round = 0u64;
-    let mut emptied = TrashCursors::new();
-    let mut orphans: HashMap<GroupId, Orphans> = HashMap::new();
-    let mut last_full: Option<Instant> = None;
-    loop {
-        let due = Instant::now() + host.config().gc_every;
-        let full = loop {
-            sleep_until(due.min(Instant::now() + INTERVAL_WHEN_FULL)).await;
-            last_full = host.is_full().then(Instant::now).or(last_full);
-            let full = last_full.is_some_and(|at| at.elapsed() < FULL_STATE_TTL);
-            if full || Instant::now() >= due || host.groups().iter().any(|it| it.leads() && a_member_is_full(&host, it))
+/// The garbage collection worker.
+pub struct GarbageCollector {
+    pub custody: Arc<Custody>,
+    pub health: Arc<Health>,
+    pub holds: Arc<BackupHolds>,
+    pub stats: Arc<GcStats>,
+    pub seams: Seams,
+    pub grid: Grid,
+    pub settings: GcSettings,
+    pub state: GcState,
+}
+
+/// What garbage collection remembers between rounds.
+#[derive(Default)]
+pub struct GcState {
+    round: u64,
+    /// For each group, the last trash row whose blob this node has deleted.
+    cursors: HashMap<GroupId, (u64, BlobId)>,
+    orphans: HashMap<GroupId, Orphans>,
+    idle: IdleGroups,
+    last_full: Option<Instant>,
+}
+
+impl Worker for GarbageCollector {
+    const NAME: &'static str = "gc";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(self.settings.interval)
+    }
+
+    fn throttle(&self) -> Option<Throttle> {
+        Some(THROTTLE)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let (full, member) = (self.was_recently_full(), self.custody.member.clone());
+        self.state.round += 1;
+        if self.state.round.is_multiple_of(ROUNDS_PER_RESCAN) {
+            self.state.cursors.clear();
+            self.state.idle = IdleGroups::default();
+        }
+        if self.holds.is_active() && self.custody.blobs.check_space().is_ok() || !member.knows_the_time() {
+            return Next::Interval;
+        }
+        self.state.orphans.retain(|group, _| member.group(*group).is_ok());
+        let (now_ms, short_of_space) = (member.now_ms(), full || self.a_peer_is_full());
+        for group in member.groups() {
+            let applied = group.applied();
+            if !short_of_space && self.state.idle.contains(group.id(), applied, now_ms) {
+                self.remove_orphans(&group, activity).await;
+                continue;
+            }
+            self.collect(&group, full, activity).await;
+            let mut idle = std::mem::take(&mut self.state.idle);
+            idle.scanned(group.id(), applied, now_ms, |ms| matches!(self.is_due_by(&group, ms), Ok(false)));
+            self.state.idle = idle;
+        }
+        Next::Interval
+    }
+
+    /// Resolves when this node's disk is full, or that of a voter in a group that it leads.
+    async fn wait(&mut self) {
+        loop {
+            sleep_until(self.grid.after(INTERVAL_WHEN_FULL)).await;
+            if self.was_recently_full()
+                || self.a_peer_is_full()
+                    && self.custody.member.groups().iter().any(|group| group.leads() && self.a_voter_is_full(group))
             {
-                break full;
+                return;
             }
+        }
+    }
+}
+
+impl GarbageCollector {
+    fn was_recently_full(&mut self) -> bool {
+        self.state.last_full = self.health.is_disk_full().then(Instant::now).or(self.state.last_full);
+        self.state.last_full.is_some_and(|at| at.elapsed() < FULL_STATE_TTL)
+    }
+
+    /// A cheap precondition of [`a_voter_is_full`](Self::a_voter_is_full).
+    fn a_peer_is_full(&self) -> bool {
+        self.custody.member.view().peers().any(|heard| is_full(&self.custody.blobs, &heard.heartbeat.load))
+    }
+
+    /// Whether another voter reports that its disk is full.
+    fn a_voter_is_full(&self, group: &RaftGroup) -> bool {
+        // A node that is down frees no space, whatever it last reported.
+        let mut live = group.status().voters.into_iter().filter_map(|voter| self.custody.member.peer(voter));
+        live.any(|heartbeat| is_full(&self.custody.blobs, &heartbeat.load))
+    }
+
+    /// The bytes that the deleted objects of one group may take.
+    fn undelete_limit(&self) -> u64 {
+        self.custody.blobs.disk_total() / UNDELETE_DISK_DIVISOR / self.custody.member.running().count().max(1) as u64
+    }
+
+    /// Whether the group's index has work for a round at the cluster time `at_ms`, provided that no disk is full.
+    fn is_due_by(&self, group: &RaftGroup, at_ms: u64) -> Result<bool, IndexError> {
+        let before = |age: Duration| at_ms.saturating_sub(age.as_millis() as u64);
+        let (index, cursor) = (group.index(), self.state.cursors.get(&group.id()).copied());
+        // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
+        Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
+            || group.leads()
+                && (index.kept().bytes > self.undelete_limit()
+                    || index.reader().forget_batch(before(self.settings.undelete))?.is_some()
+                    || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
+                    || index.has_stale_requests(at_ms)))
+    }
+
+    async fn collect(&mut self, group: &RaftGroup, full: bool, activity: &Activity) {
+        activity.progress(format!("group {}", group.id()));
+        if group.leads()
+            && let Err(error) = self.purge_deleted(group, full).await
+        {
+            tracing::debug!(group = %group.id(), error, "failed to purge deleted objects; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        if let Err(error) = self.empty_trash(group, full).await {
+            tracing::warn!(group = %group.id(), error, "failed to delete unreferenced blobs; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        self.remove_orphans(group, activity).await;
+        if group.leads()
+            && let Err(error) = self.remove_old_records(group).await
+        {
+            tracing::debug!(group = %group.id(), error, "failed to remove old records; will retry");
+            activity.failed_in(group.id(), error);
+        }
+    }
+
+    /// Purges deleted objects whose undelete window has passed, and the oldest ones if they take too much of the disk.
+    /// Purges all of them if a voter's disk is nearly full, because the client that deleted them needs the space.
+    async fn purge_deleted(&self, group: &RaftGroup, full: bool) -> Result<(), String> {
+        let full = full || self.a_voter_is_full(group);
+        let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
+        let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
+        let limit = self.undelete_limit();
+        let until = Instant::now() + PURGE_TIME_BUDGET;
+        while Instant::now() < until {
+            let (kept, reader) = (group.index().kept(), group.index().reader());
+            let crowding = match kept.bytes.saturating_sub(limit) {
+                0 => None,
+                excess => reader.crowding(excess).map_err(|error| error.to_string())?,
+            };
+            let before_ms = crowding.unwrap_or(0).max(overdue_ms);
+            let Some(before_ms) = reader.forget_batch(before_ms).map_err(|error| error.to_string())? else { break };
+            let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+            let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
+            forgotten.map_err(|error| error.to_string())?;
+            let purged = kept.objects.saturating_sub(group.index().kept().objects);
+            self.stats.forgotten.fetch_add(purged, Ordering::Relaxed);
+            THROTTLE.pause().await;
+        }
+        Ok(())
+    }
+
+    async fn empty_trash(&mut self, group: &RaftGroup, full: bool) -> Result<(), String> {
+        let mut grace = self.settings.grace.as_millis() as u64;
+        if full {
+            grace = grace.min(GRACE_WHEN_FULL_MS);
+        }
+        let before = self.custody.member.now_ms().saturating_sub(grace);
+        loop {
+            let after = self.state.cursors.get(&group.id()).copied();
+            let trash = group.index().trash(after, before, PAGE).map_err(|error| error.to_string())?;
+            if trash.is_empty() {
+                return Ok(());
+            }
+            let blobs: Vec<BlobId> = trash.iter().map(|(_, blob)| *blob).collect();
+            let proof =
+                DeletionProof::unreferenced(&self.custody, group, &blobs).await.map_err(|error| error.to_string())?;
+            // The proof keeps the order. It omits a blob that a write is about to reference again, and the next round
+            // resumes there.
+            let proven = proof.blobs().unwrap_or_default();
+            let done = blobs.iter().zip(proven).take_while(|(blob, proven)| blob == proven).count();
+            self.custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
+            self.stats.trash.fetch_add(done as u64, Ordering::Relaxed);
+            self.state.cursors.extend(trash[..done].last().map(|last| (group.id(), *last)));
+            if done < trash.len() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn remove_orphans(&mut self, group: &RaftGroup, activity: &Activity) {
+        let search = self.state.round.is_multiple_of(ROUNDS_PER_ORPHAN_SEARCH);
+        let ages =
+            OrphanAges { clock: &*self.seams.clock, grace: self.settings.grace, upload_max: self.settings.upload_max };
+        let orphans = self.state.orphans.entry(group.id()).or_default();
+        if let Err(error) = orphans.collect(&self.custody, group, ages, search, &self.stats.orphans).await {
+            tracing::warn!(group = %group.id(), error, "failed to remove orphaned blobs; will retry");
+            activity.failed_in(group.id(), error);
+        }
+    }
+
+    /// Removes the records of old trash, completed uploads and requests. An idle group proposes nothing, so that it
+    /// stays quiescent.
+    async fn remove_old_records(&self, group: &RaftGroup) -> Result<(), String> {
+        let member = &self.custody.member;
+        let (until, before_ms) = (Instant::now() + PURGE_TIME_BUDGET, member.now_ms().saturating_sub(TRASH_MS));
+        // The command has a request id, because only a new request displaces stale ones.
+        let collect = |_| {
+            let request = RequestId(self.seams.random.next_u128());
+            group.propose(Some(request), Command::Collect { before_ms }, AckMode::Majority, until + PROPOSAL_TIMEOUT)
         };
-        round += 1;
-        if round.is_multiple_of(ROUNDS_PER_RESCAN) {
-            emptied.clear();
+        while Instant::now() < until {
+            let commands = match group.index().reader().is_collectable(before_ms).map_err(|error| error.to_string())? {
+                true => 1,
+                false if group.index().has_stale_requests(member.now_ms()) => DISPLACING_COMMANDS,
+                false => break,
+            };
+            try_join_all((0..commands).map(collect)).await.map_err(|error| error.to_string())?;
+            THROTTLE.pause().await;
         }
-        if host.tasks().hold.lasts() && host.blobs().check_space().is_ok() || !host.knows_the_time() {
-            continue;
-        }
-        orphans.retain(|group, _| host.group(*group).is_ok());
-        for group in host.groups() {
-            if group.leads()
-                && let Err(error) = forget(&host, &group, full).await
-            {
-                tracing::debug!(group = %group.id(), error, "objects that are gone stay for longer");
-            }
-            if let Err(error) = empty_trash(&host, &group, &mut emptied, full).await {
-                tracing::warn!(group = %group.id(), error, "the trash was not emptied");
-            }
-            let search = round.is_multiple_of(ORPHANS_INTERVAL);
-            let count = &host.tasks().collected.orphans;
-            if let Err(error) = orphans.entry(group.id()).or_default().collect(&host, &group, search, count).await {
-                tracing::warn!(group = %group.id(), error, "failed to remove orphaned blobs; will retry");
-            }
-            if group.leads()
-                && let Err(error) = remove_old_records(&host, &group).await
-            {
-                tracing::debug!(group = %group.id(), error, "failed to remove old records; will retry");
-            }
-        }
-    }
-}
-
-/// Lets go of objects that have been gone for longer than they are kept; of the oldest where all that is kept takes more
-/// than its part of the disk; and of all of them where a member's disk is nearly full: whoever deletes there needs the
-/// room.
-async fn forget(host: &Host, group: &RaftGroup, full: bool) -> Result<(), String> {
-    let full = full || a_member_is_full(host, group);
-    let grace = if full { 0 } else { host.config().undelete.as_millis() as u64 };
-    let overdue_ms = host.now_ms().saturating_sub(grace);
-    let most = host.blobs().disk_total() / UNDELETE_DISK_DIVISOR / host.groups().len().max(1) as u64;
-    let until = Instant::now() + PURGE_TIME_BUDGET;
-    while Instant::now() < until {
-        let (kept, reader) = (group.index().kept(), group.index().reader());
-        let crowding = match kept.bytes.saturating_sub(most) {
-            0 => None,
-            excess => reader.crowding(excess).map_err(|error| error.to_string())?,
-        };
-        let before_ms = crowding.unwrap_or(0).max(overdue_ms);
-        let Some(before_ms) = reader.forget_batch(before_ms).map_err(|error| error.to_string())? else { break };
-        let deadline = Instant::now() + Duration::from_secs(5);
-        let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
-        forgotten.map_err(|error| error.to_string())?;
-        let gone = kept.objects.saturating_sub(group.index().kept().objects);
-        host.tasks().collected.forgotten.fetch_add(gone, Ordering::Relaxed);
-        sleep(PAUSE).await;
-    }
-    Ok(())
-}
-
-/// Removes the records of old trash, completed uploads and requests. An idle group proposes nothing, so that it stays quiescent.
-async fn remove_old_records(host: &Host, group: &RaftGroup) -> Result<(), String> {
-    let (until, before_ms) = (Instant::now() + PURGE_TIME_BUDGET, host.now_ms().saturating_sub(TRASH_MS));
-    // With an id, because only a request displaces stale ones.
-    let collect = |_| {
-        let request = RequestId(host.seams().random.next_u128());
-        group.propose(Some(request), Command::Collect { before_ms }, AckMode::Majority, until + Duration::from_secs(5))
-    };
-    while Instant::now() < until {
-        let commands = match group.index().reader().is_collectable(before_ms).map_err(|error| error.to_string())? {
-            true => 1,
-            false if group.index().has_stale_requests(host.now_ms()) => DISPLACING_COMMANDS,
-            false => break,
-        };
-        try_join_all((0..commands).map(collect)).await.map_err(|error| error.to_string())?;
-        sleep(PAUSE).await;
-    }
-    Ok(())
-}
-
-/// Whether another member has told that its disk is as full as the blob store lets it become.
-fn a_member_is_full(host: &Host, group: &RaftGroup) -> bool {
-    // A node that is down frees no space, whatever it said last.
-    group.status().voters.into_iter().filter_map(|voter| host.peer(voter)).any(|heard| is_full(host, &heard.load))
-}
-
-async fn empty_trash(host: &Host, group: &RaftGroup, emptied: &mut TrashCursors, full: bool) -> Result<(), String> {
-    let mut grace = host.config().gc_grace.as_millis() as u64;
-    if full {
-        grace = grace.min(GRACE_WHEN_FULL_MS);
-    }
-    let before = host.now_ms().saturating_sub(grace);
-    loop {
-        let after = emptied.get(&group.id()).copied();
-        let trash = group.index().trash(after, before, PAGE).map_err(|error| error.to_string())?;
-        if trash.is_empty() {
-            return Ok(());
-        }
-        let blobs: Vec<BlobId> = trash.iter().map(|(_, blob)| *blob).collect();
-        let proof = DeletionProof::unreferenced(host, group, &blobs).await.map_err(|error| error.to_string())?;
-        // The proof keeps the order. It leaves out what a write is about to name again, and the next round resumes there.
-        let proven = proof.blobs().unwrap_or_default();
-        let done = blobs.iter().zip(proven).take_while(|(blob, proven)| blob == proven).count();
-        host.blobs().delete(proof).await.map_err(|error| error.to_string())?;
-        host.tasks().collected.trash.fetch_add(done as u64, Ordering::Relaxed);
-        emptied.extend(trash[..done].last().map(|last| (group.id(), *last)));
-        if done < trash.len() {
-            return Ok(());
-        }
+        Ok(())
     }
 }

@@ -25,7 +25,7 @@ impl BackupHolds {
     }
 
     /// Whether a backup may still need unreferenced blobs.
-    pub fn lasts(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         let now = Instant::now();
         self.0.lock().values().any(|until| now < *until)
     }

@@ -1,4 +1,4 @@
-//! Who could lead a group in this node's stead, and giving leaderships away.
+//! Selects voters that can take over a group's leadership, and transfers leaderships to them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,79 +6,95 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_wire::heartbeat::Load;
 use holdfast_wire::id::{GroupId, NodeId};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
+use crate::blob::BlobStore;
 use crate::group::RaftGroup;
-use crate::node::Host;
+use crate::member::Member;
 
-/// Entries that an heir may be behind: it leads only once it has them.
+/// The number of entries that a candidate may lag. It can lead only once it has them.
 const LAG_MAX: u64 = 100;
-/// How long one transfer may take: an election, with some room.
+/// The timeout of one transfer: an election and a margin.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A voter that could lead.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderCandidate {
-    /// The node.
     pub node: NodeId,
-    /// What it said of itself last.
+    /// The load in its last heartbeat.
     pub load: Load,
 }
 
-/// All voters but this node that are alive, ready, hardly behind, and have room on their disks. A voter that is
-/// to leave is none: it would hand the leadership back before every attempt to change the voters.
-pub fn heirs(host: &Host, group: &RaftGroup) -> Vec<LeaderCandidate> {
+/// The other voters that are alive, ready, nearly caught up and have free disk space. A voter that is about to be
+/// removed is excluded, because it would transfer the leadership back before every attempt to change the voters.
+pub fn candidates(member: &Member, blobs: &BlobStore, group: &RaftGroup) -> Vec<LeaderCandidate> {
     let Some(facts) = group.member_facts() else { return Vec::new() };
-    let layout = host.layout().borrow().clone();
+    let layout = member.layout();
     let stays = |voter: &NodeId| layout.map.group(group.id()).is_none_or(|place| place.voters.contains(voter));
-    let others = facts.voters.iter().filter(|voter| **voter != host.id() && stays(voter));
+    let others = facts.voters.iter().filter(|voter| **voter != member.id() && stays(voter));
     let fit = others.filter_map(|voter| {
-        let heartbeat = host.peer(*voter)?;
+        let heartbeat = member.peer(*voter)?;
         let behind = facts.last.saturating_sub(facts.matched.get(voter).copied().unwrap_or(0));
-        let fit = heartbeat.not_ready.is_none() && behind < LAG_MAX && !is_full(host, &heartbeat.load);
+        let fit = heartbeat.not_ready.is_none() && behind < LAG_MAX && !is_full(blobs, &heartbeat.load);
         fit.then_some(LeaderCandidate { node: *voter, load: heartbeat.load })
     });
     fit.collect()
 }
 
-/// Whether a node has told that its disk is as full as the blob store lets it become.
-pub fn is_full(host: &Host, load: &Load) -> bool {
-    load.disk_total > 0 && load.disk_free < host.blobs().reserve(load.disk_total)
+/// Whether a node's reported free space is below the blob store's reserve.
+pub fn is_full(blobs: &BlobStore, load: &Load) -> bool {
+    load.disk_total > 0 && load.disk_free < blobs.reserve(load.disk_total)
 }
 
-/// Gives all leaderships of this node away, for a reason that is logged.
+/// Transfers all leaderships of this node, and logs `why`.
 pub struct LeadershipHandoff {
     why: &'static str,
-    /// One that could not be handed over is tried again so much later.
-    again: Duration,
+    /// The delay before a group is tried again.
+    retry_delay: Duration,
     tried: BTreeMap<GroupId, Instant>,
 }
 
 impl LeadershipHandoff {
-    /// Nothing was tried yet.
-    pub fn new(why: &'static str, again: Duration) -> Self {
-        Self { why, again, tried: BTreeMap::new() }
+    pub fn new(why: &'static str, retry_delay: Duration) -> Self {
+        Self { why, retry_delay, tried: BTreeMap::new() }
     }
 
-    /// One attempt for each group that this node leads, side by side: one that does not move must not hold up the
-    /// others. `pick` says to whom; a group for which nobody is fit is looked at again next time. Returns how many
-    /// leaderships were given away.
-    pub async fn try_all(&mut self, host: &Host, pick: impl Fn(&RaftGroup) -> Option<NodeId>) -> u64 {
+    /// Makes one attempt for each group that this node leads. They run concurrently, so that a stuck transfer does not
+    /// delay the others. `pick` selects the new leader; if it finds none, the group is considered again at the next
+    /// call. Returns the number of successful transfers.
+    pub async fn try_all(&mut self, member: &Member, pick: impl Fn(&RaftGroup) -> Option<NodeId>) -> u64 {
         let (why, now) = (self.why, Instant::now());
-        let waits = |group: &RaftGroup| self.tried.get(&group.id()).is_some_and(|at| *at + self.again > now);
-        let led = host.groups().into_iter().filter(|group| group.leads() && !waits(group));
-        let offers: Vec<_> = led.filter_map(|group| pick(&group).map(|heir| (group, heir))).collect();
+        let waits = |group: &RaftGroup| self.tried.get(&group.id()).is_some_and(|at| *at + self.retry_delay > now);
+        let led = member.groups().into_iter().filter(|group| group.leads() && !waits(group));
+        let offers: Vec<_> = led.filter_map(|group| pick(&group).map(|to| (group, to))).collect();
         self.tried.extend(offers.iter().map(|(group, _)| (group.id(), now)));
-        let moves = offers.iter().map(|(group, heir)| async move {
-            let moved = group.transfer(*heir, now + TIMEOUT).await;
+        let moves = offers.iter().map(|(group, to)| async move {
+            let moved = group.transfer(*to, now + TIMEOUT).await;
             match &moved {
-                Ok(leader) => tracing::info!(group = %group.id(), %leader, why, "a leadership was handed over"),
+                Ok(leader) => tracing::info!(group = %group.id(), %leader, why, "transferred leadership"),
                 Err(error) => {
-                    tracing::info!(group = %group.id(), %heir, why, %error, "a leadership was not handed over")
+                    tracing::info!(group = %group.id(), %to, why, %error, "failed to transfer leadership; will retry")
                 }
             }
             moved.is_ok()
         });
         join_all(moves).await.into_iter().filter(|moved| *moved).count() as u64
     }
+}
+
+/// Transfers every leadership to a live voter, preferably a ready one. Gives up after [`TIMEOUT`].
+pub async fn transfer_all(member: &Member) {
+    let transfers = member.groups().into_iter().filter(|group| group.leads()).map(|group| async move {
+        let voters = group.status().voters;
+        let deadline = Instant::now() + Duration::from_millis(1500);
+        let ready = |voter: &&NodeId| member.peer(**voter).is_some_and(|heartbeat| heartbeat.not_ready.is_none());
+        let alive = voters.iter().find(ready);
+        let alive = alive.or_else(|| voters.iter().find(|voter| member.peer(**voter).is_some()));
+        if let Some(to) = alive
+            && let Err(error) = group.transfer(*to, deadline).await
+        {
+            tracing::debug!(group = %group.id(), %to, %error, "failed to transfer leadership");
+        }
+    });
+    let _ = timeout(TIMEOUT, join_all(transfers)).await;
 }

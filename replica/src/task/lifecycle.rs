@@ -1,7 +1,6 @@
-//! Carries out lifecycle rules: each group's leader has the state machine look at what is due by the cluster's clock
-//! (`node/clock.rs`), a few rows at a time.
-//! How far it has come is in the state machine, so a new leader goes on where the last one stopped, and nothing is done
-//! twice.
+//! Applies lifecycle rules. Each shard's leader proposes commands that expire what is due by the cluster time
+//! (`member/clock.rs`), in small batches. The progress is part of the state machine, so a new leader continues where
+//! the last one stopped, and nothing is done twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,25 +10,25 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::group::RaftGroup;
 use crate::index::command::{Command, CommandOutcome, Expired};
-use crate::node::Host;
+use crate::member::Member;
+use crate::worker::{Activity, IdleGroups, Next, Throttle, Worker};
 
-/// Between looks.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Between two commands of one look: clients go first.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Rows that one command looks at.
+const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(50));
+/// The maximum number of expiry rows per command.
 const EXPIRE_BATCH_SIZE: u32 = 100;
-/// Rows that one command makes anew after the rules have changed.
+/// The number of rows that one command reindexes after the rules have changed.
 const REINDEX_BATCH_SIZE: u32 = 500;
-/// Commands of one look that clear away what moves have left: rules do not wait for all of that.
+/// The maximum number of commands per round that clean up after migrations, so that expiry does not wait for all of
+/// them.
 const CLEANUP_COMMANDS_MAX: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What was done since the start, and when last.
+/// What lifecycle rules have removed since the node started, and when they last did.
 #[derive(Debug, Default)]
 pub struct LifecycleStats {
     objects: AtomicU64,
@@ -48,7 +47,7 @@ impl LifecycleStats {
         self.last_ms.store(now_ms, Ordering::Relaxed);
     }
 
-    /// The numbers now.
+    /// The current counters.
     pub fn report(&self) -> LifecycleReport {
         LifecycleReport {
             objects: self.objects.load(Ordering::Relaxed),
@@ -60,45 +59,80 @@ impl LifecycleStats {
     }
 }
 
-/// Looks after the groups that this node leads.
-pub async fn run(host: Arc<Host>) {
-    loop {
-        sleep(INTERVAL).await;
-        if !host.knows_the_time() {
-            continue;
+/// Applies lifecycle rules in the shards that this node leads.
+pub struct LifecycleWorker {
+    member: Arc<Member>,
+    stats: Arc<LifecycleStats>,
+    idle: IdleGroups,
+}
+
+impl LifecycleWorker {
+    pub fn new(member: Arc<Member>, stats: Arc<LifecycleStats>) -> Self {
+        Self { member, stats, idle: IdleGroups::default() }
+    }
+
+    async fn apply_rules(&self, group: &RaftGroup, activity: &Activity) -> Result<(), CallError> {
+        let report = |step: &str| activity.progress(format!("group {}: {step}", group.id()));
+        for _ in 0..CLEANUP_COMMANDS_MAX {
+            let Some(bucket) = group.index().reader().uncleared().map_err(CallError::unavailable)? else { break };
+            report("cleaning up after a migration");
+            propose(group, Command::ClearMove { bucket }).await?;
+            THROTTLE.pause().await;
         }
-        for group in host.groups() {
-            if group.id() != GroupId::ROOT
-                && group.leads()
-                && let Err(error) = look(&host, &group).await
-            {
-                tracing::debug!(group = %group.id(), %error, "lifecycle rules have to wait");
+        while let Some(bucket) = group.index().reader().unindexed().map_err(CallError::unavailable)? {
+            report("indexing changed rules");
+            propose(group, Command::Reindex { bucket, limit: REINDEX_BATCH_SIZE }).await?;
+            THROTTLE.pause().await;
+        }
+        loop {
+            let now_ms = self.member.now_ms();
+            let limit =
+                group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(CallError::unavailable)?;
+            if limit == 0 {
+                return Ok(());
             }
+            report("expiring objects");
+            if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit }).await? {
+                self.stats.note(&expired, now_ms);
+            }
+            THROTTLE.pause().await;
         }
     }
 }
 
-async fn look(host: &Host, group: &RaftGroup) -> Result<(), CallError> {
-    let failed = |error: crate::index::IndexError| CallError::Unavailable { reason: error.to_string() };
-    for _ in 0..CLEANUP_COMMANDS_MAX {
-        let Some(bucket) = group.index().reader().uncleared().map_err(failed)? else { break };
-        propose(group, Command::ClearMove { bucket }).await?;
-        sleep(PAUSE).await;
+impl Worker for LifecycleWorker {
+    const NAME: &'static str = "lifecycle";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
     }
-    while let Some(bucket) = group.index().reader().unindexed().map_err(failed)? {
-        propose(group, Command::Reindex { bucket, limit: REINDEX_BATCH_SIZE }).await?;
-        sleep(PAUSE).await;
+
+    fn throttle(&self) -> Option<Throttle> {
+        Some(THROTTLE)
     }
-    loop {
-        let now_ms = host.now_ms();
-        let limit = group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(failed)?;
-        if limit == 0 {
-            return Ok(());
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        if !self.member.knows_the_time() {
+            return Next::Interval;
         }
-        if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit }).await? {
-            host.tasks().lifecycle.note(&expired, now_ms);
+        let now_ms = self.member.now_ms();
+        for group in self.member.groups() {
+            let (id, applied) = (group.id(), group.applied());
+            if id == GroupId::ROOT || !group.leads() || self.idle.contains(id, applied, now_ms) {
+                continue;
+            }
+            match self.apply_rules(&group, activity).await {
+                Ok(()) => {
+                    let nothing_due_by = |ms| matches!(group.index().reader().expiry_batch(ms, 1), Ok(0));
+                    self.idle.scanned(id, applied, now_ms, nothing_due_by);
+                }
+                Err(error) => {
+                    tracing::debug!(group = %id, %error, "failed to apply lifecycle rules; will retry");
+                    activity.failed_in(id, error);
+                }
+            }
         }
-        sleep(PAUSE).await;
+        Next::Interval
     }
 }
 

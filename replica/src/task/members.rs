@@ -1,5 +1,6 @@
-//! Moves each group that this node leads towards the voters that the map names. New members first learn entries and blobs.
-//! Once they have passed a barrier (`group/barrier.rs`) they become voters, in the same step in which old ones leave.
+//! Moves each group that this node leads towards the voters that the map lists. New members first receive entries and
+//! blobs as learners. Once they have passed a barrier (`group/barrier.rs`), they become voters in the same step that
+//! removes the old ones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,35 +8,52 @@ use std::time::Duration;
 
 use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::{Epoch, NodeId};
+use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 use tokio::time::{Instant, timeout};
 
-use super::per_group::each_group;
+use crate::custody::Custody;
 use crate::custody::report::{self, CustodyReport, CustodyReports};
 use crate::group::{MemberFacts, RaftGroup};
-use crate::node::Host;
+use crate::worker::{Activity, GroupWorker};
 
-/// Between looks.
-const INTERVAL: Duration = Duration::from_millis(300);
-/// One step may take so long; the next look takes it up again.
+/// The timeout of one step. The next round resumes it.
 const STEP_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long one look waits for the new voters to reach the barrier.
+/// How long one round waits for the new voters to reach the barrier.
 const REPORT_WAIT: Duration = Duration::from_millis(100);
-/// A member within so many entries and blobs of the leader has nearly caught up. This only decides when to try a change.
-/// It never excuses a missing blob.
+/// A member within this many entries and blobs of the leader has nearly caught up. This only decides when to try a
+/// change. It never excuses a missing blob.
 const CAUGHT_UP_LAG: u64 = 200;
 
-/// Looks after the groups that this node leads.
-pub async fn run(host: Arc<Host>) {
-    each_group(&host, INTERVAL, async |group| match timeout(STEP_TIMEOUT, step(&host, &group)).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::debug!(group = %group.id(), error, "a step towards the map's voters has to wait"),
-        Err(_) => tracing::warn!(group = %group.id(), "a step towards the map's voters is not committed yet"),
-    })
-    .await;
+/// Changes the members of the groups that this node leads.
+pub struct MembershipWorker(pub Arc<Custody>);
+
+impl GroupWorker for MembershipWorker {
+    const NAME: &'static str = "membership";
+    const INTERVAL: Duration = Duration::from_millis(200);
+
+    fn is_due(&self, group: &RaftGroup) -> bool {
+        let differs = |place: &GroupPlacement| !group.has_only(&place.voters) || group.sealed_barrier().is_some();
+        self.0.member.layout().map.group(group.id()).is_some_and(differs) && group.member_facts().is_some()
+    }
+
+    async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
+        activity.progress(format!("group {}: changing voters", group.id()));
+        match timeout(STEP_TIMEOUT, step(&self.0, group)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::debug!(group = %group.id(), error, "failed to change the group's members; will retry");
+                activity.failed_in(group.id(), error);
+            }
+            Err(_) => {
+                tracing::warn!(group = %group.id(), "a membership change was not committed in time; will retry");
+                activity.failed_in(group.id(), "a membership change was not committed in time");
+            }
+        }
+    }
 }
 
-/// Whether a member has entries and blobs, all but the newest, of a log that ends at `last`. For planning only.
+/// Whether a member has all but the newest entries and blobs of a log that ends at `last`. Only for planning.
 pub fn is_whole(status: &GroupStatus, last: u64) -> bool {
     let old_blobs = status.whole_to > 0;
     status.applied + CAUGHT_UP_LAG >= last && old_blobs && status.missing_blobs <= CAUGHT_UP_LAG
@@ -49,10 +67,10 @@ pub fn keeps_up(status: &GroupStatus, last: u64) -> bool {
         && (status.whole_to > 0 || status.missing_blobs <= CAUGHT_UP_LAG)
 }
 
-async fn step(host: &Host, group: &RaftGroup) -> Result<(), String> {
+async fn step(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
     let Some(facts) = group.member_facts() else { return Ok(()) };
-    let Some(place) = host.layout().borrow().map.group(group.id()).cloned() else { return Ok(()) };
-    // A change stopped half way, with its leader perhaps: nobody else finishes it.
+    let Some(place) = custody.member.layout().map.group(group.id()).cloned() else { return Ok(()) };
+    // Finish a change that was interrupted, possibly by a change of leader. Nothing else would.
     if let Some(sealed) = group.sealed_barrier() {
         return group.change_voters(sealed).await;
     }
@@ -61,19 +79,23 @@ async fn step(host: &Host, group: &RaftGroup) -> Result<(), String> {
         return group.finish_voter_change(membership).await;
     }
     let wanted: BTreeSet<NodeId> = place.voters.into_iter().collect();
-    match decide(host.id(), &wanted, &facts, |node| node == host.id() || host.peer(node).is_some()) {
+    match decide(custody.member.id(), &wanted, &facts, |node| {
+        node == custody.member.id() || custody.member.peer(node).is_some()
+    }) {
         MembershipStep::Nothing => Ok(()),
         MembershipStep::AddLearners(nodes) => {
             tracing::info!(group = %group.id(), ?nodes, "adding learners to the group");
             group.add_learners(&nodes).await
         }
         MembershipStep::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
-        MembershipStep::ChangeVoters { successor } => change_voters(host, group, &wanted, place.epoch, successor).await,
+        MembershipStep::ChangeVoters { successor } => {
+            change_voters(custody, group, &wanted, place.epoch, successor).await
+        }
     }
 }
 
 async fn change_voters(
-    host: &Host,
+    custody: &Custody,
     group: &RaftGroup,
     wanted: &BTreeSet<NodeId>,
     epoch: Epoch,
@@ -88,7 +110,7 @@ async fn change_voters(
     };
     let passed =
         |reports: &CustodyReports| barrier.is_met_by(&reports.nodes_with(|report| reached(report) || planted(report)));
-    if !passed(&report::gather(host, group.id(), wanted, Instant::now() + REPORT_WAIT, passed).await) {
+    if !passed(&report::gather(custody, group.id(), wanted, Instant::now() + REPORT_WAIT, passed).await) {
         return Ok(());
     }
     match successor {
@@ -101,12 +123,12 @@ async fn change_voters(
     }
 }
 
-/// The next step.
+/// The next step towards the voters in the map.
 #[derive(Debug, PartialEq, Eq)]
 enum MembershipStep {
     Nothing,
     AddLearners(BTreeSet<NodeId>),
-    /// Learners that are not to vote any more leave.
+    /// Remove learners that the map no longer lists.
     RemoveLearners(BTreeSet<NodeId>),
     /// Try to pass a barrier. A leader that is to leave then transfers its leadership to `successor`, if there is one.
     ChangeVoters {
@@ -130,17 +152,17 @@ fn decide(
     if facts.voters == *wanted {
         return MembershipStep::Nothing;
     }
-    let strangers = wanted - &facts.members;
-    if !strangers.is_empty() {
-        return MembershipStep::AddLearners(strangers);
+    let missing = wanted - &facts.members;
+    if !missing.is_empty() {
+        return MembershipStep::AddLearners(missing);
     }
     let ready = |node: &NodeId| {
         let matched = if *node == own { facts.last } else { facts.matched.get(node).copied().unwrap_or(0) };
         alive(*node) && facts.last.saturating_sub(matched) <= CAUGHT_UP_LAG
     };
-    // With half of the new voters dead, the step could be neither finished nor taken back.
-    let living = wanted.iter().filter(|node| alive(**node)).count();
-    if !wanted.difference(&facts.voters).all(ready) || 2 * living <= wanted.len() {
+    // If half of the new voters were down, the change could be neither completed nor reverted.
+    let live = wanted.iter().filter(|node| alive(**node)).count();
+    if !wanted.difference(&facts.voters).all(ready) || 2 * live <= wanted.len() {
         return MembershipStep::Nothing;
     }
     let successor = wanted.intersection(&facts.voters).copied().find(ready);
@@ -181,15 +203,15 @@ mod tests {
     }
 
     #[test]
-    fn nobody_leaves_while_those_that_stay_have_no_majority() {
+    fn no_voter_is_removed_while_the_remaining_ones_have_no_quorum() {
         let all = facts(&[1, 2, 3], &[1, 2, 3], &[(2, 1000), (3, 10)]);
         let step = |dead| decide(NodeId(1), &set(&[1, 3]), &all, |node| Some(node) != dead);
-        assert_eq!(step(Some(NodeId(3))), MembershipStep::Nothing, "one of two would be left, for good");
+        assert_eq!(step(Some(NodeId(3))), MembershipStep::Nothing, "the group would lose its quorum permanently");
         assert_eq!(step(None), CHANGE);
     }
 
     #[test]
-    fn a_leader_that_is_to_leave_hands_over_first_where_it_can() {
+    fn a_leader_that_is_being_removed_transfers_its_leadership_first_if_it_can() {
         let at = [(2, 1000), (3, 1000), (4, 1000)];
         let successor = Some(NodeId(2));
         assert_eq!(

@@ -1,100 +1,43 @@
-//! What a node does by itself, beside answering requests. Each task is one endless future that the node owns.
+//! A node's background workers. Each one holds only the parts of the node that it needs.
 //!
-//! | task | what it keeps true |
+//! | Module | What it maintains |
 //! |---|---|
-//! | [`engine`] | whoever cannot read its index leads nothing |
-//! | [`members`] | each group has the voters that the map names |
-//! | [`plan`] | every node has its share of replicas and leaderships |
-//! | [`split`] | shards that are to be split get ready, and become two |
-//! | [`trim`] | the log holds what followers may still need, and no more |
-//! | [`sweep`] | the index holds what is in force, and little else |
-//! | [`repair`] | every blob that the index names is here, and sound |
-//! | [`lifecycle`] | what lifecycle rules say is over goes |
-//! | [`gc`] | what nothing names any more goes, after its grace |
-//! | [`scrub`] | what lies here is read again, from time to time |
-//! | [`slow_disk`] | whoever leads has a disk that keeps up |
-//! | [`disk_full`] | whoever leads has room on its disk |
-//! | [`root`] | what root has begun is finished; the map follows the nodes |
-//! | [`invite`] | a node that has lost its disk or its peers finds the cluster |
+//! | `disk_full` | A node whose disk is full leads no group. |
+//! | `divergence` | A replica does not follow a leader that lacks committed entries. |
+//! | `engine` | A node that cannot read its index leads no group. |
+//! | `gc` | Unreferenced blobs are deleted after a grace period. |
+//! | `invite` | A node that has lost its disk or its peers finds the cluster. |
+//! | `lifecycle` | Objects expire according to lifecycle rules. |
+//! | `members` | Each group has the voters that the map lists. |
+//! | `peers` | The layout, addresses, durable marks and Raft timers follow the peers' heartbeats. |
+//! | `plan` | Every node has its share of replicas and leaderships. |
+//! | `repair` | This node has an intact copy of every blob that its indexes reference. |
+//! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
+//! | `scrub` | All stored data is verified periodically. |
+//! | [`slow_disk`] | A node whose disk is slow leads no group. |
+//! | `split` | Planned shard splits are prepared and completed. |
+//! | `sweep` | The index holds no obsolete rows. |
+//! | `trim` | The log holds only what followers may still need. |
+//!
+//! The workers that start and leave groups and check the data directory are in `node/host`.
 
-pub mod disk_full;
-pub mod engine;
-pub mod gc;
-pub mod hold;
-pub mod invite;
-pub mod leader_transfer;
-pub mod lifecycle;
-pub mod members;
+pub(crate) mod balancing;
+pub(crate) mod disk_full;
+pub(crate) mod divergence;
+pub(crate) mod engine;
+pub(crate) mod gc;
+pub(crate) mod hold;
+pub(crate) mod invite;
+pub(crate) mod leader_transfer;
+pub(crate) mod lifecycle;
+pub(crate) mod members;
 mod orphans;
-pub(crate) mod per_group;
-pub mod plan;
-pub mod repair;
-pub mod root;
-pub mod scrub;
+pub(crate) mod peers;
+pub(crate) mod plan;
+pub(crate) mod repair;
+pub(crate) mod root;
+pub(crate) mod scrub;
 pub mod slow_disk;
-pub mod split;
-pub mod sweep;
-pub mod trim;
-
-use std::path::Path;
-use std::sync::Arc;
-
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use tokio::sync::Notify;
-
-use crate::file::{Files, Lane};
-use crate::node::Host;
-
-/// What tasks show to the rest of the node, and are told by it.
-pub(crate) struct Tasks {
-    pub balancing: plan::Balancing,
-    pub collected: gc::GcStats,
-    pub hold: hold::BackupHolds,
-    pub lifecycle: lifecycle::LifecycleStats,
-    pub repair: repair::Repair,
-    pub root_changed: Notify,
-    pub scrub: scrub::Scrub,
-    pub slow_disk: slow_disk::SlowDisk,
-    pub splitting: split::Splitting,
-    /// For long work on log and index.
-    pub lane: Lane,
-}
-
-impl Tasks {
-    pub fn new(files: &dyn Files, data: &Path) -> Self {
-        Self {
-            balancing: plan::Balancing::load(files, data),
-            collected: Default::default(),
-            hold: Default::default(),
-            lifecycle: Default::default(),
-            repair: Default::default(),
-            root_changed: Default::default(),
-            scrub: Default::default(),
-            slow_disk: Default::default(),
-            splitting: Default::default(),
-            lane: files.lane("scrub"),
-        }
-    }
-}
-
-/// Every task of a node.
-pub(crate) fn all(host: &Arc<Host>) -> Vec<BoxFuture<'static, ()>> {
-    vec![
-        engine::run(host.clone()).boxed(),
-        members::run(host.clone()).boxed(),
-        plan::run(host.clone()).boxed(),
-        trim::run(host.clone()).boxed(),
-        split::prepare(host.clone()).boxed(),
-        split::run(host.clone()).boxed(),
-        sweep::run(host.clone()).boxed(),
-        repair::run(host.clone()).boxed(),
-        lifecycle::run(host.clone()).boxed(),
-        gc::run(host.clone()).boxed(),
-        scrub::run(host.clone()).boxed(),
-        slow_disk::run(host.clone()).boxed(),
-        disk_full::run(host.clone()).boxed(),
-        root::run(host.clone()).boxed(),
-        invite::run(host.clone()).boxed(),
-    ]
-}
+pub(crate) mod split;
+pub(crate) mod sweep;
+pub(crate) mod trim;

@@ -1,142 +1,170 @@
-//! What root's leader sees to: the first layout, the shards' ranges, buckets whose creation, deletion or change was
-//! interrupted, nodes whose address has changed.
+//! The root leader's housekeeping: it commits the first layout, sets the shards' ranges, records changed node
+//! addresses, and completes bucket operations that were interrupted.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::bucket::BucketState;
-use holdfast_wire::id::GroupId;
-use tokio::time::{Instant, sleep, timeout};
+use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::{Layout, NodeInfo};
+use holdfast_wire::id::{BucketId, GroupId};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
 
+use crate::coordinator::{Coordinator, buckets, propose, push, quota};
+use crate::group::RaftGroup;
 use crate::index::command::{Command, RootCommand};
-use crate::node::Host;
-use crate::service::{quota, root as service};
+use crate::member::Member;
+use crate::worker::{Activity, Next, Worker};
 
-/// Between looks.
-const INTERVAL: Duration = Duration::from_millis(500);
-/// An interrupted operation may still be under way in the hands of a request: left alone for so long.
+const INTERVAL: Duration = Duration::from_millis(400);
+/// The interval until the first layout is committed, which a new cluster waits for.
+const BOOTSTRAP_INTERVAL: Duration = Duration::from_millis(25);
+/// Layout changes that are closer together than this share a round.
+const DEBOUNCE: Duration = Duration::from_millis(5);
+/// An unfinished operation counts as interrupted after this time. Until then, its request may still be running.
 const INTERRUPTED_AFTER: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Looks after root while this node leads it.
-pub async fn run(host: Arc<Host>) {
-    let mut state = RootObservations::default();
-    loop {
-        let leads = host.group(GroupId::ROOT).is_ok_and(|root| root.leads());
-        if !leads {
-            state = RootObservations::default();
-        } else if let Err(error) = look(&host, &mut state).await {
-            tracing::debug!(error, "root's housekeeping has to wait");
-        }
-        // A new cluster waits for this.
-        let founded = state.founded
-            || !leads
-                && host.layout().borrow().version > 0
-                && host.group(GroupId::ROOT).map_or(true, |root| root.index().cluster().is_some());
-        let pause = if founded { INTERVAL } else { Duration::from_millis(20) };
-        let _ = timeout(pause, host.tasks().root_changed.notified()).await;
-        sleep(Duration::from_millis(5)).await;
-    }
+/// Does the housekeeping while this node leads the root group.
+pub struct RootWorker {
+    coordinator: Arc<Coordinator>,
+    /// The first layout and the replication factor, if this node took part in the bootstrap.
+    initial: Option<(Layout, u8)>,
+    layout_applied: Arc<Notify>,
+    state: RootProgress,
 }
 
+/// What has been done since this node became the leader.
 #[derive(Default)]
-struct RootObservations {
-    founded: bool,
-    ranges: bool,
-    /// Since when each bucket is in a state between, by id.
-    between: std::collections::BTreeMap<u64, Instant>,
-    /// All shards have been told all buckets once since this node leads.
-    told: bool,
-    /// Those told so far: thousands of buckets take more than one look.
-    telling: std::collections::BTreeSet<u64>,
+struct RootProgress {
+    bootstrapped: bool,
+    ranges_set: bool,
+    /// Since when each bucket has been `Creating` or `Deleting`.
+    unfinished: BTreeMap<BucketId, Instant>,
+    /// Whether every bucket has been installed in every shard.
+    all_installed: bool,
+    /// The buckets that have been installed so far. Thousands of buckets take more than one round.
+    installed: BTreeSet<BucketId>,
+    /// The applied index at which the last round left nothing to do.
+    settled_at: Option<u64>,
 }
 
-async fn look(host: &Host, seen: &mut RootObservations) -> Result<(), String> {
-    let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
-    let deadline = Instant::now() + TIMEOUT;
-    let index = root.read_index(deadline).await.map_err(|error| error.to_string())?;
-    root.wait_applied(index, deadline).await.map_err(|error| error.to_string())?;
-
-    if !seen.founded {
-        if root.index().layout().version == 0 {
-            let founding = host.identity().founding.as_ref().ok_or("root is empty and this node did not found it")?;
-            let command = RootCommand::Genesis {
-                cluster: host.identity().cluster,
-                layout: founding.layout.clone(),
-                replicas: founding.replicas,
-            };
-            service::propose(host, None, command, deadline).await.map_err(|error| error.to_string())?;
-        }
-        seen.founded = true;
+impl RootWorker {
+    pub fn new(coordinator: Arc<Coordinator>, initial: Option<(Layout, u8)>, layout_applied: Arc<Notify>) -> Self {
+        Self { coordinator, initial, layout_applied, state: RootProgress::default() }
     }
-    if !seen.ranges {
-        let layout = root.index().layout();
-        for place in layout.map.shards() {
-            if let Some(range) = place.range {
-                let command = Command::SetRange { range, epoch: place.epoch };
-                service::push(host, place.group, &command, deadline).await.map_err(|error| error.to_string())?;
+
+    /// Whether a round has anything to do. An idle root group is spared the quorum read that starts a round.
+    fn is_due(&self, root: &RaftGroup) -> bool {
+        let member = &self.coordinator.member;
+        self.state.settled_at != Some(root.applied())
+            || member.layout().nodes.iter().any(|node| changed_info(member, node).is_some())
+    }
+
+    async fn round(&mut self, root: &RaftGroup) -> Result<(), CallError> {
+        let (member, deadline) = (&self.coordinator.member, Instant::now() + TIMEOUT);
+        root.confirm(deadline).await?;
+        let applied = root.applied();
+        if !self.state.bootstrapped {
+            if root.index().layout().version == 0 {
+                let no_layout =
+                    || CallError::unavailable("the root group is empty, and this node did not bootstrap it");
+                let (layout, replicas) = self.initial.clone().ok_or_else(no_layout)?;
+                propose(member, None, RootCommand::Genesis { cluster: member.cluster(), layout, replicas }, deadline)
+                    .await?;
+            }
+            self.state.bootstrapped = true;
+        }
+        if !self.state.ranges_set {
+            for place in root.index().layout().map.shards() {
+                if let Some(range) = place.range {
+                    push(member, place.group, &Command::SetRange { range, epoch: place.epoch }, deadline).await?;
+                }
+            }
+            self.state.ranges_set = true;
+        }
+        for node in &member.layout().nodes {
+            if let Some(node) = changed_info(member, node) {
+                propose(member, None, RootCommand::UpdateNode { node }, deadline).await?;
             }
         }
-        seen.ranges = true;
+        self.finish_buckets(root, deadline).await?;
+        self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
+        Ok(())
     }
-    follow_nodes(host, deadline).await?;
-    finish_buckets(host, seen, deadline).await
+
+    /// Completes interrupted bucket operations. After a change of leader, also installs every bucket in every shard.
+    async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
+        let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().buckets());
+        state
+            .unfinished
+            .retain(|id, _| all.iter().any(|bucket| bucket.id == *id && bucket.state != BucketState::Active));
+        for bucket in all {
+            if bucket.state == BucketState::Active {
+                if !state.all_installed && !state.installed.contains(&bucket.id) {
+                    buckets::install_everywhere(coordinator, &bucket, deadline).await?;
+                    if bucket.configuration.quota.is_some() {
+                        quota::share_out(coordinator, bucket.id, None, deadline).await?;
+                    }
+                    state.installed.insert(bucket.id);
+                }
+                continue;
+            }
+            if state.unfinished.entry(bucket.id).or_insert_with(Instant::now).elapsed() < INTERRUPTED_AFTER {
+                continue;
+            }
+            tracing::info!(bucket = %bucket.name, state = ?bucket.state, "finishing an interrupted operation");
+            match bucket.state {
+                // The client does not know whether the bucket was created, so either outcome is valid. A rollback could
+                // race with a retry of the request.
+                BucketState::Creating => drop(buckets::activate(coordinator, (*bucket).clone(), deadline).await?),
+                BucketState::Deleting => drop(buckets::finish_delete(coordinator, (*bucket).clone(), deadline).await?),
+                BucketState::Active => {}
+            }
+        }
+        state.all_installed = true;
+        Ok(())
+    }
 }
 
-/// Takes over addresses and versions that nodes tell of themselves.
-async fn follow_nodes(host: &Host, deadline: Instant) -> Result<(), String> {
-    let layout = host.layout().borrow().clone();
-    for node in &layout.nodes {
-        let told = if node.id == host.id() {
-            host.info()
-        } else {
-            match host.peer(node.id) {
-                Some(heartbeat) => heartbeat.node.clone(),
-                None => continue,
+impl Worker for RootWorker {
+    const NAME: &'static str = "root";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let root = self.coordinator.member.group(GroupId::ROOT).ok();
+        let bootstrapped = match root {
+            Some(root) if root.leads() => {
+                if self.is_due(&root)
+                    && let Err(error) = self.round(&root).await
+                {
+                    tracing::debug!(%error, "housekeeping in the root group failed; will retry");
+                    activity.failed(error);
+                }
+                self.state.bootstrapped
+            }
+            root => {
+                self.state = RootProgress::default();
+                self.coordinator.member.layout().version > 0 && root.is_none_or(|root| root.index().cluster().is_some())
             }
         };
-        if told != *node {
-            let command = RootCommand::UpdateNode { node: told };
-            service::propose(host, None, command, deadline).await.map_err(|error| error.to_string())?;
-        }
+        if bootstrapped { Next::Interval } else { Next::After(BOOTSTRAP_INTERVAL) }
     }
-    Ok(())
+
+    async fn wait(&mut self) {
+        self.layout_applied.notified().await;
+        sleep(DEBOUNCE).await;
+    }
 }
 
-/// Finishes what was interrupted, and once after a change of leader tells all shards all buckets.
-async fn finish_buckets(host: &Host, seen: &mut RootObservations, deadline: Instant) -> Result<(), String> {
-    let root = host.group(GroupId::ROOT).map_err(|error| error.to_string())?;
-    let buckets = root.index().buckets();
-    seen.between.retain(|id, _| buckets.iter().any(|bucket| bucket.id.0 == *id && bucket.state != BucketState::Active));
-    for bucket in buckets {
-        if bucket.state == BucketState::Active {
-            if !seen.told && !seen.telling.contains(&bucket.id.0) {
-                service::install_everywhere(host, &bucket, deadline).await.map_err(|error| error.to_string())?;
-                if bucket.configuration.quota.is_some() {
-                    quota::share_out(host, bucket.id, None, deadline).await.map_err(|error| error.to_string())?;
-                }
-                seen.telling.insert(bucket.id.0);
-            }
-            continue;
-        }
-        let since = *seen.between.entry(bucket.id.0).or_insert_with(Instant::now);
-        if since.elapsed() < INTERRUPTED_AFTER {
-            continue;
-        }
-        tracing::info!(bucket = %bucket.name, state = ?bucket.state, "finishing an interrupted operation");
-        match bucket.state {
-            // Whoever asked for it does not know whether it came to be; that it did is as good an answer as any, and taking
-            // it back could meet a repetition of the request half way.
-            BucketState::Creating => {
-                let bucket = (*bucket).clone();
-                service::activate(host, bucket, deadline).await.map_err(|error| error.to_string())?;
-            }
-            BucketState::Deleting => {
-                service::finish_delete(host, (*bucket).clone(), deadline).await.map_err(|error| error.to_string())?;
-            }
-            BucketState::Active => {}
-        }
-    }
-    seen.told = true;
-    Ok(())
+/// The address and version that a live node reports, if they differ from its entry in the layout.
+fn changed_info(member: &Member, listed: &NodeInfo) -> Option<NodeInfo> {
+    let changed = |reported: &NodeInfo| (reported != listed).then(|| reported.clone());
+    if listed.id == member.id() { changed(member.info()) } else { changed(&member.peer(listed.id)?.node) }
 }

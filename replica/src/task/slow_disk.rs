@@ -1,9 +1,9 @@
-//! A leader whose disk has become slow hands its leaderships to a healthy voter: then a majority of the fast disks decides
-//! how long writes take, and the slow one catches up behind.
+//! Transfers this node's leaderships to a healthy voter while its disk is slow. A majority of fast disks then
+//! determines the write latency, and the slow one catches up behind them.
 //!
-//! It judges itself by the log's syncs of the last seconds, and says so in its heartbeats: their `sync_us` is then the
-//! 99th percentile rather than the mean. Nobody hands anything over to a node that says so, and a node that once said so
-//! goes on for a while, so that leaderships do not go to and fro; where all disks are slow, nobody hands over.
+//! The node evaluates its log syncs of the last few seconds. While they are slow, `sync_us` in its heartbeats is the
+//! 99th percentile instead of the mean, and no leadership is transferred to it. That state lasts for a while, so that
+//! leaderships do not flap. If all disks are slow, nothing is transferred.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,48 +12,32 @@ use std::time::Duration;
 
 use holdfast_wire::histogram::{BOUNDS, HistogramCounts};
 use holdfast_wire::id::NodeId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::leader_transfer::{LeadershipHandoff, heirs};
-use crate::node::Host;
+use super::leader_transfer::{LeadershipHandoff, candidates};
+use crate::blob::BlobStore;
+use crate::log::Log;
+use crate::member::{Health, Member};
+use crate::worker::{Activity, Next, Worker};
 
-/// Between looks.
-const INTERVAL: Duration = Duration::from_millis(500);
-/// Looks that a judgement goes back.
-const WINDOW_SAMPLES: usize = 6;
-/// Fewer syncs than this in that time say nothing.
+const INTERVAL: Duration = Duration::from_millis(600);
+/// The number of intervals whose syncs are evaluated together.
+const WINDOW_SAMPLES: usize = 5;
+/// A window with fewer syncs than this is not evaluated.
 const SYNCS_MIN: u64 = 5;
-/// A disk is slow when the mean of its syncs is above this, microseconds…
+/// A disk is slow if its mean sync time exceeds this many microseconds, and [`SLOW_P99_US`] is exceeded too.
 pub const SLOW_MEAN_US: u64 = 50_000;
-/// …and the 99th percentile above this.
+/// The threshold for the 99th percentile of sync times, in microseconds.
 pub const SLOW_P99_US: u64 = 100_000;
-/// A disk that was slow is held to be so for so long after it last was.
+/// A disk is treated as slow for this long after it last was.
 const SLOW_STATE_TTL: Duration = Duration::from_secs(60);
-/// Whoever takes over must be so many times faster.
+/// The new leader's disk must be this many times faster.
 const SPEEDUP_MIN: u64 = 4;
-/// A leadership that could not be handed over is tried again so much later.
+/// The delay before a failed leadership transfer is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// What a node thinks of its disk.
-#[derive(Debug, Default)]
-pub struct SlowDisk {
-    p99_us: AtomicU64,
-    handed_over: AtomicU64,
-}
-
-impl SlowDisk {
-    /// The 99th percentile of a sync while the disk is slow, microseconds; 0 while it is not.
-    pub fn p99_us(&self) -> u64 {
-        self.p99_us.load(Ordering::Relaxed)
-    }
-
-    /// Leaderships given away for it since the start.
-    pub fn handed_over(&self) -> u64 {
-        self.handed_over.load(Ordering::Relaxed)
-    }
-}
-
-/// Mean and 99th percentile of the syncs between two counts, microseconds; the latter as a bucket's upper bound.
+/// The mean and 99th percentile of the syncs between two samples, in microseconds. The percentile is the upper bound of
+/// its histogram bucket.
 fn recent(before: &HistogramCounts, now: &HistogramCounts) -> Option<(u64, u64)> {
     let total = now.total() - before.total();
     if total < SYNCS_MIN {
@@ -70,56 +54,80 @@ fn recent(before: &HistogramCounts, now: &HistogramCounts) -> Option<(u64, u64)>
     None
 }
 
-/// Whether that is slow.
 fn is_slow((mean, p99): (u64, u64)) -> bool {
     mean > SLOW_MEAN_US && p99 > SLOW_P99_US
 }
 
-/// Looks after this node's disk for ever.
-pub async fn run(host: Arc<Host>) {
-    let mut looks: VecDeque<HistogramCounts> = VecDeque::new();
-    let mut until: Option<Instant> = None;
-    let mut leaderships = LeadershipHandoff::new("this node's disk is slow", RETRY_DELAY);
-    loop {
-        sleep(INTERVAL).await;
-        let now = host.log().stats().took;
-        let found = looks.front().and_then(|before| recent(before, &now));
-        looks.push_back(now);
-        if looks.len() > WINDOW_SAMPLES {
-            looks.pop_front();
-        }
-        let (clock, own) = (Instant::now(), &host.tasks().slow_disk.p99_us);
-        if let Some(found) = found.filter(|found| is_slow(*found)) {
-            if until.is_none() {
-                tracing::warn!(
-                    mean_us = found.0,
-                    p99_us = found.1,
-                    "this node's disk is slow: it hands its leaderships over"
-                );
-            }
-            until = Some(clock + SLOW_STATE_TTL);
-            own.store(found.1, Ordering::Relaxed);
-        } else if until.is_some_and(|until| until <= clock) {
-            tracing::info!("this node's disk is not slow any more");
-            until = None;
-            own.store(0, Ordering::Relaxed);
-        }
-        if until.is_some() {
-            let own_p99 = own.load(Ordering::Relaxed);
-            let pick = |group: &_| {
-                let fit = heirs(&host, group).into_iter().map(|heir| (u64::from(heir.load.sync_us), heir.node));
-                fastest(fit, own_p99)
-            };
-            let moved = leaderships.try_all(&host, pick).await;
-            host.tasks().slow_disk.handed_over.fetch_add(moved, Ordering::Relaxed);
-        }
+/// Monitors the latency of log syncs.
+pub(crate) struct SlowDiskMonitor {
+    member: Arc<Member>,
+    health: Arc<Health>,
+    log: Log,
+    blobs: BlobStore,
+    /// Counts the leaderships that were transferred.
+    transfers: Arc<AtomicU64>,
+    samples: VecDeque<HistogramCounts>,
+    slow_until: Option<Instant>,
+    handoff: LeadershipHandoff,
+}
+
+impl SlowDiskMonitor {
+    pub fn new(
+        member: Arc<Member>,
+        health: Arc<Health>,
+        log: Log,
+        blobs: BlobStore,
+        transfers: Arc<AtomicU64>,
+    ) -> Self {
+        let handoff = LeadershipHandoff::new("this node's disk is slow", RETRY_DELAY);
+        Self { member, health, log, blobs, transfers, samples: VecDeque::new(), slow_until: None, handoff }
     }
 }
 
-/// The fastest, if it is fast enough to be worth it.
+impl Worker for SlowDiskMonitor {
+    const NAME: &'static str = "slow-disk";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let Self { member, health, log, blobs, transfers, samples, slow_until, handoff } = self;
+        let sample = log.stats().took;
+        let found = samples.front().and_then(|before| recent(before, &sample));
+        samples.push_back(sample);
+        if samples.len() > WINDOW_SAMPLES {
+            samples.pop_front();
+        }
+        let now = Instant::now();
+        if let Some((mean_us, p99_us)) = found.filter(|found| is_slow(*found)) {
+            if slow_until.is_none() {
+                tracing::warn!(mean_us, p99_us, "this node's disk is slow; transferring its leaderships");
+                activity.failed(format_args!("the disk is slow: a sync takes {} ms on average", mean_us / 1000));
+            }
+            *slow_until = Some(now + SLOW_STATE_TTL);
+            health.set_slow_sync_us(p99_us);
+        } else if slow_until.is_some_and(|until| until <= now) {
+            tracing::info!("this node's disk is no longer slow");
+            *slow_until = None;
+            health.set_slow_sync_us(0);
+        }
+        if slow_until.is_some() {
+            let own_p99_us = health.slow_sync_us();
+            let pick = |group: &_| {
+                let fit = candidates(member, blobs, group).into_iter().map(|it| (u64::from(it.load.sync_us), it.node));
+                fastest(fit, own_p99_us)
+            };
+            transfers.fetch_add(handoff.try_all(member, pick).await, Ordering::Relaxed);
+        }
+        Next::Interval
+    }
+}
+
+/// The fastest candidate, if it is fast enough to justify a transfer.
 fn fastest(candidates: impl Iterator<Item = (u64, NodeId)>, own_p99_us: u64) -> Option<NodeId> {
-    let (sync_us, heir) = candidates.min()?;
-    (sync_us < SLOW_MEAN_US && sync_us * SPEEDUP_MIN < own_p99_us).then_some(heir)
+    let (sync_us, node) = candidates.min()?;
+    (sync_us < SLOW_MEAN_US && sync_us * SPEEDUP_MIN < own_p99_us).then_some(node)
 }
 
 #[cfg(test)]
@@ -143,7 +151,7 @@ mod tests {
         assert!(is_slow(found));
         assert_eq!(recent(&now, &counts(&[(1000, 900), (16, 240_000)])), None, "too few");
         let stall = recent(&before, &counts(&[(1900, 900), (2, 400_000)])).unwrap();
-        assert!(!is_slow(stall), "a stall now and then is none: {stall:?}");
+        assert!(!is_slow(stall), "an occasional stall does not count: {stall:?}");
     }
 
     #[test]

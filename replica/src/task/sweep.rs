@@ -1,33 +1,39 @@
-//! Removes rows of the index that are not in force any more, a few at a time: clients go first.
+//! Deletes obsolete index rows in small batches.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::sleep;
-
-use super::per_group::each_group;
+use crate::group::RaftGroup;
 use crate::index::{Index, IndexError};
-use crate::node::Host;
+use crate::worker::{Activity, GroupWorker, Throttle};
 
-/// Between looks.
-const INTERVAL: Duration = Duration::from_secs(2);
-/// Between two steps.
-const PAUSE: Duration = Duration::from_millis(2);
+pub const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(2));
 
-/// Sweeps the groups of this node.
-pub async fn run(host: Arc<Host>) {
-    each_group(&host, INTERVAL, async |group| {
+/// Sweeps the indexes of the running groups.
+pub struct IndexSweeper;
+
+impl GroupWorker for IndexSweeper {
+    const NAME: &'static str = "index-sweep";
+    const INTERVAL: Duration = Duration::from_secs(2);
+    const THROTTLE: Option<Throttle> = Some(THROTTLE);
+
+    fn is_due(&self, group: &RaftGroup) -> bool {
+        group.index().has_leftovers()
+    }
+
+    async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
+        activity.progress(format!("group {}", group.id()));
         if let Err(error) = sweep(group.index()).await {
-            tracing::warn!(group = %group.id(), %error, "rows that are not in force stay for a while");
+            tracing::warn!(group = %group.id(), %error, "failed to delete obsolete index rows; will retry");
+            activity.failed_in(group.id(), error);
         }
-    })
-    .await;
+    }
 }
 
-/// Until nothing is left.
+/// Deletes all obsolete rows of an index.
 pub async fn sweep(index: &Index) -> Result<(), IndexError> {
     while index.sweep()? {
-        sleep(PAUSE).await;
+        THROTTLE.pause().await;
     }
     Ok(())
 }

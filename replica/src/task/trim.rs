@@ -1,40 +1,60 @@
-//! Keeps the log bounded: when a group holds more than its share, its index is synced and the entries that it covers are
-//! purged, all but a tail for followers that are a little behind.
+//! Limits the size of the log. When a group holds more than its share, its index is synced and the entries that the
+//! index covers are purged, except for a tail for followers that lag slightly.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::per_group::each_group;
+use crate::blob::BlobStore;
 use crate::group::RaftGroup;
-use crate::node::Host;
+use crate::member::{Groups, Health};
+use crate::worker::{Activity, GroupWorker};
 
-/// Between looks.
-const INTERVAL: Duration = Duration::from_secs(2);
-
-/// Looks after the log of all groups.
-pub async fn run(host: Arc<Host>) {
-    each_group(&host, INTERVAL, async |group| {
-        if host.blobs().has_failed() {
-            return host.fail("a sync of the blob store has failed".to_owned());
-        }
-        let share = host.config().log_retain_bytes / host.groups().len().max(1) as u64;
-        let keep = LogRetention { bytes: share, entries: host.config().log_retain_entries };
-        if let Some(upto) = purge_point(&group, &keep)
-            && let Err(error) = group.snapshot_and_purge(upto).await
-        {
-            tracing::warn!(group = %group.id(), error, "the log could not be trimmed");
-        }
-    })
-    .await;
+/// Trims the log of every group, and stops the node if the blob store has failed to sync.
+pub struct LogTrimmer {
+    pub groups: Groups,
+    pub blobs: BlobStore,
+    pub health: Arc<Health>,
+    /// The bytes to retain, over all groups.
+    pub retain_bytes: u64,
+    /// The entries to retain per group.
+    pub retain_entries: u64,
 }
 
-/// What a group may keep.
+impl LogTrimmer {
+    fn retention(&self) -> LogRetention {
+        LogRetention { bytes: self.retain_bytes / self.groups.count().max(1) as u64, entries: self.retain_entries }
+    }
+}
+
+impl GroupWorker for LogTrimmer {
+    const NAME: &'static str = "log-trim";
+    const INTERVAL: Duration = Duration::from_secs(2);
+
+    fn is_due(&self, group: &RaftGroup) -> bool {
+        self.blobs.has_failed() || purge_point(group, &self.retention()).is_some()
+    }
+
+    async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
+        if self.blobs.has_failed() {
+            return self.health.fail("a sync of the blob store has failed".to_owned());
+        }
+        let Some(upto) = purge_point(group, &self.retention()) else { return };
+        activity.progress(format!("group {}: purging up to entry {upto}", group.id()));
+        if let Err(error) = group.snapshot_and_purge(upto).await {
+            tracing::warn!(group = %group.id(), error, "failed to trim the log; will retry");
+            activity.failed_in(group.id(), error);
+        }
+    }
+}
+
+/// How much of its log one group retains.
 struct LogRetention {
     bytes: u64,
     entries: u64,
 }
 
-/// Up to where to purge, if the group holds twice what it may keep: what stays behind is about what it may keep.
+/// The index up to which to purge, if the group holds twice what it retains. About the retained amount remains
+/// afterwards.
 fn purge_point(group: &RaftGroup, keep: &LogRetention) -> Option<u64> {
     let state = group.log().state();
     let last = state.last?.index;

@@ -350,7 +350,7 @@ impl Cluster {
     /// Of each split, the milliseconds from proposing its entry until the map shows it: the half that moves waits less.
     pub fn cuts(&self) -> Vec<u64> {
         let logs: String = self.nodes().map(|node| node.log_tail(usize::MAX)).collect();
-        let numbers = logs.lines().filter_map(|line| line.split_once("a shard was split")?.1.split_once("ms"));
+        let numbers = logs.lines().filter_map(|line| line.split_once("finished splitting a shard")?.1.split_once("ms"));
         numbers.filter_map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).find_map(|n| n.parse().ok())).collect()
     }
 

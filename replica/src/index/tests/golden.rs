@@ -11,11 +11,11 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::file::RealFiles;
+use crate::format::FORMAT;
 use crate::index::engine::{Lsm, LsmOptions, behind};
 use crate::index::key::PREFIX;
 use crate::index::record::*;
 use crate::log::{Log, LogOptions};
-use crate::node::format::FORMAT;
 
 fn again<T: DeserializeOwned + Serialize>(value: &Bytes) -> Option<Bytes> {
     decode::<T>(value).ok().map(|record| encode(&record))

@@ -1,152 +1,207 @@
-//! Starts the groups that the map gives to this node, and initializes new ones when it is this node's turn.
+//! Starts the groups that the map assigns to this node, and initializes new groups when it is this node's turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::heartbeat::Layout;
+use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::GroupId;
+use tokio::sync::watch;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use super::Host;
-use crate::group::{GroupParts, RaftGroup};
+use super::hosted::HostedGroups;
+use crate::file::{Files, Lane};
+use crate::format::Format;
+use crate::group::{GroupParts, Guards, RaftGroup, ReadRounds, Timings};
 use crate::index::{Effects, Index};
+use crate::node::{NodeConfig, NodeIdentity};
+use crate::worker::{Activity, Next, Worker};
 
-/// How long a voter waits for each one before it to begin a new group.
+/// A group may have to wait for its parent or for a sweep before it can start, and no event signals that.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a voter waits for each voter before it to initialize a new group.
 const INITIALIZE_STAGGER: Duration = Duration::from_secs(5);
 
-impl Host {
-    /// The indexes of the log's groups, read while the node has to be silent anyway. Left to the start of its group is one that
-    /// fails, and an empty one, which its parent may still fill by replaying a split.
-    pub(super) fn open_indexes(&self) -> BTreeMap<GroupId, Index> {
-        let opened = self.log.groups().into_iter().filter_map(|group| Index::open(self.engine.clone(), group).ok());
-        opened.filter(|index| index.applied().position.is_some()).map(|index| (index.group(), index)).collect()
+/// Starts groups.
+pub(super) struct GroupStarter {
+    hosted: Arc<HostedGroups>,
+    identity: NodeIdentity,
+    layout: watch::Receiver<Arc<Layout>>,
+    timings: Timings,
+    guards: Guards,
+    rounds: ReadRounds,
+    /// Reads the log for followers that are far behind.
+    log_reads: Lane,
+    /// Syncs an index before its log is purged.
+    index_syncs: Lane,
+    format: Arc<Format>,
+    apply_times: Arc<Histogram>,
+}
+
+impl Worker for GroupStarter {
+    const NAME: &'static str = "group-start";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
     }
 
-    /// Starts the groups that the map gives to this node.
-    pub(super) async fn follow_layout(
-        self: &Arc<Self>,
-        mut opened: BTreeMap<GroupId, Index>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) {
-        let leaving = self.changing.lock().await;
-        let layout = self.layout.borrow().clone();
-        // What the log holds was promised to others: such a group is left only with its members' consent.
-        let here: BTreeSet<GroupId> = self.log.groups().into_iter().chain(self.unstarted()).collect();
-        let given = layout.map.groups.iter().filter(|place| place.voters.contains(&self.id()));
-        for group in &here | &given.map(|place| place.group).collect() {
-            // Asked for each in turn: its parent may have been started a moment ago.
-            if self.group(group).is_err()
-                && (here.contains(&group) || !layout.map.group(group).is_some_and(|place| self.is_to_be_born(place)))
+    async fn work(&mut self, _: &Activity) -> Next {
+        self.hosted.announce_splits().await;
+        self.start_assigned(BTreeMap::new()).await;
+        Next::Interval
+    }
+
+    async fn wait(&mut self) {
+        // The sender lives as long as `self.hosted`, so `changed` cannot fail.
+        tokio::select! {
+            _ = self.layout.changed() => {}
+            () = self.hosted.split_applied.notified() => {}
+        }
+    }
+}
+
+impl GroupStarter {
+    pub fn new(
+        hosted: Arc<HostedGroups>,
+        identity: NodeIdentity,
+        config: &NodeConfig,
+        files: &dyn Files,
+        format: Arc<Format>,
+        apply_times: Arc<Histogram>,
+    ) -> Self {
+        let (member, timings) = (&hosted.member, config.timings);
+        Self {
+            identity,
+            layout: member.watch_layout(),
+            timings,
+            guards: config.guards,
+            rounds: ReadRounds::new(
+                member.id(),
+                member.client().clone(),
+                member.peers().clone(),
+                2 * timings.silence(),
+            ),
+            log_reads: files.lane("log-read"),
+            index_syncs: files.lane("index-sync"),
+            format,
+            apply_times,
+            hosted,
+        }
+    }
+
+    /// Starts the groups that the log holds or the map assigns to this node. `opened` has indexes that are open
+    /// already.
+    pub async fn start_assigned(&self, mut opened: BTreeMap<GroupId, Index>) {
+        let (hosted, member) = (&self.hosted, &self.hosted.member);
+        let leaving = hosted.changing.lock().await;
+        let layout = member.layout();
+        // Other nodes rely on what the log holds, so such a group is left only after a handover.
+        let here: BTreeSet<GroupId> = hosted.log.groups().into_iter().chain(hosted.unstarted()).collect();
+        let assigned = layout.map.groups.iter().filter(|place| place.voters.contains(&member.id()));
+        for group in &here | &assigned.map(|place| place.group).collect() {
+            // Evaluate this for each group in turn, because its parent may have just been started.
+            if member.group(group).is_err()
+                && (here.contains(&group) || !layout.map.group(group).is_some_and(|place| hosted.will_split_off(place)))
                 && !leaving.swept.contains(&group)
-                && let Err(reason) = self.start_group(group, opened.remove(&group), tasks, stop).await
+                && let Err(reason) = self.start_group(group, opened.remove(&group)).await
             {
-                return self.fail(reason);
+                return hosted.health.fail(reason);
             }
         }
     }
 
-    async fn start_group(
-        self: &Arc<Self>,
-        id: GroupId,
-        opened: Option<Index>,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) -> Result<(), String> {
-        let newborn = self.newborn.lock().remove(&id);
-        let index = match newborn.clone().or(opened) {
+    async fn start_group(&self, id: GroupId, opened: Option<Index>) -> Result<(), String> {
+        let (hosted, member) = (&self.hosted, &self.hosted.member);
+        let split_off = hosted.split_off.lock().remove(&id);
+        let index = match split_off.clone().or(opened) {
             Some(index) => index,
-            None => Index::open(self.engine.clone(), id).map_err(|error| error.to_string())?,
+            None => Index::open(hosted.engine.clone(), id).map_err(|error| error.to_string())?,
         };
-        let founded = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
-        if !founded && !self.log.groups().contains(&id) {
+        let initial = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
+        if !initial && !hosted.log.groups().contains(&id) {
             index.claim().map_err(|error| format!("group {id}: {error}"))?;
         }
         if let Some((_, at)) = index.lineage().parent {
-            self.begin_log(&index, at).await.map_err(|error| format!("group {id}: {error}"))?;
+            hosted.begin_log(&index, at).await.map_err(|error| format!("group {id}: {error}"))?;
         }
-        let weak = Arc::downgrade(self);
+        let weak = Arc::downgrade(hosted);
         let on_effects = Arc::new(move |index: u64, effects: Effects| {
-            if let Some(host) = weak.upgrade() {
-                host.on_effects(id, index, effects);
+            if let Some(hosted) = weak.upgrade() {
+                hosted.on_effects(id, index, effects);
             }
         });
-        let identity = self.stamp.identity().unwrap_or_else(|| self.identity.clone());
-        let past = identity.left.get(&id).copied();
+        let identity = hosted.stamp.identity().unwrap_or_else(|| self.identity.clone());
+        let (past, layout) = (identity.left.get(&id).copied(), member.watch_layout());
         let group = RaftGroup::start(GroupParts {
             id,
             past,
-            own: self.id(),
-            log: &self.log,
+            own: member.id(),
+            log: &hosted.log,
             index,
-            client: self.client.clone(),
-            peers: self.peers.clone(),
+            client: member.client().clone(),
+            peers: member.peers().clone(),
             rounds: self.rounds.clone(),
-            clock: self.clock.clone(),
-            timings: self.config.timings,
-            guards: self.config.guards,
+            clock: member.clock(),
+            timings: self.timings,
+            guards: self.guards,
             log_reads: self.log_reads.clone(),
             index_syncs: self.index_syncs.clone(),
             apply_times: self.apply_times.clone(),
             format: self.format.clone(),
             on_effects,
-            shown: self.shown(),
-            newborn: newborn.is_some(),
+            shown: Arc::new(move |group| layout.borrow().map.group(group).is_some()),
+            newborn: split_off.is_some(),
         })
         .await?;
-        {
-            // Under one lock, or the group could be reported as whole before it has been compared with the disk. A newborn
-            // is compared too: it lacks what its parent lacked here.
-            let mut groups = self.groups.write();
-            groups.insert(id, group.clone());
-            self.tasks.repair.rescan(id);
-        }
+        // The group must not be reported as complete before it has been compared with the disk. That includes a shard
+        // that was just split off, which lacks the blobs that its parent lacked on this node.
+        member.running().insert(group.clone(), || hosted.custody.repair.rescan(id));
         if id == GroupId::ROOT {
-            self.hear_layout(&group.index().layout());
+            member.adopt_layout(&group.index().layout());
         }
 
-        let token = stop.child_token();
-        self.group_tasks.lock().insert(id, token.clone());
-        let (host, watched) = (self.clone(), group.clone());
-        tasks.spawn(token.clone().run_until_cancelled_owned(async move { host.fail(watched.failed().await) }));
-        let (host, watched) = (self.clone(), group.clone());
-        tasks.spawn(token.clone().run_until_cancelled_owned(async move {
-            watched.role_changes(|| host.tell()).await;
-        }));
+        let token = hosted.stop.child_token();
+        hosted.group_tasks.lock().insert(id, token.clone());
+        let (health, watched) = (hosted.health.clone(), group.clone());
+        hosted.spawn(&token, async move { health.fail(watched.failed().await) });
+        let (health, watched) = (hosted.health.clone(), group.clone());
+        hosted.spawn(&token, async move { watched.role_changes(|| health.notify_peers()).await });
         if past.is_some() {
-            let (host, returned) = (self.clone(), group.clone());
-            tasks.spawn(token.clone().run_until_cancelled_owned(async move {
-                if let Err(error) = returned.caught_up_with_past().await {
-                    return host.fail(format!("group {id}: {error}"));
-                }
-                // Not while it is leaving the group again, nor after that.
-                let _one_at_a_time = host.changing.lock().await;
-                if host.group(id).is_ok_and(|group| Arc::ptr_eq(&group, &returned))
-                    && let Err(error) = host.stamp.come_back(id)
-                {
-                    host.fail(format!("group {id}: {error}"));
-                }
-            }));
+            hosted.spawn(&token, finish_rejoining(hosted.clone(), group.clone()));
         }
         if let Some(founding) = &identity.founding
             && let Some(place) = founding.layout.map.group(id)
-            && let Some(turn) = place.turn(self.id())
+            && let Some(turn) = place.turn(member.id())
         {
             if turn == 0 {
                 return group.initialize(&place.voters).await;
             }
-            // Whoever should begin may have lost its disk since it was stamped. All begin with the same voters, so that it
-            // does no harm when two do: the log of one gives way like any that was not committed.
-            let (host, voters) = (self.clone(), place.voters.clone());
-            tasks.spawn(token.run_until_cancelled_owned(async move {
+            // The voter whose turn it is may have lost its disk since the bootstrap. All voters initialize with the
+            // same members, so it is harmless if two do: one's entry is overwritten like any uncommitted entry.
+            let (health, voters) = (hosted.health.clone(), place.voters.clone());
+            hosted.spawn(&token, async move {
                 sleep(INITIALIZE_STAGGER * turn).await;
                 if let Err(reason) = group.initialize(&voters).await {
-                    host.fail(reason);
+                    health.fail(reason);
                 }
-            }));
+            });
         }
         Ok(())
+    }
+}
+
+/// Clears the record that this node has left a group, once its log has caught up to the point where it left.
+async fn finish_rejoining(hosted: Arc<HostedGroups>, rejoined: Arc<RaftGroup>) {
+    let id = rejoined.id();
+    if let Err(error) = rejoined.caught_up_with_past().await {
+        return hosted.health.fail(format!("group {id}: {error}"));
+    }
+    // The record must stay if the node is leaving the group again, or has left it.
+    let _unchanged = hosted.changing.lock().await;
+    if hosted.member.group(id).is_ok_and(|group| Arc::ptr_eq(&group, &rejoined))
+        && let Err(error) = hosted.stamp.come_back(id)
+    {
+        hosted.health.fail(format!("group {id}: {error}"));
     }
 }

@@ -1,4 +1,6 @@
-//! What a node counts.
+//! A node's metrics.
+
+use std::sync::atomic::Ordering;
 
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::due::LifecycleReport;
@@ -12,40 +14,36 @@ use crate::index::engine::EngineStats;
 use crate::log::LogStats;
 use crate::node::usage::BucketMetrics;
 
-/// A node's numbers.
+/// A snapshot of a node's metrics. Counters start at zero when the node starts.
 #[derive(Clone, Debug)]
 pub struct NodeMetrics {
-    /// As its heartbeat says.
     pub heartbeat: Heartbeat,
-    /// The log's.
     pub log: LogStats,
-    /// The blobs'.
     pub blobs: BlobStats,
-    /// The engine's.
     pub engine: EngineStats,
     /// How long log entries took to apply.
     pub apply_times: HistogramCounts,
-    /// Blobs that are waited for.
+    /// Blobs that the node lacks or holds corrupt.
     pub missing_blobs: u64,
-    /// Blobs fetched from other nodes since the start.
+    /// Blobs fetched from other nodes.
     pub repaired_blobs: u64,
-    /// What the node keeps of objects that are gone.
+    /// Deleted objects that are retained for undelete.
     pub kept: RetainedUsage,
-    /// Objects let go of since the start that could have been brought back, in the groups that this node led.
+    /// Deleted objects that were purged, in the groups that this node led.
     pub forgotten: u64,
-    /// Blobs reclaimed since the start that nothing named any more.
+    /// Blobs that were deleted because nothing referenced them any more.
     pub collected_blobs: u64,
-    /// Blobs reclaimed since the start that nothing ever named.
+    /// Blobs that were deleted because nothing ever referenced them.
     pub collected_orphans: u64,
-    /// The 99th percentile of the log's syncs while the disk is slow, microseconds; 0 while it is not.
+    /// The 99th percentile of log sync times in microseconds while the disk is slow, and 0 otherwise.
     pub slow_disk_us: u64,
-    /// Leaderships given away since the start because the disk was slow.
+    /// Leaderships transferred because the disk was slow.
     pub handed_over: u64,
-    /// The scrub under way and the last one.
+    /// The running scrub and the last completed one.
     pub scrub: ScrubState,
-    /// What lifecycle rules made go since the start, in the groups that this node led.
+    /// What lifecycle rules have removed, in the groups that this node led.
     pub lifecycle: LifecycleReport,
-    /// What buckets hold in the shards that it leads.
+    /// Bucket usage in the shards that this node leads.
     pub buckets: BucketMetrics,
 }
 
@@ -56,24 +54,25 @@ impl Host {
         })
     }
 
-    /// The node's numbers.
+    /// Takes a snapshot of the node's metrics.
     pub fn metrics(&self) -> NodeMetrics {
+        let (handler, repair) = (&self.handler, &self.handler.custody.repair);
         NodeMetrics {
-            heartbeat: self.heartbeat(),
-            log: self.log.stats(),
-            blobs: self.blobs.stats(),
-            engine: self.engine.stats(),
+            heartbeat: handler.reporter.heartbeat(),
+            log: handler.log.stats(),
+            blobs: self.blobs().stats(),
+            engine: self.hosted.engine.stats(),
             apply_times: self.apply_times.counts(),
-            missing_blobs: self.groups().iter().map(|group| self.tasks.repair.missing(group.id())).sum(),
-            repaired_blobs: self.tasks.repair.fetched(),
+            missing_blobs: self.groups().iter().map(|group| repair.missing(group.id())).sum(),
+            repaired_blobs: repair.fetched(),
             kept: self.kept(),
-            forgotten: self.tasks.collected.forgotten(),
-            collected_blobs: self.tasks.collected.trash(),
-            collected_orphans: self.tasks.collected.orphans(),
-            slow_disk_us: self.tasks.slow_disk.p99_us(),
-            handed_over: self.tasks.slow_disk.handed_over(),
-            scrub: self.tasks.scrub.obey(ScrubCommand::Status, 0),
-            lifecycle: self.tasks.lifecycle.report(),
+            forgotten: self.gc_stats.forgotten(),
+            collected_blobs: self.gc_stats.trash(),
+            collected_orphans: self.gc_stats.orphans(),
+            slow_disk_us: handler.health.slow_sync_us(),
+            handed_over: self.slow_disk_transfers.load(Ordering::Relaxed),
+            scrub: handler.scrub.execute(ScrubCommand::Status),
+            lifecycle: handler.lifecycle.report(),
             buckets: self.bucket_metrics(),
         }
     }

@@ -1,385 +1,227 @@
-//! A node that knows who it is: its groups, what it shares among them, and its tasks.
+//! A node that has an identity. [`Host`] assembles its parts, starts its groups and workers, and stops them.
 
-mod divergence;
 mod groups;
+mod hosted;
 mod leaving;
 mod metrics;
-mod peers;
-mod report;
+mod rollback_check;
 mod split_child;
-pub(crate) mod witness;
+mod workers;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::AtomicU64;
 
-use holdfast_cluster::router::Router;
-use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{Layout, NodeInfo};
+use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::seam::{Clock, Seams};
-use holdfast_wire::transport::Client;
-use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use holdfast_wire::seam::Seams;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use super::clock::ClusterClock;
-use super::format::Format;
+use super::cluster_mismatch::MismatchCheck;
 use super::host_factory::HostFactory;
-use super::load::LoadMeter;
-use super::stamp::IdentityStamp;
-use super::{NodeConfig, NodeIdentity, cluster_mismatch};
+use super::{Bootstrap, NodeConfig, NodeIdentity};
 use crate::blob::BlobStore;
+use crate::coordinator::Coordinator;
 use crate::custody::Custody;
 use crate::file::{Files, Lane};
-use crate::group::{RaftGroup, ReadRounds};
-use crate::index::engine::Engine;
-use crate::index::{Effects, Index};
+use crate::format::Format;
+use crate::group::RaftGroup;
 use crate::log::Log;
-use crate::peers::Peers;
-use crate::service::root::RootLocks;
-use crate::task::repair::Repair;
-use crate::task::{self, Tasks};
+use crate::member::{Health, Member, MemberParts};
+use crate::report::{LoadMeter, ReportedSettings, Reporter};
+use crate::service::Handler;
+use crate::task::balancing::Balancing;
+use crate::task::gc::GcStats;
+use crate::task::hold::BackupHolds;
+use crate::task::leader_transfer::transfer_all;
+use crate::task::scrub::Scrub;
+use crate::task::split::Splitting;
+use crate::worker::Workers;
 
-use divergence::Divergence;
-use leaving::LeavingGroups;
+use groups::GroupStarter;
+use hosted::HostedGroups;
 pub use metrics::NodeMetrics;
-use witness::Witness;
+use rollback_check::RollbackCheck;
 
-/// A node with an identity.
-pub struct Host {
-    identity: NodeIdentity,
-    stamp: Arc<IdentityStamp>,
+/// The owner of a node's parts. Workers and request handlers get the parts that they need, never the host.
+pub(super) struct Host {
+    pub identity: NodeIdentity,
+    pub handler: Arc<Handler>,
+    pub hosted: Arc<HostedGroups>,
     config: NodeConfig,
     seams: Seams,
     files: Arc<dyn Files>,
     format: Arc<Format>,
-    engine: Arc<dyn Engine>,
-    log: Log,
-    /// Reads of the log for followers far behind.
-    log_reads: Lane,
-    /// Waits for the index to be on disk, before a log is purged.
-    index_syncs: Lane,
+    /// Runs long reads of the log and the index.
+    lane: Lane,
+    gc_stats: Arc<GcStats>,
+    slow_disk_transfers: Arc<AtomicU64>,
     apply_times: Arc<Histogram>,
-    blobs: BlobStore,
-    client: Client,
-    peers: Peers,
-    rounds: ReadRounds,
-    groups: RwLock<BTreeMap<GroupId, Arc<RaftGroup>>>,
-    /// Shards that were split off others here and are about to start.
-    newborn: Mutex<BTreeMap<GroupId, Index>>,
-    born: Notify,
-    /// Groups are started and left one after the other.
-    pub(super) changing: tokio::sync::Mutex<LeavingGroups>,
-    layout: watch::Sender<Arc<Layout>>,
-    router: Router,
-    clock: Arc<ClusterClock>,
-    custody: Custody,
-    root_locks: RootLocks,
-    tasks: Tasks,
-    /// The audit records that gateways have told.
-    activity: Mutex<RecentAuditEntries>,
-    load: LoadMeter,
-    witness: Witness,
-    divergence: Divergence,
-    /// Something that heartbeats tell has changed.
-    news: watch::Sender<u64>,
-    started: watch::Sender<bool>,
-    /// Its disk takes no new objects.
-    full: AtomicBool,
-    /// It is about to stop.
-    pub(super) leaving: AtomicBool,
-    failed: watch::Sender<Option<String>>,
-    group_tasks: Mutex<BTreeMap<GroupId, CancellationToken>>,
-    /// It serves nobody any more.
-    ended: CancellationToken,
 }
 
 impl Host {
-    pub(super) fn new(lives: &HostFactory, identity: NodeIdentity, log: Log, blobs: BlobStore) -> Arc<Self> {
-        let HostFactory { inner, config, seams, files, format, engine, client, router, .. } = lives.clone();
-        let first = identity.founding.as_ref().map(|founding| founding.layout.clone()).unwrap_or_default();
-        let peers = Peers::new(identity.cluster, first.nodes.iter().cloned());
-        peers.configure(&config.peers);
-        let (layout, _) = watch::channel(Arc::new(first));
-        let rounds = ReadRounds::new(identity.node, client.clone(), peers.clone(), 2 * config.timings.silence());
-        let clock = ClusterClock { own: seams.clock.clone(), membership: router.membership().clone() };
-        let tasks = Tasks::new(&*files, &config.data);
-        Arc::new(Self {
+    /// Assembles a node whose tasks end when `stop` is cancelled. Nothing runs before [`run`](Self::run).
+    pub fn new(
+        factory: &HostFactory,
+        identity: NodeIdentity,
+        log: Log,
+        blobs: BlobStore,
+        stop: CancellationToken,
+    ) -> Self {
+        let HostFactory { inner, config, seams, files, format, engine, client, router, tasks } = factory.clone();
+        let health = Arc::new(Health::new(inner.failed.clone()));
+        let member = Arc::new(Member::new(MemberParts {
+            cluster: identity.cluster,
+            info: NodeInfo {
+                id: identity.node,
+                name: identity.name.clone(),
+                address: config.address.clone(),
+                version: config.version.clone(),
+            },
+            configured_peers: config.peers.clone(),
+            layout: identity.founding.as_ref().map(|founding| founding.layout.clone()).unwrap_or_default(),
+            router,
+            client,
+            clock: seams.clock.clone(),
+            health: health.clone(),
+        }));
+        let (lane, workers) = (files.lane("scrub"), Workers::new(tasks.clone(), stop.clone()));
+        let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone()));
+        let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone(), config.secret.clone()));
+        let reporter = Arc::new(Reporter {
+            member: member.clone(),
+            health: health.clone(),
+            divergence: Arc::default(),
+            repair: custody.repair.clone(),
+            log: log.clone(),
+            engine: engine.clone(),
+            files: files.clone(),
+            clock: seams.clock.clone(),
+            load: LoadMeter::default(),
+            settings: ReportedSettings {
+                data: config.data.clone(),
+                bootstraps: config.bootstrap == Bootstrap::Auto,
+                zone: config.zone.clone(),
+                weight: config.weight,
+                cpu_millis: config.cpu_millis,
+                memory_limit: config.memory_limit,
+            },
+            grid: workers.grid(),
+            ended: CancellationToken::new(),
+        });
+        let holds = Arc::new(BackupHolds::default());
+        let splitting = Arc::new(Splitting::new(coordinator.clone(), holds.clone(), lane.clone()));
+        let stamp = inner.stamp.clone();
+        let hosted =
+            Arc::new(HostedGroups::new(custody.clone(), health.clone(), log.clone(), engine, stamp, tasks, stop));
+        let handler = Arc::new(Handler {
+            divergence: reporter.divergence.clone(),
+            marks: Arc::default(),
+            lifecycle: Arc::default(),
+            scrub: Arc::new(Scrub::new(seams.clock.clone())),
+            balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
+            audit: Mutex::default(),
+            member,
+            health,
+            log,
+            custody,
+            coordinator,
+            reporter,
+            holds,
+            splitting,
+            workers,
+        });
+        let (gc_stats, slow_disk_transfers, apply_times) = Default::default();
+        Self {
             identity,
-            stamp: inner.stamp.clone(),
+            handler,
+            hosted,
             config,
             seams,
-            log_reads: files.lane("log-read"),
-            index_syncs: files.lane("index-sync"),
-            apply_times: Arc::default(),
             files,
             format,
-            engine,
-            log,
-            blobs,
-            client,
-            peers,
-            rounds,
-            groups: RwLock::default(),
-            newborn: Mutex::default(),
-            born: Notify::new(),
-            changing: tokio::sync::Mutex::default(),
-            layout,
-            router,
-            clock: Arc::new(clock),
-            custody: Custody::default(),
-            root_locks: RootLocks::default(),
-            tasks,
-            activity: Mutex::default(),
-            load: LoadMeter::default(),
-            witness: Witness::default(),
-            divergence: Divergence::default(),
-            news: watch::channel(0).0,
-            started: watch::channel(false).0,
-            full: AtomicBool::new(false),
-            leaving: AtomicBool::new(false),
-            failed: inner.failed.clone(),
-            group_tasks: Mutex::default(),
-            ended: CancellationToken::new(),
-        })
+            lane,
+            gc_stats,
+            slow_disk_transfers,
+            apply_times,
+        }
     }
 
-    /// This node's id.
     pub fn id(&self) -> NodeId {
         self.identity.node
     }
 
-    pub(crate) fn identity(&self) -> &NodeIdentity {
-        &self.identity
+    pub fn member(&self) -> &Member {
+        &self.handler.member
     }
 
-    pub(crate) fn config(&self) -> &NodeConfig {
-        &self.config
+    pub fn reporter(&self) -> &Arc<Reporter> {
+        &self.handler.reporter
     }
 
-    pub(crate) fn seams(&self) -> &Seams {
-        &self.seams
+    pub fn blobs(&self) -> &BlobStore {
+        &self.handler.custody.blobs
     }
 
-    /// Of the data directory.
-    pub(crate) fn format(&self) -> &Format {
-        &self.format
-    }
-
-    pub(crate) fn log(&self) -> &Log {
-        &self.log
-    }
-
-    pub(crate) fn blobs(&self) -> &BlobStore {
-        &self.blobs
-    }
-
-    pub(crate) fn client(&self) -> &Client {
-        &self.client
-    }
-
-    pub(crate) fn peers(&self) -> &Peers {
-        &self.peers
-    }
-
-    /// Milliseconds since 1970 as more than half of the clocks have it of all nodes that were heard.
-    pub(crate) fn now_ms(&self) -> u64 {
-        self.clock.unix_millis()
-    }
-
-    /// Whether more than half of the cluster's clocks are known. Until then nothing is done because it is time to.
-    pub(crate) fn knows_the_time(&self) -> bool {
-        2 * self.clock.all().len() > self.layout.borrow().nodes.len()
-    }
-
-    /// The way to leaders of groups, here or elsewhere.
-    pub(crate) fn router(&self) -> &Router {
-        &self.router
-    }
-
-    pub(crate) fn custody(&self) -> &Custody {
-        &self.custody
-    }
-
-    pub(crate) fn root_locks(&self) -> &RootLocks {
-        &self.root_locks
-    }
-
-    pub(crate) fn tasks(&self) -> &Tasks {
-        &self.tasks
-    }
-
-    /// What is wanted of blobs.
-    pub(crate) fn repair(&self) -> &Repair {
-        &self.tasks.repair
-    }
-
-    pub(crate) fn activity(&self) -> &Mutex<RecentAuditEntries> {
-        &self.activity
-    }
-
-    pub(crate) fn engine(&self) -> &dyn Engine {
-        &*self.engine
-    }
-
-    pub(crate) fn files(&self) -> &dyn Files {
-        &*self.files
-    }
-
-    pub(crate) fn divergence(&self) -> &Divergence {
-        &self.divergence
-    }
-
-    pub(crate) fn load_meter(&self) -> &LoadMeter {
-        &self.load
-    }
-
-    /// Follows the newest layout.
-    pub fn layout(&self) -> watch::Receiver<Arc<Layout>> {
-        self.layout.subscribe()
-    }
-
-    /// A group of this node.
+    /// See [`Member::group`].
     pub fn group(&self, group: GroupId) -> Result<Arc<RaftGroup>, CallError> {
-        self.groups.read().get(&group).cloned().ok_or(CallError::NotHosted)
+        self.member().group(group)
     }
 
-    /// All groups of this node.
+    /// See [`Member::groups`].
     pub fn groups(&self) -> Vec<Arc<RaftGroup>> {
-        self.groups.read().values().cloned().collect()
+        self.member().groups()
     }
 
-    /// This node as it presents itself.
-    pub fn info(&self) -> NodeInfo {
-        NodeInfo {
-            id: self.id(),
-            name: self.identity.name.clone(),
-            address: self.config.address.clone(),
-            version: self.config.version.clone(),
-        }
-    }
-
-    /// Ends the process's hope: the reason goes to whoever waits for [`Node::failed`](super::Node::failed).
-    pub(crate) fn fail(&self, reason: String) {
-        tracing::error!(reason, "the node cannot go on");
-        self.failed.send_if_modified(|failed| {
-            let first = failed.is_none();
-            if first {
-                *failed = Some(reason);
-            }
-            first
-        });
-    }
-
-    /// Takes over a layout if it is newer than the one known.
-    pub(crate) fn hear_layout(&self, heard: &Layout) {
-        let newer = self.layout.send_if_modified(|layout| {
-            let newer = heard.version > layout.version;
-            if newer {
-                *layout = Arc::new(heard.clone());
-            }
-            newer
-        });
-        if newer {
-            self.peers.learn(heard);
-            self.tell();
-        }
-    }
-
-    /// Tells others whether the disk takes new objects.
-    pub(crate) fn tell_full(&self, full: bool) {
-        self.full.store(full, Ordering::Relaxed);
-        self.tell();
-    }
-
-    /// Whether this node's disk is too full for new objects.
-    pub(crate) fn is_full(&self) -> bool {
-        self.full.load(Ordering::Relaxed)
-    }
-
-    /// Something that heartbeats tell has changed: send them now.
-    pub(crate) fn tell(&self) {
-        self.news.send_modify(|count| *count += 1);
-    }
-
-    /// Starts the groups and all tasks; returns when `stop` is ordered.
-    pub(super) async fn run(self: &Arc<Self>, tasks: TaskTracker, stop: CancellationToken) {
-        // A restarted member may have granted a lease that it has forgotten: it stays silent until that has run out.
+    /// Starts the groups and then the workers. Returns when the node is stopped.
+    pub async fn run(&self) {
+        let (hosted, workers) = (&self.hosted, &self.handler.workers);
+        // A restarted member may have granted a lease that it has forgotten, so it stays silent until that has expired.
         let silence = sleep(self.config.timings.silence());
-        let opened = self.open_indexes();
-        if !self.log.groups().is_empty() && self.config.guards.silence_after_restart {
+        let opened = hosted.open_indexes();
+        if !hosted.log.groups().is_empty() && self.config.guards.silence_after_restart {
             silence.await;
         }
-        if !self.check_marks(&opened).await {
+        let (identity, data) = (self.identity.clone(), self.config.data.clone());
+        let mut rollback = RollbackCheck::new(hosted.clone(), identity, self.files.clone(), data);
+        if !rollback.check(&opened).await {
             return;
         }
-        let spawn = |task: futures::future::BoxFuture<'static, ()>| {
-            let stop = stop.clone();
-            tasks.spawn(async move { stop.run_until_cancelled_owned(task).await });
-        };
-        let log_failed = self.log.failed();
-        let host = self.clone();
-        spawn(Box::pin(async move { host.fail(log_failed.await.to_string()) }));
-        let host = self.clone();
-        spawn(Box::pin(async move {
-            let met = || host.heard().peers().next().is_some() || host.stamp.was_called_by(host.identity.cluster);
-            let stray = cluster_mismatch::watch(&host.identity, &host.config, &host.seams, met).await;
-            host.fail(stray.to_string());
-        }));
-        self.follow_layout(opened, &tasks, &stop).await;
-        self.sweep_left(&tasks, &stop).await;
-        self.started.send_replace(true);
-        // Not before the groups of the log run: a newer map may name shards that those have yet to bear.
-        spawn(Box::pin(self.clone().follow_peers()));
-        spawn(Box::pin(self.clone().review_timers()));
-        spawn(Box::pin(self.clone().watch_marks()));
-        spawn(Box::pin(self.clone().watch_leaders()));
-        spawn(Box::pin(self.clone().leave_groups(tasks.clone(), stop.clone())));
-        task::all(self).into_iter().for_each(spawn);
-
-        let mut layout = self.layout.subscribe();
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                changed = layout.changed() => if changed.is_err() { return },
-                () = self.born.notified() => {}
-                // A group may wait for its parent or for a sweep before it starts: look again.
-                () = sleep(Duration::from_secs(2)) => {}
-            }
-            self.announce_births().await;
-            self.follow_layout(BTreeMap::new(), &tasks, &stop).await;
-        }
+        let (log_failed, health) = (hosted.log.failed(), hosted.health.clone());
+        hosted.spawn(&hosted.stop, async move { health.fail(log_failed.await.to_string()) });
+        let (member, stamp) = (hosted.member.clone(), hosted.stamp.clone());
+        workers.spawn(MismatchCheck {
+            met: Box::new(move || member.view().peers().next().is_some() || stamp.was_called_by(member.cluster())),
+            health: hosted.health.clone(),
+            identity: self.identity.clone(),
+            config: self.config.clone(),
+            seams: self.seams.clone(),
+        });
+        let (identity, format, apply_times) = (self.identity.clone(), self.format.clone(), self.apply_times.clone());
+        let starter = GroupStarter::new(hosted.clone(), identity, &self.config, &*self.files, format, apply_times);
+        starter.start_assigned(opened).await;
+        hosted.sweep_left().await;
+        hosted.health.set_started();
+        // Only after the log's groups have started: a newer map may list shards that those have yet to split off.
+        self.spawn_workers(rollback);
+        workers.run(starter).await;
     }
 
-    fn on_effects(&self, group: GroupId, index: u64, effects: Effects) {
-        if effects.layout {
-            if let Ok(root) = self.group(GroupId::ROOT) {
-                self.hear_layout(&root.index().layout());
-            }
-            self.tasks.root_changed.notify_one();
-        }
-        if effects.born.is_some()
-            && let Ok(parent) = self.group(group)
-        {
-            self.bear(parent);
-        }
-        for blob in effects.referenced.iter().chain(&effects.released) {
-            self.blobs.unpin(group, *blob);
-        }
-        self.tasks.repair.applied(group, index, effects);
+    /// Announces a graceful shutdown and transfers every leadership, for at most two seconds.
+    pub async fn hand_over(&self) {
+        self.handler.health.set_stopping();
+        transfer_all(self.member()).await;
     }
 
-    pub(super) async fn stop(&self) {
-        self.ended.cancel();
-        self.engine.leave();
-        let groups = std::mem::take(&mut *self.groups.write());
-        futures::future::join_all(groups.values().map(|group| group.stop())).await;
-        self.log.clone().close().await;
+    /// Ends the heartbeats, stops the groups and closes the log.
+    pub async fn stop(&self) {
+        self.reporter().ended.cancel();
+        self.hosted.engine.leave();
+        let groups = self.member().running().take_all();
+        futures::future::join_all(groups.iter().map(|group| group.stop())).await;
+        self.hosted.log.clone().close().await;
     }
 }

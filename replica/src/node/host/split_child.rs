@@ -1,64 +1,65 @@
-//! Shards that begin on this node because another one was split.
+//! Shards that start on this node because their parent was split.
 
 use std::io;
 use std::sync::Arc;
 
-use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
-use tokio::time::{Duration, Instant, sleep};
 
-use super::Host;
+use super::hosted::HostedGroups;
 use crate::group::RaftGroup;
 use crate::index::{Index, is_in_force};
 use crate::position::{Ballot, Position};
 use crate::raft::types;
 
-/// A message may come so long before the shard for which it is.
-const CHILD_START_TIMEOUT: Duration = Duration::from_millis(200);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-impl Host {
-    /// `parent` has just become two.
-    pub(super) fn bear(&self, parent: Arc<RaftGroup>) {
-        let Some(newborn) = parent.index().newborn() else { return };
-        self.newborn.lock().insert(newborn.group(), newborn);
-        self.born.notify_one();
+impl HostedGroups {
+    /// Queues the shard that was just split off `parent`, so that it is started.
+    pub(super) fn queue_child(&self, parent: &RaftGroup) {
+        let Some(child) = parent.index().newborn() else { return };
+        self.split_off.lock().insert(child.group(), child);
+        self.split_applied.notify_one();
     }
 
-    /// Has the other members hear at once that shards of this node were split.
-    pub(super) async fn announce_births(&self) {
+    /// Makes the followers apply new splits at once, in the shards that this node leads.
+    pub(super) async fn announce_splits(&self) {
         let parents: Vec<GroupId> = self
-            .newborn
+            .split_off
             .lock()
             .values()
-            .filter_map(|newborn| newborn.lineage().parent)
+            .filter_map(|child| child.lineage().parent)
             .map(|(parent, _)| parent)
             .collect();
-        for parent in parents.into_iter().filter_map(|parent| self.group(parent).ok()).filter(|parent| parent.leads()) {
+        for parent in
+            parents.into_iter().filter_map(|parent| self.member.group(parent).ok()).filter(|parent| parent.leads())
+        {
             parent.announce().await;
         }
     }
 
-    /// Shards whose rows are here since another one was split, and which an earlier life has not begun.
+    /// The shards that were split off on this node before its restart, but were never started.
     pub(super) fn unstarted(&self) -> Vec<GroupId> {
-        let begun = self.log.groups();
-        let children = self.groups().into_iter().filter_map(|group| group.index().lineage().child);
-        // An engine that does not answer is seen to elsewhere.
+        let started = self.log.groups();
+        let children = self.member.groups().into_iter().filter_map(|group| group.index().lineage().child);
+        // The `index-engine` worker handles an engine that does not respond.
         let here = |child: &GroupId| is_in_force(&*self.engine, *child).unwrap_or(false);
-        children.filter(|child| !begun.contains(child) && self.group(*child).is_err() && here(child)).collect()
+        children.filter(|child| !started.contains(child) && self.member.group(*child).is_err() && here(child)).collect()
     }
 
-    /// Whether a shard of this node still holds what the map gives to a younger one. It is late, and will bear that one itself: an
-    /// empty one in its stead could outvote those that have it. A shard that has dismissed this node never will.
-    pub(super) fn is_to_be_born(&self, place: &GroupPlacement) -> bool {
+    /// Whether a shard on this node still holds the range that the map assigns to a younger one. That shard lags and
+    /// will split the younger one off itself, unless it has removed this node. An empty replica in its place could
+    /// outvote those that have the data.
+    pub(super) fn will_split_off(&self, place: &GroupPlacement) -> bool {
         let Some(range) = place.range.filter(|_| !PlantedBug::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<RaftGroup>| group.index().range().is_some_and(|held| held.contains(range.first));
-        self.groups().iter().any(|group| group.id() < place.group && holds(group) && self.dismissed_at(group).is_none())
+        self.member
+            .groups()
+            .iter()
+            .any(|group| group.id() < place.group && holds(group) && self.dismissed_at(group).is_none())
     }
 
-    /// Begins the log of a shard at the entry that split it off, if it has none yet. The vote is that of the leader of then.
+    /// Starts a shard's log at the entry that split it off, if it has no log yet. The vote is for the leader that wrote
+    /// that entry.
     pub(super) async fn begin_log(&self, index: &Index, at: Position) -> io::Result<()> {
         let log = self.log.group(index.group());
         if log.state().last.is_some() || index.applied().position != Some(at) {
@@ -69,30 +70,5 @@ impl Host {
         // A leader whose log has no entry at all can only send snapshots.
         log.append(vec![types::blank(at)], drop);
         log.flushed().await
-    }
-
-    /// Says whether the map shows a shard.
-    pub(super) fn shown(&self) -> Arc<dyn Fn(GroupId) -> bool + Send + Sync> {
-        let layout = self.layout.subscribe();
-        Arc::new(move |group| layout.borrow().map.group(group).is_some())
-    }
-
-    /// A group of this node, or one that it will have in a moment.
-    pub(crate) async fn group_soon(&self, group: GroupId) -> Result<Arc<RaftGroup>, CallError> {
-        if let Ok(found) = self.group(group) {
-            return Ok(found);
-        }
-        let until = Instant::now() + CHILD_START_TIMEOUT;
-        let expected = |parent: &Arc<RaftGroup>| {
-            let index = parent.index();
-            index.planned().is_some_and(|split| split.child == group) || index.lineage().child == Some(group)
-        };
-        loop {
-            let found = self.group(group);
-            if found.is_ok() || Instant::now() >= until || !self.groups().iter().any(expected) {
-                return found;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
     }
 }

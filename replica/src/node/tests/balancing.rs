@@ -3,15 +3,15 @@
 use holdfast_wire::id::NodeId;
 
 use super::*;
+use crate::coordinator::propose;
 use crate::index::command::RootCommand;
-use crate::service::root::propose;
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_outlives_a_power_cut_of_all_and_the_loss_of_who_was_told() {
     let mut cluster = Cluster::start(3, NodeConfig::default()).await;
     let told = cluster.leading(GroupId::ROOT).await;
     let host = cluster.host(told);
-    assert!(host.tasks().balancing.answer(&host, Some(true)).await.unwrap().paused);
+    assert!(host.handler.balancing.handle(Some(true)).await.unwrap().paused);
     // Its Raft groups would otherwise outlive the power cut.
     drop(host);
     (0..3).for_each(|at| cluster.cut_power(at));
@@ -19,16 +19,16 @@ async fn a_pause_outlives_a_power_cut_of_all_and_the_loss_of_who_was_told() {
         cluster.start_node(at).await;
     }
     let host = cluster.host(cluster.leading(GroupId::ROOT).await);
-    assert!(host.tasks().balancing.answer(&host, None).await.unwrap().paused);
+    assert!(host.handler.balancing.handle(None).await.unwrap().paused);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_joins_although_the_first_of_its_peers_has_given_root_away() {
     let mut cluster = Cluster::start(5, NodeConfig::default()).await;
     let host = cluster.host(cluster.leading(GroupId::ROOT).await);
-    host.tasks().balancing.answer(&host, Some(true)).await.unwrap();
+    host.handler.balancing.handle(Some(true)).await.unwrap();
     let command = RootCommand::SetVoters { group: GroupId::ROOT, voters: [2, 3, 4].map(NodeId).into() };
-    propose(&host, None, command, Instant::now() + Duration::from_secs(5)).await.unwrap();
+    propose(host.member(), None, command, Instant::now() + Duration::from_secs(5)).await.unwrap();
     cluster.until("n1 has left root", || cluster.host(0).group(GroupId::ROOT).is_err()).await;
     cluster.cut_power(4);
     (cluster.disks[4], cluster.engines[4]) = (SimulatedFiles::new(9), Arc::new(MemoryEngine::with_power_cuts()));

@@ -19,8 +19,9 @@ async fn three_nodes_found_a_cluster_and_every_replica_reads_what_was_acknowledg
             assert_eq!(read.as_deref(), Some(key.as_bytes()), "node {at}");
         }
     }
-    let leaders: std::collections::BTreeSet<_> =
-        (0..3).map(|group| cluster.running().next().unwrap().inner.host().unwrap().leader_of(GroupId(group))).collect();
+    let leaders: std::collections::BTreeSet<_> = (0..3)
+        .map(|group| cluster.running().next().unwrap().inner.host().unwrap().member().leader_of(GroupId(group)))
+        .collect();
     assert_eq!(leaders.len(), 3, "three groups on three nodes have three leaders: {leaders:?}");
 }
 
@@ -164,7 +165,7 @@ async fn a_blob_that_is_here_is_not_missing_once_an_entry_names_it() {
     sleep(Duration::from_secs(1)).await;
     cluster.put_blob(bucket, "a/k", Bytes::from(vec![7; 300_000])).await;
     let named = Instant::now();
-    let lacks = |node: &Node| node.inner.host().is_ok_and(|host| host.repair().missing(group) > 0);
+    let lacks = |node: &Node| node.inner.host().is_ok_and(|host| host.handler.custody.repair.missing(group) > 0);
     cluster.until("nobody lacks it", || !cluster.running().any(lacks)).await;
     let took = named.elapsed();
     assert!(took < Duration::from_millis(150), "{took:?}");

@@ -55,7 +55,7 @@ async fn one_authenticated_call_to_any_peer_prevents_a_bootstrap() {
 async fn with_bootstrap_never_a_wiped_founder_waits_until_members_return() {
     let mut cluster = grown(1, 2).await;
     let id = cluster.cluster_of(0);
-    assert_eq!([0, 1].map(|at| cluster.host(at).heartbeat().may_bootstrap), [true, false]);
+    assert_eq!([0, 1].map(|at| cluster.host(at).reporter().heartbeat().may_bootstrap), [true, false]);
     cluster.stop_node(1).await;
     cluster.stop_node(2).await;
     cluster.mount(0, Volume::empty());
@@ -67,7 +67,7 @@ async fn with_bootstrap_never_a_wiped_founder_waits_until_members_return() {
     cluster.start_node(2).await;
     cluster.whole_again(3).await;
     assert_eq!(cluster.cluster_of(0), id);
-    assert!(!cluster.host(0).heartbeat().may_bootstrap);
+    assert!(!cluster.host(0).reporter().heartbeat().may_bootstrap);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,9 +8,9 @@ use holdfast_wire::split::Split;
 
 use super::*;
 use crate::blob::BlobWriter;
+use crate::coordinator::{propose, push};
 use crate::group::RaftGroup;
 use crate::index::command::{Command, RootCommand};
-use crate::service::root::{propose, push};
 
 pub const SHARD: GroupId = GroupId(1);
 pub const CHILD: GroupId = GroupId(3);
@@ -41,7 +41,7 @@ impl Stand {
     pub async fn start(nodes: usize, config: NodeConfig) -> Self {
         let cluster = Cluster::start(nodes, config).await;
         let root = cluster.host(cluster.leading(GroupId::ROOT).await);
-        root.tasks().balancing.answer(&root, Some(true)).await.unwrap();
+        root.handler.balancing.handle(Some(true)).await.unwrap();
         let bucket = cluster.create_bucket("photos").await;
         let moves = |key: &String| hash(bucket.id, bucket.placement, &key.parse().unwrap()) >> 62 == 1;
         let key = (0..).map(|number| format!("d{number}/k")).find(moves).unwrap();
@@ -75,7 +75,7 @@ impl Stand {
     pub async fn order_voters(&self, voters: &[usize]) {
         let voters = voters.iter().map(|at| NodeId(*at as u64 + 1)).collect();
         let root = self.cluster.host(self.cluster.leading(GroupId::ROOT).await);
-        propose(&root, None, RootCommand::SetVoters { group: SHARD, voters }, soon()).await.unwrap();
+        propose(root.member(), None, RootCommand::SetVoters { group: SHARD, voters }, soon()).await.unwrap();
     }
 
     pub async fn until_voters(&self, voters: &[usize]) {
@@ -95,7 +95,7 @@ impl Stand {
             for shard in shards {
                 writers.push(host.blobs().create_copy(*shard, self.blob, 0).unwrap());
                 host.blobs().remove(*shard, self.blob).await.unwrap();
-                host.repair().rescan(*shard);
+                host.handler.custody.repair.rescan(*shard);
             }
         }
         writers
@@ -104,7 +104,7 @@ impl Stand {
     /// Splits [`SHARD`] without telling root, so that no map shows [`CHILD`].
     pub async fn split_unshown(&self) {
         for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
-            push(&self.cluster.host(1), SHARD, &command, soon()).await.unwrap();
+            push(self.cluster.host(1).member(), SHARD, &command, soon()).await.unwrap();
         }
         let has_child = |at: &usize| self.cluster.host(*at).group(CHILD).is_ok();
         self.cluster.until("all voters have the new shard", || self.voters().iter().all(has_child)).await;
@@ -113,7 +113,7 @@ impl Stand {
     /// The handover test of [`SHARD`] for a node.
     pub async fn handover(&self, at: usize) -> Handover {
         let request = HandoverRequest { group: SHARD, node: self.id(at), while_member: false };
-        self.cluster.host(1).router().handover(request).await.unwrap()
+        self.cluster.host(1).member().router().handover(request).await.unwrap()
     }
 
     /// Cuts a node off from all others, or undoes that.

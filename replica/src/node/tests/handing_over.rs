@@ -16,16 +16,16 @@ async fn a_group_for_which_nobody_was_fit_is_looked_at_again_at_once_and_one_tha
     let host = cluster.nodes[at].as_ref().and_then(|node| node.inner.host().ok()).expect("it runs");
     let heir = cluster.nodes[(at + 1) % 3].as_ref().and_then(|node| node.inner.host().ok()).expect("it runs").id();
     let mut leaderships = LeadershipHandoff::new("of a test", Duration::from_secs(60));
-    assert_eq!(leaderships.try_all(&host, |_| None).await, 0);
+    assert_eq!(leaderships.try_all(host.member(), |_| None).await, 0);
     let first_shard = |group: &crate::group::RaftGroup| (group.id() == GroupId(1)).then_some(heir);
-    assert_eq!(leaderships.try_all(&host, first_shard).await, 1, "it waits for nothing");
+    assert_eq!(leaderships.try_all(host.member(), first_shard).await, 1, "it waits for nothing");
     cluster.until("it follows", || !leads(at)).await;
     // Back again, it was tried within the minute.
     let group = cluster.group((at + 1) % 3).expect("it runs");
     cluster.until("the heir leads", || group.leads()).await;
     group.transfer(host.id(), Instant::now() + Duration::from_secs(10)).await.expect("it moves back");
     cluster.until("it leads again", || leads(at)).await;
-    assert_eq!(leaderships.try_all(&host, first_shard).await, 0, "once a minute");
+    assert_eq!(leaderships.try_all(host.member(), first_shard).await, 0, "once a minute");
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +46,7 @@ async fn a_leadership_that_does_not_move_holds_up_no_other() {
     cluster.net.cut(&name(0), &name(1));
     let (began, first) = (Instant::now(), GroupId(1));
     let mut leaderships = LeadershipHandoff::new("of a test", Duration::from_secs(60));
-    let moving = leaderships.try_all(&hosts[0], |group| {
+    let moving = leaderships.try_all(hosts[0].member(), |group| {
         (group.id() != GroupId::ROOT).then(|| hosts[if group.id() == first { 1 } else { 2 }].id())
     });
     let other = async {

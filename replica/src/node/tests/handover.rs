@@ -1,4 +1,5 @@
-//! A node deletes a file only with a proof: when it leaves a shard, and when a split has given the blob to another shard.
+//! A node deletes a file only with a proof: when it leaves a shard, and when a split has given the blob to another
+//! shard.
 
 use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
@@ -24,12 +25,12 @@ async fn a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows() {
     sleep(2 * A_WHILE).await;
     assert_eq!(stand.handover(3).await.pending, None, "the parent lacks nothing any more");
     assert!(stand.has(3, SHARD), "it has the only copy");
-    let pending = stand.cluster.host(1).router().pending_handovers(stand.id(3), false).await;
+    let pending = stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false).await;
     assert!(pending.iter().any(|(shard, _)| *shard == CHILD), "{pending:?}");
     drop(blocked);
     stand.cluster.until("the former voter is empty", || !stand.has(3, SHARD)).await;
     assert!((0..3).filter(|at| stand.has(*at, CHILD)).count() >= 2);
-    assert_eq!(stand.cluster.host(1).router().pending_handovers(stand.id(3), false).await, []);
+    assert_eq!(stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false).await, []);
 }
 
 /// Earlier releases removed nodes that had the only copies, and the upgrade restarts the others.
@@ -40,7 +41,7 @@ async fn a_removed_node_among_the_peers_is_asked_for_blobs_when_its_address_is_f
     assert_eq!(stand.cluster.ask(Request::Root(remove)).await, Response::Done);
     drop(stand.deprive(&[0, 1, 2], &[SHARD]).await);
     sleep(A_WHILE).await;
-    (0..3).for_each(|at| stand.cluster.host(at).peers().forget(stand.id(3)));
+    (0..3).for_each(|at| stand.cluster.host(at).member().peers().forget(stand.id(3)));
     stand.isolate(3, false);
     stand.cluster.until("the voters have the blob again", || (0..3).all(|at| stand.has(at, SHARD))).await;
 }
@@ -64,7 +65,7 @@ async fn a_handover_covers_only_the_range_that_the_reports_cover() {
 async fn a_node_that_votes_again_does_not_use_its_earlier_proof() {
     let stand = Stand::start(4, NodeConfig::default()).await;
     let host = stand.cluster.host(3);
-    let delay = host.changing.lock().await;
+    let delay = host.hosted.changing.lock().await;
     stand.order_voters(&[0, 1, 2]).await;
     stand.until_voters(&[0, 1, 2]).await;
     sleep(A_WHILE).await;
@@ -83,7 +84,8 @@ async fn a_parents_file_goes_only_when_the_child_has_its_link() {
     sleep(A_WHILE).await;
     let host = stand.cluster.host(2);
     host.blobs().remove(CHILD, stand.blob).await.unwrap();
-    let proof = DeletionProof::unreferenced(&host, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    let proof =
+        DeletionProof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
     host.blobs().delete(proof).await.unwrap();
     assert_eq!((stand.has(2, SHARD), stand.has(2, CHILD)), (false, true));
 }
@@ -115,7 +117,9 @@ async fn a_blob_is_either_counted_as_a_copy_or_deleted() {
     let mut stand = Stand::start(4, NodeConfig::default()).await;
     stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
     let host = stand.cluster.host(2);
-    let prove = async || DeletionProof::unreferenced(&host, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    let prove = async || {
+        DeletionProof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap()
+    };
     assert_eq!(prove().await.blobs(), Some(&[][..]), "its entry may be on its way");
     host.blobs().unpin(SHARD, stand.blob);
     let proof = prove().await;

@@ -8,8 +8,8 @@ fn id(cluster: &Cluster, at: usize) -> NodeId {
     cluster.nodes[at].as_ref().expect("it runs").inner.host().expect("it knows who it is").id()
 }
 
-/// Whoever goes on may lack what was written while the members changed: it comes from the one that leaves, and stays there
-/// until then.
+/// Whoever goes on may lack what was written while the members changed: it comes from the one that leaves, and stays
+/// there until then.
 #[tokio::test(start_paused = true)]
 async fn who_leaves_keeps_its_copies_until_nobody_who_stays_lacks_them() {
     let cluster = Cluster::start(4, NodeConfig::default()).await;
@@ -31,7 +31,7 @@ async fn who_leaves_keeps_its_copies_until_nobody_who_stays_lacks_them() {
 
     for at in &stay {
         host(*at).blobs().remove(shard, blob).await.unwrap();
-        host(*at).repair().rescan(shard);
+        host(*at).handler.custody.repair.rescan(shard);
     }
     cluster.until("it has left", || host(leaver).group(shard).is_err()).await;
     for at in stay {

@@ -160,16 +160,19 @@ impl Cluster {
         self.until("every node is ready", || self.running().all(|node| node.not_ready().is_none())).await;
     }
 
-    /// Until every node votes in its groups, and has their blobs. One that has joined is ready before that: it can ask others.
+    /// Until every node votes in its groups, and has their blobs. One that has joined is ready before that: it can ask
+    /// others.
     async fn whole_again(&self, voters: usize) {
         let whole = |host: Arc<super::Host>| {
             let groups = host.groups();
             let everywhere = self.running().count() == voters;
-            let least = if everywhere { host.layout().borrow().map.groups.len() } else { 0 };
+            let least = if everywhere { host.member().layout().map.groups.len() } else { 0 };
             groups.len() >= least.max(1)
                 && groups.iter().all(|group| {
                     let voting = group.status().voters;
-                    voting.len() == voters && voting.contains(&host.id()) && host.repair().missing(group.id()) == 0
+                    voting.len() == voters
+                        && voting.contains(&host.id())
+                        && host.handler.custody.repair.missing(group.id()) == 0
                 })
         };
         self.until("all hold everything", || self.running().all(|node| node.inner.host().is_ok_and(whole))).await;
@@ -222,8 +225,7 @@ impl Cluster {
         let hosts: Vec<_> = self.running().filter_map(|node| node.inner.host().ok()).collect();
         let groups = hosts.iter().flat_map(|host| host.groups());
         let placement = groups.filter_map(|group| group.index().bucket(bucket)).next().expect("a bucket").placement;
-        let layout = hosts[0].layout();
-        let layout = layout.borrow();
+        let layout = hosts[0].member().layout();
         layout.map.shard_of(hash(bucket, placement, key)).expect("the ranges tile the space").group
     }
 

@@ -100,7 +100,7 @@ async fn what_a_shard_has_given_up_is_asked_for_elsewhere() {
     cluster.put(bucket.id, "a/k", b"x").await;
     let (at, group) = leader(&cluster, bucket.id);
     let point = hash(bucket.id, bucket.placement, &"a/k".parse().unwrap());
-    let map = cluster.running().next().unwrap().inner.host().unwrap().layout().borrow().map.clone();
+    let map = cluster.running().next().unwrap().inner.host().unwrap().member().layout().map.clone();
     let range = map.group(group.id()).unwrap().range.unwrap();
     let range = if point < range.last {
         HashRange { first: point + 1, ..range }

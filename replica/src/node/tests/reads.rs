@@ -166,8 +166,12 @@ async fn a_restarted_member_vouches_for_nothing_until_a_leader_has_spoken() {
     restart_apart(&mut cluster, leader, neighbour).await;
     assert_eq!(vouched(&cluster, neighbour, term, leading).await, None);
     cluster.net.heal(&name(leader), &name(neighbour));
-    sleep(Duration::from_millis(500)).await;
-    assert!(vouched(&cluster, neighbour, term, leading).await.is_some());
+    // A single sample could fall into a write that is committed but has not reached this member yet.
+    let deadline = Instant::now() + Duration::from_secs(1);
+    while vouched(&cluster, neighbour, term, leading).await.is_none() {
+        assert!(Instant::now() < deadline, "the leader has been reachable for a second");
+        sleep(Duration::from_millis(10)).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

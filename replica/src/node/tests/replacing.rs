@@ -7,7 +7,7 @@ use super::volumes::Volume;
 use super::*;
 
 fn ids(cluster: &Cluster, at: usize) -> Vec<u64> {
-    cluster.host(at).layout().borrow().nodes.iter().map(|node| node.id.0).collect()
+    cluster.host(at).member().layout().nodes.iter().map(|node| node.id.0).collect()
 }
 
 /// Starts the nodes `unmounted` on empty directories, expects them to wait, and gives them their volumes back.

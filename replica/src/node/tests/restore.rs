@@ -147,8 +147,8 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
     let host = |at: usize| new.nodes[at].as_ref().unwrap().inner.host().ok();
     new.whole_again(3).await;
     assert_ne!(
-        host(0).unwrap().identity().cluster,
-        old.nodes[0].as_ref().unwrap().inner.host().unwrap().identity().cluster
+        host(0).unwrap().identity.cluster,
+        old.nodes[0].as_ref().unwrap().inner.host().unwrap().identity.cluster
     );
     assert!(host(0).unwrap().id().0 > 3, "an id that was never in use");
 
@@ -225,7 +225,8 @@ async fn a_bucket_that_was_deleted_between_the_cuts_leaves_nothing_behind() {
     assert_eq!(new.get(0, other.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"stays"[..]));
 }
 
-/// As on a salvaged node whose copy of root lags behind its shards. A restore shares that code and can mix moments at will.
+/// As on a salvaged node whose copy of root lags behind its shards. A restore shares that code and can mix moments at
+/// will.
 #[tokio::test(start_paused = true)]
 async fn buckets_that_root_missed_are_kept_and_their_ids_do_not_repeat() {
     let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
@@ -293,7 +294,7 @@ async fn a_backup_releases_its_own_hold_and_no_other() {
     let cluster = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
     let held = async |backup, for_ms| {
         cluster.backup(0, BackupRequest::Hold { for_ms, backup: TrailingField(backup) }).await.unwrap();
-        cluster.host(0).tasks().hold.lasts()
+        cluster.host(0).handler.holds.is_active()
     };
     assert!(held(Some(1), 60_000).await && held(Some(2), 60_000).await);
     assert!(held(Some(1), 0).await, "the second backup still runs");
@@ -302,5 +303,5 @@ async fn a_backup_releases_its_own_hold_and_no_other() {
     assert!(held(Some(1), 0).await && held(None, 0).await, "the backup of an earlier release may still run");
     assert!(held(Some(3), 5_000).await);
     sleep(Duration::from_secs(5)).await;
-    assert!(!cluster.host(0).tasks().hold.lasts(), "holds that are not renewed expire");
+    assert!(!cluster.host(0).handler.holds.is_active(), "holds that are not renewed expire");
 }

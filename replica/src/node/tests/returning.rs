@@ -22,8 +22,8 @@ fn places(cluster: &Cluster) -> ([usize; 3], usize) {
     (members.try_into().expect("three members"), others[0])
 }
 
-/// The group has gone on without the one that left. Another voter, which slept meanwhile, believes in the old members still: it
-/// must not get the vote of an empty log.
+/// The group has gone on without the one that left. Another voter, which slept meanwhile, believes in the old members
+/// still: it must not get the vote of an empty log.
 #[tokio::test(start_paused = true)]
 async fn who_comes_back_elects_nobody_who_has_slept_since() {
     let mut cluster = Cluster::start(4, NodeConfig::default()).await;
@@ -40,10 +40,10 @@ async fn who_comes_back_elects_nobody_who_has_slept_since() {
         }
     }
     let host = cluster.nodes[leaver].as_ref().unwrap().inner.host().unwrap();
-    let mut layout = (**host.layout().borrow()).clone();
+    let mut layout = (*host.member().layout()).clone();
     layout.version += 1000;
     layout.map.groups.iter_mut().find(|place| place.group == SHARD).unwrap().voters = members;
-    host.hear_layout(&layout);
+    host.member().adopt_layout(&layout);
     cluster.until("it has come back", || cluster.group(leaver).is_some()).await;
     let promised = cluster.group(leaver).unwrap().log().ballot().map(|ballot| ballot.term);
     assert!(promised >= Some(term), "it would follow an older leader: {promised:?} instead of {term}");

@@ -120,7 +120,7 @@ async fn the_replica_with_the_lost_writes_keeps_them_and_reports_divergence() {
         assert!(cluster.running().all(|node| node.inner.failed.borrow().is_none()));
         for (shard, (before, after)) in (1..).map(GroupId).zip(before.into_iter().zip(objects(&cluster))) {
             let stopped: Vec<usize> =
-                (0..3).filter(|at| cluster.host(*at).divergence().check(shard).is_err()).collect();
+                (0..3).filter(|at| cluster.host(*at).handler.divergence.check(shard).is_err()).collect();
             if stopped.is_empty() {
                 // The same node has won the same term again and its log is no shorter. Only the hashes differ.
                 let [own, other] = [0, 1].map(|at| cluster.running_node(at).applied_hash(shard).unwrap());
@@ -162,7 +162,7 @@ async fn a_restored_leader_that_wins_the_same_term_again_is_noticed() {
     assert_eq!(elect_n3(&cluster, 1).await, term);
     cluster.start_node(0).await;
     cluster.until("n1 runs", || cluster.group(0).is_some()).await;
-    cluster.until("n1 reports it", || cluster.host(0).divergence().check(SHARD).is_err()).await;
+    cluster.until("n1 reports it", || cluster.host(0).handler.divergence.check(SHARD).is_err()).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,7 +175,9 @@ async fn replicas_at_different_indexes_report_a_hash_that_can_be_compared() {
             cluster.put(bucket, "a/k", b"one").await;
         }
         sleep(Duration::from_secs(1)).await;
-        reports.push(Vec::from_iter(cluster.host(at).heartbeat().hashes.into_iter().filter(|it| it.group == shard)));
+        reports.push(Vec::from_iter(
+            cluster.host(at).reporter().heartbeat().hashes.into_iter().filter(|it| it.group == shard),
+        ));
     }
     assert_ne!(reports[0].last(), reports[1].last());
     assert!(reports[0].iter().any(|hash| reports[1].contains(hash)), "{reports:?}");

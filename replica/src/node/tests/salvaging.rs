@@ -49,7 +49,7 @@ async fn one_disk_of_three_becomes_a_cluster_that_grows_again() {
     cluster.whole_again(3).await;
     let group = cluster.shard_of(bucket.id, &"late/large".parse().unwrap());
     let host = cluster.nodes[0].as_ref().unwrap().inner.host().unwrap();
-    let (old, old_id) = (host.identity().cluster, host.id());
+    let (old, old_id) = (host.identity.cluster, host.id());
     drop(host);
     cluster.lose_all_but(0);
     // As if the bytes of one object had not come to the survivor yet.
@@ -73,7 +73,7 @@ async fn one_disk_of_three_becomes_a_cluster_that_grows_again() {
     cluster.start_node(0).await;
     cluster.whole_again(1).await;
     let host = cluster.nodes[0].as_ref().unwrap().inner.host().unwrap();
-    assert!(host.identity().cluster != old && host.id() > old_id, "nothing of the old cluster takes it for its own");
+    assert!(host.identity.cluster != old && host.id() > old_id, "nothing of the old cluster takes it for its own");
     drop(host);
     cluster.start_node(1).await;
     cluster.start_node(2).await;

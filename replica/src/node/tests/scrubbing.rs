@@ -8,7 +8,7 @@ use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 
 fn order(cluster: &Cluster, order: ScrubCommand) -> ScrubState {
     let host = cluster.nodes[0].as_ref().expect("it runs").inner.host().expect("it is a member");
-    host.tasks().scrub.obey(order, host.seams().clock.unix_millis())
+    host.handler.scrub.execute(order)
 }
 
 fn last(cluster: &Cluster) -> ScrubReport {

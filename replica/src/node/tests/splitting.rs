@@ -7,8 +7,8 @@ use holdfast_wire::split::Split;
 use holdfast_wire::transport::Client;
 
 use super::*;
+use crate::coordinator::{propose, push};
 use crate::index::command::{Command, RootCommand};
-use crate::service::root::{propose, push};
 
 const PARENT: GroupId = GroupId(1);
 const CHILD: GroupId = GroupId(3);
@@ -51,7 +51,7 @@ impl Cluster {
 
     /// Orders a split that a backup holds up for so long, and waits until all prepare it.
     async fn begin_held(&self, seconds: u64) {
-        (0..3).for_each(|at| self.host(at).tasks().hold.extend(Instant::now() + Duration::from_secs(seconds)));
+        (0..3).for_each(|at| self.host(at).handler.holds.extend(Instant::now() + Duration::from_secs(seconds)));
         self.order_split(PARENT).await.unwrap();
         self.until("all prepare", || self.preparing() == 3).await;
     }
@@ -63,7 +63,7 @@ impl Cluster {
     /// The shard splits, and root does not come to show it.
     async fn split_unshown(&self) {
         for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
-            push(&self.host(0), PARENT, &command, soon()).await.unwrap();
+            push(self.host(0).member(), PARENT, &command, soon()).await.unwrap();
         }
         self.until("all have the new shard", || (0..3).all(|at| self.host(at).group(CHILD).is_ok())).await;
     }
@@ -71,16 +71,16 @@ impl Cluster {
     /// Root shows a split of which the shard knows only the plan, as a late member sees it.
     async fn show_unsplit(&self) {
         let root = self.host(self.leading(GroupId::ROOT).await);
-        push(&root, PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+        push(root.member(), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
         let plan = RootCommand::PlanSplit { group: PARENT, at: SPLIT.at };
         for command in [plan, RootCommand::CutSplit { child: CHILD }, RootCommand::EndSplit { child: CHILD }] {
-            propose(&root, None, command, soon()).await.unwrap();
+            propose(root.member(), None, command, soon()).await.unwrap();
         }
         self.shown().await;
     }
 
     async fn shown(&self) {
-        let shows = |node: &Node| node.inner.host().is_ok_and(|host| host.layout().borrow().map.group(CHILD).is_some());
+        let shows = |node: &Node| node.inner.host().is_ok_and(|host| host.member().layout().map.group(CHILD).is_some());
         self.until("the map shows the new shard", || self.running().all(shows)).await;
     }
 
@@ -119,7 +119,7 @@ async fn refusals_name_the_new_shard_before_any_map_does() {
         ListObjects { bucket: bucket.id, prefix: String::new(), delimiter: None, after: ListFrom::Start, limit: 99 };
     assert_eq!(cluster.router().list(&bucket, modes, list).await.unwrap().objects.len(), OBJECTS);
     let usages = Read::Usage { bucket: None };
-    assert_eq!(cluster.host(1).router().every_shard(&usages, Duration::from_secs(3)).await.unwrap().len(), 3);
+    assert_eq!(cluster.host(1).member().router().every_shard(&usages, Duration::from_secs(3)).await.unwrap().len(), 3);
     let write = Write::Put(put(bucket.id, moved.clone(), NewBody::Inline("new".into())));
     let written = cluster.router().write(&bucket, &moved, modes, write).await.unwrap();
     assert!(matches!(written.outcome, WriteOutcome::Stored { seq, .. } if seq.group == CHILD), "{written:?}");
@@ -185,9 +185,9 @@ async fn a_new_shard_fetches_the_blobs_that_its_parent_lacked() {
     let blob = cluster.put_blob(bucket.id, moved.as_str(), "bytes".into()).await;
     sleep(Duration::from_secs(2)).await;
     cluster.host(2).blobs().remove(PARENT, blob).await.unwrap();
-    push(&cluster.host(0), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+    push(cluster.host(0).member(), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
     let host = cluster.host(2);
-    cluster.until("it is ready", || host.tasks().splitting.prepared(&host, SPLIT).ready).await;
+    cluster.until("it is ready", || host.handler.splitting.prepared(SPLIT).ready).await;
     cluster.split_unshown().await;
     cluster.whole_again(3).await;
     assert!(host.blobs().holds(CHILD, blob).await.unwrap());

@@ -19,8 +19,8 @@ use parking_lot::Mutex;
 
 use super::LogStore;
 use crate::file::{Files, PowerCut, SimulatedFiles};
+use crate::format::Format;
 use crate::log::{Log, LogOptions};
-use crate::node::format::Format;
 use crate::raft::types::{LogId, RaftLogEntry, Types, Vote};
 
 type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;

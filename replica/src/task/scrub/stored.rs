@@ -1,56 +1,56 @@
-//! The log's entries and the index's files, read again.
+//! Verifies the log's entries and the index's files.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
+use super::ScrubWorker;
 use crate::group::RaftGroup;
-use crate::node::Host;
+use crate::worker::Activity;
 
-/// Payload read at once.
+/// The payload bytes that are read at once.
 const CHUNK: usize = 1 << 20;
 
-/// Waits until so many bytes may have been read since `began`.
-async fn pace(host: &Host, began: Instant, bytes: u64) {
-    let allowed = Duration::from_secs_f64(bytes as f64 / host.config().scrub_bytes_per_second.max(1) as f64);
-    sleep(allowed.saturating_sub(began.elapsed())).await;
-}
-
-/// Every entry that is durable and not purged, of every group, with its checksum.
-pub async fn log(host: &Host, groups: &[Arc<RaftGroup>]) {
-    for group in groups {
-        let log = host.log().group(group.id());
-        let mut next = 0;
-        loop {
-            let (began, reading) = (Instant::now(), log.clone());
-            match host.tasks().lane.run(move || reading.reread(next, CHUNK)).await {
-                Ok(Some(found)) => {
-                    host.tasks().scrub.note(|report| report.log_entries += found.count);
-                    next = found.next;
-                    pace(host, began, found.bytes).await;
-                }
-                Ok(None) => break,
-                Err(error) => {
-                    tracing::error!(group = %group.id(), %error, "the log is damaged: this node should be replaced");
-                    host.tasks().scrub.note(|report| report.log_damaged += 1);
-                    break;
+impl ScrubWorker {
+    /// Verifies the checksum of every durable log entry that has not been purged.
+    pub(super) async fn scrub_log(&self, groups: &[Arc<RaftGroup>], activity: &Activity) {
+        activity.progress("verifying the log".to_owned());
+        for group in groups {
+            let mut next = 0;
+            loop {
+                let (began, log) = (Instant::now(), group.log().clone());
+                match self.lane.run(move || log.reread(next, CHUNK)).await {
+                    Ok(Some(found)) => {
+                        self.scrub.note(|report| report.log_entries += found.count);
+                        next = found.next;
+                        self.throttle.pause_after(began, found.bytes).await;
+                    }
+                    Ok(None) => break,
+                    Err(error) => {
+                        let group = group.id();
+                        tracing::error!(%group, %error, "the log is damaged: this node should be replaced");
+                        activity.failed_in(group, format_args!("the log is damaged: {error}"));
+                        self.scrub.note(|report| report.log_damaged += 1);
+                        break;
+                    }
                 }
             }
         }
     }
-}
 
-/// Every file of the index, with its checksum.
-pub async fn index(host: &Host) {
-    for file in host.engine().stored() {
-        let (began, len) = (Instant::now(), file.len);
-        let found = host.tasks().lane.run(file.verify).await;
-        host.tasks().scrub.note(|report| report.index_files += 1);
-        if let Err(error) = found {
-            tracing::error!(error, "the index is damaged: this node should be replaced");
-            host.tasks().scrub.note(|report| report.index_damaged += 1);
+    /// Verifies the checksum of every index file.
+    pub(super) async fn scrub_index(&self, activity: &Activity) {
+        activity.progress("verifying the index".to_owned());
+        for file in self.engine.stored() {
+            let (began, len) = (Instant::now(), file.len);
+            let found = self.lane.run(file.verify).await;
+            self.scrub.note(|report| report.index_files += 1);
+            if let Err(error) = found {
+                tracing::error!(error, "the index is damaged: this node should be replaced");
+                activity.failed(format_args!("the index is damaged: {error}"));
+                self.scrub.note(|report| report.index_damaged += 1);
+            }
+            self.throttle.pause_after(began, len).await;
         }
-        pace(host, began, len).await;
     }
 }

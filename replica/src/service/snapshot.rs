@@ -11,11 +11,11 @@ use holdfast_wire::service::Body;
 use openraft::storage::Snapshot;
 use tokio::time::timeout;
 
-use super::machine::SnapshotData;
-use super::message::SnapshotHead;
-use super::types::{self, MemberSets, Types};
-use crate::node::Host;
+use super::Handler;
 use crate::position::Ballot;
+use crate::raft::machine::SnapshotData;
+use crate::raft::message::SnapshotHead;
+use crate::raft::types::{self, MemberSets, Types};
 
 /// The transfer is aborted if the sender sends nothing for this long.
 const PROGRESS: Duration = Duration::from_secs(5);
@@ -23,10 +23,10 @@ const PROGRESS: Duration = Duration::from_secs(5);
 const CHUNK_MAX: usize = 64 << 20;
 
 /// Receives and installs a snapshot. Returns the highest vote that this member knows.
-pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<Ballot, CallError> {
+pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Result<Ballot, CallError> {
     let unavailable = |error: &dyn std::fmt::Display| CallError::Unavailable { reason: error.to_string() };
-    let group = host.group(head.group)?;
-    host.divergence().compare(&group, head.ballot, [head.applied])?;
+    let group = handler.member.group(head.group)?;
+    handler.divergence.compare(&group, head.ballot, [head.applied])?;
     let members = MemberSets::decode(&head.members).map_err(|error| unavailable(&error))?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
     let mut installer = group.index().install();
@@ -63,6 +63,6 @@ pub async fn receive(host: &Host, head: SnapshotHead, payload: Body) -> Result<B
     };
     let installed = group.raft().install_full_snapshot(types::vote(head.ballot), snapshot).await;
     let answer = installed.map_err(|error| unavailable(&error))?;
-    tracing::info!(group = %head.group, upto = head.applied.index, "a snapshot is installed");
+    tracing::info!(group = %head.group, upto = head.applied.index, "installed a snapshot");
     Ok(types::ballot(&answer.vote))
 }

@@ -1,4 +1,4 @@
-//! The blobs that this node's indexes name and that are not known to be on its disk.
+//! The blobs that this node's indexes reference and that are not known to be on its disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -10,60 +10,61 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::custody::report::CustodyReport;
+use super::report::CustodyReport;
 use crate::index::Effects;
 
-/// A follower may still be receiving a blob when the entry that names it is applied: it is not fetched before this.
+/// A follower may still be receiving a blob when the entry that references it is applied, so it waits this long before
+/// fetching.
 const SETTLE: Duration = Duration::from_millis(300);
-/// Between two searches for a blob that no node had.
+/// The delay between two searches for a blob that no node had.
 const LOST_RETRY_DELAY: Duration = Duration::from_secs(3);
-/// The most blobs of one group in a batch.
+/// The maximum number of blobs per group in a batch.
 const BATCH: usize = 500;
-/// Failing blobs that a report lists.
+/// The maximum number of failing blobs in a report.
 const REPORTED: usize = 10;
 
-/// What is to be fetched, and what was.
+/// The queue of blobs to fetch.
 #[derive(Default)]
 pub struct Repair {
     state: Mutex<RepairState>,
-    pub(super) work: Notify,
+    pub work: Notify,
     pub(super) fetched: AtomicU64,
-    /// Held by whoever fetches a copy that nobody misses.
-    pub(super) spare: tokio::sync::Mutex<()>,
+    /// Held during a throttled fetch.
+    pub(super) throttled: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
 struct RepairState {
     wanted: BTreeMap<GroupId, BTreeMap<BlobId, WantedBlob>>,
-    /// The last blob of each group that was tried. The next batch goes on from there, so that what cannot be had now does
-    /// not keep the rest back.
+    /// The last blob of each group that was tried. The next batch continues from there, so that unavailable blobs do
+    /// not block the rest.
     cursors: BTreeMap<GroupId, BlobId>,
-    /// Groups to be compared with the disk as a whole, and how often that was asked for since it was last done.
+    /// The groups that have to be compared with the disk, and how often that was requested since the last comparison.
     rescan: BTreeMap<GroupId, u64>,
 }
 
-/// A blob that is wanted.
+/// A blob that is missing or corrupt.
 #[derive(Clone, Copy)]
 struct WantedBlob {
-    /// The log index that named it; 0: an old one.
+    /// The index of the entry that references it; 0 if that is unknown.
     at: u64,
     /// It is not fetched before this.
     until: Instant,
-    /// It is here, but not as it was written.
+    /// The file exists but fails verification.
     corrupt: bool,
     /// The outcome of the last attempt.
     last: RepairOutcome,
 }
 
 impl WantedBlob {
-    fn long_ago() -> Self {
+    fn old() -> Self {
         Self { at: 0, until: Instant::now(), corrupt: false, last: RepairOutcome::Expected }
     }
 }
 
 /// One item of a batch.
 #[derive(Clone, Copy)]
-pub(super) struct RepairItem {
+pub struct RepairItem {
     pub group: GroupId,
     pub blob: BlobId,
     pub corrupt: bool,
@@ -73,26 +74,26 @@ pub(super) struct RepairItem {
 
 /// The outcome of an attempt to get a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum RepairOutcome {
-    /// It is here and sound, or nothing names it any more.
+pub enum RepairOutcome {
+    /// This node has an intact copy, or nothing references the blob any more.
     Settled,
-    /// It was not fetched, because it is too early for that.
+    /// It was not fetched, because its upload may still arrive.
     Expected,
     /// It could not be fetched.
     Failed,
-    /// Every node of the cluster has answered that it has no sound copy.
+    /// Every node of the cluster has reported that it has no intact copy.
     Lost,
 }
 
 impl Repair {
-    /// Blobs that a group waits for. A group that is still to be compared counts as one.
+    /// The number of blobs that a group lacks. A pending comparison with the disk counts as one.
     pub fn missing(&self, group: GroupId) -> u64 {
         let state = self.state.lock();
         let wanted = state.wanted.get(&group).map_or(0, BTreeMap::len) as u64;
         wanted + u64::from(state.rescan.contains_key(&group))
     }
 
-    /// What is here of a group of which that much is `applied`.
+    /// Reports which blobs this node has of a group that has applied its log up to `applied`.
     pub fn report(&self, group: GroupId, applied: u64) -> CustodyReport {
         let state = self.state.lock();
         let uncompared = state.rescan.contains_key(&group);
@@ -113,12 +114,17 @@ impl Repair {
         report
     }
 
-    /// Blobs fetched since the start.
+    /// The number of queued blobs in all groups.
+    pub fn queued(&self) -> usize {
+        self.state.lock().wanted.values().map(BTreeMap::len).sum()
+    }
+
+    /// The number of blobs fetched since the node started.
     pub fn fetched(&self) -> u64 {
         self.fetched.load(Ordering::Relaxed)
     }
 
-    /// The entry at `index` is being applied.
+    /// Updates the queue while the entry at `index` is being applied.
     pub fn applied(&self, group: GroupId, index: u64, effects: Effects) {
         if effects.everything {
             return self.rescan(group);
@@ -130,7 +136,7 @@ impl Repair {
             }
         }
         if !effects.referenced.is_empty() {
-            let named = WantedBlob { at: index, until: Instant::now() + SETTLE, ..WantedBlob::long_ago() };
+            let named = WantedBlob { at: index, until: Instant::now() + SETTLE, ..WantedBlob::old() };
             let named = effects.referenced.into_iter().map(|blob| (blob, named));
             state.wanted.entry(group).or_default().extend(named);
             drop(state);
@@ -138,26 +144,25 @@ impl Repair {
         }
     }
 
-    /// Compares the whole group with the disk: after a start or a snapshot.
+    /// Schedules a comparison of the whole group with the disk, which is needed after a start or a snapshot.
     pub fn rescan(&self, group: GroupId) {
         *self.state.lock().rescan.entry(group).or_default() += 1;
         self.work.notify_one();
     }
 
-    /// A blob was asked for and is not here.
+    /// Queues a blob that was found missing.
     pub fn want(&self, group: GroupId, blob: BlobId) {
-        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::long_ago);
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::old);
         self.work.notify_one();
     }
 
-    /// A blob is here, but not as it was written.
-    pub(super) fn corrupted(&self, group: GroupId, blob: BlobId) {
-        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::long_ago).corrupt =
-            true;
+    /// Queues a blob that failed verification.
+    pub fn corrupted(&self, group: GroupId, blob: BlobId) {
+        self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::old).corrupt = true;
     }
 
     /// Records an attempt.
-    pub(super) fn tried(&self, RepairItem { group, blob, .. }: RepairItem, outcome: RepairOutcome) {
+    pub fn tried(&self, RepairItem { group, blob, .. }: RepairItem, outcome: RepairOutcome) {
         let mut state = self.state.lock();
         state.cursors.insert(group, blob);
         let Some(wanted) = state.wanted.get_mut(&group) else { return };
@@ -166,7 +171,7 @@ impl Repair {
             (RepairOutcome::Failed, Some(named)) => named.last = outcome,
             (RepairOutcome::Lost, Some(named)) => {
                 if named.last != RepairOutcome::Lost {
-                    tracing::error!(%group, %blob, "no node of the cluster has a sound copy of a blob");
+                    tracing::error!(%group, %blob, "no node of the cluster has an intact copy of a blob");
                 }
                 (named.last, named.until) = (outcome, Instant::now() + LOST_RETRY_DELAY);
             }
@@ -175,7 +180,7 @@ impl Repair {
     }
 
     /// The next blobs to try. Groups take turns, so that the backlog of one does not hold up another.
-    pub(super) fn batch(&self) -> VecDeque<RepairItem> {
+    pub fn batch(&self) -> VecDeque<RepairItem> {
         let state = self.state.lock();
         let mut batch = Vec::new();
         for (&group, wanted) in &state.wanted {
@@ -193,12 +198,13 @@ impl Repair {
         batch.into_iter().map(|(_, want)| want).collect()
     }
 
-    pub(super) fn next_rescan(&self) -> Option<(GroupId, u64)> {
+    pub fn next_rescan(&self) -> Option<(GroupId, u64)> {
         self.state.lock().rescan.first_key_value().map(|(group, asked)| (*group, *asked))
     }
 
-    /// Compared, after it had been `asked` for so often: a snapshot that came in between names what was not looked at.
-    pub(super) fn rescanned(&self, group: GroupId, asked: u64) {
+    /// Completes a comparison, unless another one was requested since `asked` was read: a snapshot that arrived in
+    /// between references blobs that were not checked.
+    pub fn rescanned(&self, group: GroupId, asked: u64) {
         let mut state = self.state.lock();
         if state.rescan.get(&group) == Some(&asked) {
             state.rescan.remove(&group);

@@ -1,7 +1,7 @@
 //! Whether a node with an empty data directory may replace the member that has its name.
 //!
-//! Replacing a member retires its id for good. If a group needs that member for its quorum, the group can never elect a leader or
-//! change its voters again, even when the old volume turns out to have been merely unmounted.
+//! Replacing a member retires its id for good. If a group needs that member for its quorum, the group can never elect a
+//! leader or change its voters again, even when the old volume turns out to have been merely unmounted.
 
 use std::time::Duration;
 
@@ -13,21 +13,20 @@ use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::request::Read;
 use tokio::time::Instant;
 
-use super::unavailable;
-use crate::node::Host;
+use crate::member::Member;
 
 /// Timeout for the shards to confirm their quorums.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
-/// Groups that a message lists.
+/// The maximum number of groups that a message lists.
 const LISTED_MAX: usize = 8;
 
 /// Some groups have no quorum without a member.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{name} has an empty data directory and needs its old volume: without node {node} there is no quorum in {groups}. The volume \
-     may only be unmounted: mount it and restart {name}, and start any other node that is down. If a majority of the volumes is \
-     lost for good, run `holdfast salvage` on a remaining node or restore a backup (docs/runbooks.md, \"A node needs its old \
-     volume\")"
+    "{name} has an empty data directory and needs its old volume: without node {node} there is no quorum in {groups}. \
+     The volume may only be unmounted: mount it and restart {name}, and start any other node that is down. If a \
+     majority of the volumes is lost for good, run `holdfast salvage` on a remaining node or restore a backup \
+     (docs/runbooks.md, \"A node needs its old volume\")"
 )]
 pub struct NeedsOldVolume {
     name: String,
@@ -35,27 +34,27 @@ pub struct NeedsOldVolume {
     groups: String,
 }
 
-/// Refuses `node` if it would replace a member that a group cannot do without. Only the leader of root decides.
-pub async fn check(host: &Host, node: &NodeInfo, deadline: Instant) -> Result<(), CallError> {
-    let root = host.group(GroupId::ROOT)?;
+/// Refuses `node` if it would replace a member that a group needs for its quorum. Only the root leader decides.
+pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Result<(), CallError> {
+    let root = member.group(GroupId::ROOT)?;
     root.leadership()?;
     // This confirms root's own quorum and makes the list of names current.
     root.wait_applied(root.read_index(deadline).await?, deadline).await?;
     let layout = root.index().layout();
     let Some(old) = layout.nodes.iter().find(|known| known.name == node.name) else { return Ok(()) };
-    if let Some(needed) = without_quorum(&host.heard(), old, Instant::now()) {
-        return Err(unavailable(needed));
+    if let Some(needed) = without_quorum(&member.view(), old, Instant::now()) {
+        return Err(CallError::unavailable(needed));
     }
-    // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A strong read
-    // is answered only after a quorum of the actual voters has responded.
+    // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A
+    // strong read is answered only after a quorum of the actual voters has responded.
     let probe = Read::Usage { bucket: None };
-    let confirmed = host.router().every_shard(&probe, CONFIRM_TIMEOUT).await;
+    let confirmed = member.router().every_shard(&probe, CONFIRM_TIMEOUT).await;
     confirmed
         .map(drop)
-        .map_err(|(shard, error)| unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
+        .map_err(|(shard, error)| CallError::unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
 }
 
-/// The groups that, by their heartbeats, have no live majority without `old`, if there are any.
+/// Lists the groups that have no live majority without `old` according to their heartbeats, if there are any.
 pub fn without_quorum(view: &MembershipView, old: &NodeInfo, now: Instant) -> Option<NeedsOldVolume> {
     let places = view.layout().map.groups.iter();
     let stuck: Vec<GroupId> = places.filter(|place| !has_quorum(view, place, old.id, now)).map(|it| it.group).collect();

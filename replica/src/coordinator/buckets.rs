@@ -1,0 +1,134 @@
+//! Bucket operations that take several steps. If one is interrupted, the `root` worker resumes it.
+
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketName, GroupId, RequestId};
+use holdfast_wire::request::{Response, RootRefusal};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Coordinator, propose, push, respond};
+use crate::index::command::{Command, CommandOutcome, RootCommand};
+
+/// Replaces a bucket's document if it is still what the caller has read, or already has the new value, which means that
+/// the request is a retry. The log has no conditional command, because older releases must be able to apply every
+/// entry. So the condition is evaluated here, while all other bucket changes are locked out.
+pub(super) async fn replace_document(
+    coordinator: &Coordinator,
+    request: RequestId,
+    name: BucketName,
+    (kind, from, to): (Document, Option<String>, Option<String>),
+    deadline: Instant,
+) -> Result<CommandOutcome, CallError> {
+    let _exclusive =
+        timeout_at(deadline, coordinator.bucket_changes.write()).await.map_err(|_| bucket_changes_wait())?;
+    let group = coordinator.member.group(GroupId::ROOT)?;
+    let leadership = group.leadership()?;
+    // Changes whose callers have timed out may still be in flight. They are applied before this no-op.
+    propose(&coordinator.member, None, RootCommand::BeginRound, deadline).await?;
+    let Some(bucket) = group.index().bucket_named(&name) else {
+        return Ok(CommandOutcome::RootRefused(RootRefusal::NoSuchBucket));
+    };
+    if ![&from, &to].map(Option::as_deref).contains(&bucket.document(kind)) {
+        return Ok(CommandOutcome::RootRefused(RootRefusal::Changed));
+    }
+    let command = Command::Root(RootCommand::ChangeBucket { name, change: BucketChange::Document(kind, to) });
+    Ok(group.propose_in(leadership, Some(request), command, deadline).await?.outcome)
+}
+
+pub(super) fn bucket_changes_wait() -> CallError {
+    CallError::Unavailable { reason: "other bucket changes are still in progress".to_owned() }
+}
+
+/// Installs a reserved bucket in every shard, and then makes it visible.
+pub async fn activate(coordinator: &Coordinator, bucket: Bucket, deadline: Instant) -> Result<Response, CallError> {
+    let active = match bucket.state {
+        BucketState::Creating => {
+            // A shard accepts writes as soon as it has its copy, but no client knows the id until the root group shows
+            // it.
+            let copy = Bucket { state: BucketState::Active, ..bucket.clone() };
+            install_everywhere(coordinator, &copy, deadline).await?;
+            propose(&coordinator.member, None, RootCommand::ActivateBucket { bucket: bucket.id }, deadline).await?
+        }
+        BucketState::Active | BucketState::Deleting => CommandOutcome::Bucket(bucket),
+    };
+    respond(coordinator, active)
+}
+
+pub(super) async fn delete_bucket(
+    coordinator: &Coordinator,
+    request: RequestId,
+    name: BucketName,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let begun =
+        propose(&coordinator.member, Some(request), RootCommand::BeginDeleteBucket { name: name.clone() }, deadline)
+            .await?;
+    match begun {
+        CommandOutcome::Bucket(bucket) => {
+            // A retried request gets the first outcome, so check the bucket's current state.
+            let now = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&name);
+            match now {
+                Some(now) if now.id == bucket.id && now.state == BucketState::Deleting => {
+                    finish_delete(coordinator, (*now).clone(), deadline).await
+                }
+                Some(now) if now.id == bucket.id => Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
+                _ => Ok(Response::Done),
+            }
+        }
+        outcome => respond(coordinator, outcome),
+    }
+}
+
+/// Completes the deletion of a bucket that is `Deleting` in the root group. The bucket is frozen in every shard, and
+/// then removed if it is empty or reactivated if it is not.
+pub async fn finish_delete(
+    coordinator: &Coordinator,
+    bucket: Bucket,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let busy = || Ok(Response::RootRefused(RootRefusal::BucketBusy));
+    let Ok(_exclusive) = timeout_at(deadline, coordinator.deleting.lock()).await else { return busy() };
+    match coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&bucket.name) {
+        Some(now) if now.id == bucket.id && now.revision == bucket.revision => {}
+        Some(now) if now.id == bucket.id => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
+        _ => return Ok(Response::Done),
+    }
+    let empty = install_everywhere(coordinator, &bucket, deadline).await?;
+    if !empty {
+        let active =
+            propose(&coordinator.member, None, RootCommand::AbandonDeleteBucket { bucket: bucket.id }, deadline)
+                .await?;
+        if let CommandOutcome::Bucket(bucket) = &active {
+            install_everywhere(coordinator, bucket, deadline).await?;
+        }
+        return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty));
+    }
+    // A shard only removes a copy that is frozen.
+    if !everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await? {
+        return busy();
+    }
+    match propose(&coordinator.member, None, RootCommand::RemoveBucket { bucket: bucket.id }, deadline).await? {
+        CommandOutcome::RootRefused(refusal) if refusal != RootRefusal::NoSuchBucket => {
+            Ok(Response::RootRefused(refusal))
+        }
+        _ => Ok(Response::Done),
+    }
+}
+
+/// Sets every shard's copy of a bucket. Returns whether the bucket is empty in all of them.
+pub async fn install_everywhere(
+    coordinator: &Coordinator,
+    bucket: &Bucket,
+    deadline: Instant,
+) -> Result<bool, CallError> {
+    everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await
+}
+
+async fn everywhere(coordinator: &Coordinator, command: &Command, deadline: Instant) -> Result<bool, CallError> {
+    let _all = coordinator.all_shards_mapped(deadline).await?;
+    let shards: Vec<GroupId> = coordinator.member.layout().map.shards().map(|place| place.group).collect();
+    let pushes = shards.into_iter().map(|shard| push(&coordinator.member, shard, command, deadline));
+    let outcomes = futures::future::try_join_all(pushes).await?;
+    Ok(outcomes.iter().all(|outcome| matches!(outcome, CommandOutcome::BucketInstalled { empty: true })))
+}

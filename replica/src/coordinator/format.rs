@@ -1,0 +1,34 @@
+//! Checks that every process of the cluster reads the newest format version before anything is stored in it.
+
+use holdfast_wire::heartbeat::NodeInfo;
+
+use super::Coordinator;
+use crate::format::NEWEST;
+
+/// Why the newest format version cannot be used yet.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FormatUpgradeBlocked {
+    /// A node that is down may run an older release.
+    #[error("node {0} does not respond, so its version may be too old for this operation")]
+    Silent(String),
+    /// A node or gateway of an older release is connected.
+    #[error("nodes or gateways of an older version are still connected: upgrade all of them first")]
+    Connected,
+}
+
+/// Checks that every node and gateway reads the newest format version. Call it on the root leader: every process
+/// subscribes to its heartbeats and reports its protocol version in the handshake.
+pub fn read_by_all(coordinator: &Coordinator) -> Result<(), FormatUpgradeBlocked> {
+    if coordinator.format.form() >= NEWEST {
+        // No older release has been admitted since the version was raised.
+        return Ok(());
+    }
+    if coordinator.secret.versions().older() > 0 {
+        return Err(FormatUpgradeBlocked::Connected);
+    }
+    let silent = |node: &&NodeInfo| node.id != coordinator.member.id() && coordinator.member.peer(node.id).is_none();
+    match coordinator.member.layout().nodes.iter().find(silent) {
+        Some(node) => Err(FormatUpgradeBlocked::Silent(node.name.clone())),
+        None => Ok(()),
+    }
+}

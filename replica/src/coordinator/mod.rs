@@ -1,0 +1,143 @@
+//! The operations of the root group's leader. A change that concerns every shard is pushed to the shards' leaders, and
+//! is acknowledged when all of them have committed it.
+
+pub mod buckets;
+pub mod format;
+pub mod join;
+pub mod quota;
+pub mod request;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::membership::NodeLink;
+use holdfast_wire::bucket::AckMode;
+use holdfast_wire::error::CallError;
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::id::{GroupId, RequestId};
+use holdfast_wire::request::Response;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::format::Format;
+use crate::index::command::{Command, CommandOutcome, RootCommand};
+use crate::member::Member;
+
+/// The path that takes a [`ShardCommand`] and returns its [`CommandOutcome`].
+pub const SHARD: &str = "/shard/propose";
+/// The timeout of one attempt to reach a shard's leader.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval between checks whether a split has ended.
+const SPLIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A command that the root leader sends to a shard's leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardCommand {
+    pub group: GroupId,
+    pub command: Command,
+}
+
+/// The locks that order the root leader's operations.
+pub struct Coordinator {
+    pub member: Arc<Member>,
+    format: Arc<Format>,
+    /// Counts the connections of older releases.
+    secret: ClusterSecret,
+    /// Two concurrent deletions of a bucket could partly undo each other.
+    deleting: Mutex<()>,
+    /// Bucket changes run concurrently, except one that depends on the bucket's current state.
+    bucket_changes: RwLock<()>,
+    quotas: quota::QuotaRounds,
+    /// Held for reading while a command goes to all shards, and for writing while a new shard is not in the map yet.
+    shards: RwLock<()>,
+}
+
+impl Coordinator {
+    pub fn new(member: Arc<Member>, format: Arc<Format>, secret: ClusterSecret) -> Self {
+        Self {
+            member,
+            format,
+            secret,
+            deleting: Mutex::default(),
+            bucket_changes: RwLock::default(),
+            quotas: quota::QuotaRounds::default(),
+            shards: RwLock::default(),
+        }
+    }
+
+    /// Waits until the map lists every shard, and keeps it so until the guard is dropped.
+    async fn all_shards_mapped(&self, deadline: Instant) -> Result<RwLockReadGuard<'_, ()>, CallError> {
+        let late = || CallError::unavailable("a shard is being split");
+        loop {
+            let guard = timeout_at(deadline, self.shards.read()).await.map_err(|_| late())?;
+            // A split that an earlier leader has begun must end first.
+            if self.member.group(GroupId::ROOT)?.index().split_under_way().is_none_or(|split| split.round == 0) {
+                return Ok(guard);
+            }
+            drop(guard);
+            if Instant::now() >= deadline {
+                return Err(late());
+            }
+            sleep(SPLIT_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Blocks commands that go to all shards until the guard is dropped.
+    pub async fn lock_shards(&self) -> RwLockWriteGuard<'_, ()> {
+        self.shards.write().await
+    }
+}
+
+/// Proposes a command in the root group, which this node must lead.
+pub async fn propose(
+    member: &Member,
+    request: Option<RequestId>,
+    command: RootCommand,
+    deadline: Instant,
+) -> Result<CommandOutcome, CallError> {
+    let group = member.group(GroupId::ROOT)?;
+    if !group.leads() {
+        let leader = group.leader().filter(|leader| *leader != member.id());
+        return Err(CallError::NotLeader { leader });
+    }
+    Ok(group.propose(request, Command::Root(command), AckMode::Majority, deadline).await?.outcome)
+}
+
+/// Makes a shard's leader propose `command`, and retries when the leader changes. The command must be idempotent.
+pub async fn push(
+    member: &Member,
+    group: GroupId,
+    command: &Command,
+    deadline: Instant,
+) -> Result<CommandOutcome, CallError> {
+    let propose = |leader: Arc<NodeLink>, within| async move {
+        let command = command.clone();
+        if !leader.local {
+            return member.ask_peer(leader.node, SHARD, &ShardCommand { group, command }, within).await;
+        }
+        Ok(member.group(group)?.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
+    };
+    member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, propose).await.map_err(|error| {
+        tracing::info!(%group, %error, "timed out sending a command to a shard");
+        // The root group or other shards may have committed their part.
+        CallError::Unknown { reason: format!("group {group}: {error}") }
+    })
+}
+
+fn respond(coordinator: &Coordinator, outcome: CommandOutcome) -> Result<Response, CallError> {
+    match outcome {
+        CommandOutcome::Bucket(bucket) => Ok(Response::Bucket(Box::new(bucket))),
+        CommandOutcome::RootRefused(refusal) => Ok(Response::RootRefused(refusal)),
+        CommandOutcome::Joined { node } => Ok(Response::Joined { cluster: coordinator.member.cluster(), node }),
+        CommandOutcome::Done => Ok(Response::Done),
+        CommandOutcome::None
+        | CommandOutcome::Written(_)
+        | CommandOutcome::BucketInstalled { .. }
+        | CommandOutcome::Expired(_)
+        | CommandOutcome::Shared { .. }
+        | CommandOutcome::Round(_) => {
+            Err(CallError::Malformed { reason: format!("the request id belongs to another request: {outcome}") })
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Dispatches requests to the root group: buckets, nodes, identities, remotes and migrations.
+
+use holdfast_wire::bucket::BucketState;
+use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::elsewhere::RemoteRefusal;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketName, GroupId};
+use holdfast_wire::moving::MigrationChange;
+use holdfast_wire::placement::Placement;
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use tokio::time::{Instant, timeout_at};
+
+use super::buckets::{activate, bucket_changes_wait, delete_bucket, install_everywhere, replace_document};
+use super::{Coordinator, format, join, propose, quota, respond};
+use crate::custody::living_nodes_upgraded;
+use crate::index::command::{CommandOutcome, RootCommand};
+
+/// Handles a request to the root group.
+pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: Instant) -> Result<Response, CallError> {
+    // No ids can be assigned until the first layout is in the log.
+    if coordinator.member.group(GroupId::ROOT)?.index().cluster().is_none() {
+        return Err(CallError::Unavailable { reason: "the root group is still bootstrapping".to_owned() });
+    }
+    match request {
+        RootRequest::Bucket { name } => {
+            fresh(coordinator, deadline).await?;
+            known(coordinator, &name)
+        }
+        RootRequest::KnownBucket { name } => known(coordinator, &name),
+        RootRequest::Buckets => {
+            fresh(coordinator, deadline).await?;
+            let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
+            let visible = buckets.iter().filter(|bucket| bucket.state != BucketState::Creating);
+            Ok(Response::Buckets(visible.map(|bucket| (**bucket).clone()).collect()))
+        }
+        RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
+            if documents.iter().any(|(kind, _)| *kind == Document::Elsewhere)
+                && let Some(refused) = refuse_before_upgrade(coordinator)?
+            {
+                return Ok(refused);
+            }
+            let placement = match placement {
+                Placement::RootDirectory if format::read_by_all(coordinator).is_ok() => {
+                    Placement::nested(coordinator.member.layout().map.shards().count())
+                }
+                placement => placement,
+            };
+            let command = RootCommand::CreateBucket { name, owner, placement, tags, lock, documents };
+            match propose(&coordinator.member, Some(request), command, deadline).await? {
+                CommandOutcome::Bucket(bucket) => activate(coordinator, bucket, deadline).await,
+                outcome => respond(coordinator, outcome),
+            }
+        }
+        RootRequest::ChangeBucket { request, name, change } => {
+            let quota = matches!(change, BucketChange::Quota(_));
+            let command = RootCommand::ChangeBucket { name, change };
+            let outcome = {
+                let _shared =
+                    timeout_at(deadline, coordinator.bucket_changes.read()).await.map_err(|_| bucket_changes_wait())?;
+                propose(&coordinator.member, Some(request), command, deadline).await?
+            };
+            if let CommandOutcome::Bucket(bucket) = &outcome {
+                install_everywhere(coordinator, bucket, deadline).await?;
+                if quota && bucket.configuration.quota.is_some() {
+                    quota::share_out(coordinator, bucket.id, None, deadline).await?;
+                }
+            }
+            respond(coordinator, outcome)
+        }
+        RootRequest::ReplaceDocument { request, name, kind, from, to } => {
+            let outcome = replace_document(coordinator, request, name, (kind, from, to), deadline).await?;
+            if let CommandOutcome::Bucket(bucket) = &outcome {
+                install_everywhere(coordinator, bucket, deadline).await?;
+            }
+            respond(coordinator, outcome)
+        }
+        RootRequest::ShareQuota { bucket, group, need } => {
+            let granted = quota::share_out(coordinator, bucket, Some((group, need)), deadline).await?;
+            Ok(if granted { Response::Done } else { Response::RootRefused(RootRefusal::QuotaExceeded) })
+        }
+        RootRequest::DeleteBucket { request, name } => delete_bucket(coordinator, request, name, deadline).await,
+        RootRequest::Join { request, node } => {
+            let known = coordinator.member.layout().nodes.iter().any(|known| known.id == node.id);
+            if !known {
+                Box::pin(join::check(&coordinator.member, &node, deadline)).await?;
+            }
+            let command = if known { RootCommand::UpdateNode { node } } else { RootCommand::Join { node } };
+            let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+            respond(coordinator, outcome)
+        }
+        RootRequest::Identities { known } => {
+            fresh(coordinator, deadline).await?;
+            let identities = coordinator.member.group(GroupId::ROOT)?.index().identities();
+            let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
+            Ok(Response::Identities(newer))
+        }
+        RootRequest::ChangeIdentities { request, expect, changes } => {
+            let command = RootCommand::ChangeIdentities { expect, changes };
+            let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+            respond(coordinator, outcome)
+        }
+        RootRequest::Remotes { known } => {
+            fresh(coordinator, deadline).await?;
+            let remotes = coordinator.member.group(GroupId::ROOT)?.index().remotes();
+            let newer = (remotes.version > known).then(|| Box::new((*remotes).clone()));
+            Ok(Response::Remotes(newer))
+        }
+        RootRequest::ChangeRemote { request, expect, name, remote } => {
+            if let Some(refused) = refuse_before_upgrade(coordinator)? {
+                return Ok(refused);
+            }
+            let command = RootCommand::ChangeRemote { expect, name, remote };
+            let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+            respond(coordinator, outcome)
+        }
+        RootRequest::Moves(bucket) => {
+            fresh(coordinator, deadline).await?;
+            coordinator
+                .member
+                .group(GroupId::ROOT)?
+                .index()
+                .reader()
+                .moves(bucket)
+                .map(Response::Moves)
+                .map_err(CallError::unavailable)
+        }
+        RootRequest::ChangeMove(change) => {
+            let concerns_shards = matches!(change, MigrationChange::Save(_));
+            let outcome = propose(&coordinator.member, None, RootCommand::ChangeMove(change), deadline).await?;
+            if let (CommandOutcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
+                install_everywhere(coordinator, bucket, deadline).await?;
+            }
+            respond(coordinator, outcome)
+        }
+        RootRequest::RemoveNode { request, node } => {
+            living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;
+            let outcome =
+                propose(&coordinator.member, Some(request), RootCommand::RemoveNode { node }, deadline).await?;
+            respond(coordinator, outcome)
+        }
+        RootRequest::DrainNode { request, node, drain } => {
+            if drain {
+                living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;
+            }
+            let outcome =
+                propose(&coordinator.member, Some(request), RootCommand::DrainNode { node, drain }, deadline).await?;
+            respond(coordinator, outcome)
+        }
+    }
+}
+
+/// Refuses a change that a connected process could not read. Only the root leader can determine that.
+fn refuse_before_upgrade(coordinator: &Coordinator) -> Result<Option<Response>, CallError> {
+    let leads = coordinator.member.group(GroupId::ROOT)?.leads();
+    let older = format::read_by_all(coordinator).err().filter(|_| leads);
+    Ok(older.map(|older| Response::RootRefused(RootRefusal::Remote(RemoteRefusal::TooEarly(older.to_string())))))
+}
+
+fn known(coordinator: &Coordinator, name: &BucketName) -> Result<Response, CallError> {
+    let bucket = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(name);
+    // A bucket that is being created does not exist yet, and one that is being deleted still exists.
+    let visible = bucket.filter(|bucket| bucket.state != BucketState::Creating);
+    Ok(visible.map_or(Response::RootRefused(RootRefusal::NoSuchBucket), |bucket| {
+        Response::Bucket(Box::new((*bucket).clone()))
+    }))
+}
+
+async fn fresh(coordinator: &Coordinator, deadline: Instant) -> Result<(), CallError> {
+    let group = coordinator.member.group(GroupId::ROOT)?;
+    let index = group.read_index(deadline).await?;
+    group.wait_applied(index, deadline).await
+}

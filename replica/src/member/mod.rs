@@ -1,0 +1,195 @@
+//! This node as a member of its cluster: the groups that it runs, and what it knows about the other nodes.
+
+mod clock;
+mod divergence;
+mod groups;
+mod health;
+pub mod marks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::membership::MembershipView;
+use holdfast_cluster::router::Router;
+use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::{Heartbeat, Layout, NodeInfo};
+use holdfast_wire::id::{ClusterId, GroupId, NodeId};
+use holdfast_wire::seam::Clock;
+use holdfast_wire::transport::Client;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::group::RaftGroup;
+use crate::peers::Peers;
+
+use clock::ClusterClock;
+pub use divergence::Divergence;
+pub use groups::Groups;
+pub use health::Health;
+
+/// A node's identity, groups and view of the cluster.
+pub struct Member {
+    cluster: ClusterId,
+    info: NodeInfo,
+    configured_peers: Vec<(String, String)>,
+    groups: Groups,
+    layout: watch::Sender<Arc<Layout>>,
+    router: Router,
+    client: Client,
+    peers: Peers,
+    clock: Arc<ClusterClock>,
+    health: Arc<Health>,
+}
+
+/// The arguments of [`Member::new`].
+pub struct MemberParts {
+    pub cluster: ClusterId,
+    pub info: NodeInfo,
+    /// The names and addresses in the `peers` setting.
+    pub configured_peers: Vec<(String, String)>,
+    /// The layout at bootstrap, or an empty one.
+    pub layout: Layout,
+    pub router: Router,
+    pub client: Client,
+    /// The node's own wall clock.
+    pub clock: Arc<dyn Clock>,
+    pub health: Arc<Health>,
+}
+
+impl Member {
+    /// Creates a member that runs no groups yet.
+    pub fn new(parts: MemberParts) -> Self {
+        let MemberParts { cluster, info, configured_peers, layout, router, client, clock, health } = parts;
+        let peers = Peers::new(cluster, layout.nodes.iter().cloned());
+        peers.configure(&configured_peers);
+        let clock = Arc::new(ClusterClock { own: clock, membership: router.membership().clone() });
+        let (groups, layout) = (Groups::default(), watch::Sender::new(Arc::new(layout)));
+        Self { cluster, info, configured_peers, groups, layout, router, client, peers, clock, health }
+    }
+
+    pub fn id(&self) -> NodeId {
+        self.info.id
+    }
+
+    pub fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// The name, address and version that this node reports.
+    pub fn info(&self) -> &NodeInfo {
+        &self.info
+    }
+
+    /// The names and addresses in the `peers` setting.
+    pub fn configured_peers(&self) -> &[(String, String)] {
+        &self.configured_peers
+    }
+
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Routes requests to the leaders of groups, on this node or another.
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    /// The table of the groups that run on this node.
+    pub fn running(&self) -> &Groups {
+        &self.groups
+    }
+
+    /// Returns a group that runs on this node, or [`CallError::NotHosted`].
+    pub fn group(&self, group: GroupId) -> Result<Arc<RaftGroup>, CallError> {
+        self.groups.get(group)
+    }
+
+    /// All groups that run on this node, in ascending order.
+    pub fn groups(&self) -> Vec<Arc<RaftGroup>> {
+        self.groups.all()
+    }
+
+    /// The clock that shows the cluster time.
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        self.clock.clone()
+    }
+
+    /// The cluster time in Unix milliseconds: the latest time that most of the known clocks have reached.
+    pub fn now_ms(&self) -> u64 {
+        self.clock.unix_millis()
+    }
+
+    /// Whether more than half of the cluster's clocks are known. Until then, nothing may expire.
+    pub fn knows_the_time(&self) -> bool {
+        2 * self.clock.all().len() > self.layout().nodes.len()
+    }
+
+    /// The newest layout that this node knows.
+    pub fn layout(&self) -> Arc<Layout> {
+        self.layout.borrow().clone()
+    }
+
+    /// Subscribes to changes of the layout.
+    pub fn watch_layout(&self) -> watch::Receiver<Arc<Layout>> {
+        self.layout.subscribe()
+    }
+
+    /// Adopts a layout if it is newer than the known one.
+    pub fn adopt_layout(&self, received: &Layout) {
+        let newer = self.layout.send_if_modified(|layout| {
+            let newer = received.version > layout.version;
+            if newer {
+                *layout = Arc::new(received.clone());
+            }
+            newer
+        });
+        if newer {
+            self.peers.learn(received);
+            self.health.notify_peers();
+        }
+    }
+
+    /// The cluster according to its heartbeats. This node's own entry lags, so its state should be read directly.
+    pub fn view(&self) -> Arc<MembershipView> {
+        self.router.membership().view()
+    }
+
+    /// The last heartbeat of another node, if that node is alive.
+    pub fn peer(&self, node: NodeId) -> Option<Arc<Heartbeat>> {
+        self.view().alive(node, Instant::now()).filter(|_| node != self.id()).cloned()
+    }
+
+    /// The last heartbeat of a group's leader, if the leader is another node and alive.
+    pub fn leading_peer(&self, group: GroupId) -> Option<Arc<Heartbeat>> {
+        self.peer(self.view().leader(group)?.node)
+    }
+
+    /// The other live nodes that run a group.
+    pub fn peers_in(&self, group: GroupId) -> Vec<NodeId> {
+        self.view().members(group, Instant::now()).filter(|link| !link.local).map(|link| link.node).collect()
+    }
+
+    /// The leader of `group` according to the local replica, or else according to heartbeats.
+    pub fn leader_of(&self, group: GroupId) -> Option<NodeId> {
+        let own = self.group(group).ok().and_then(|group| group.leader());
+        own.or_else(|| Some(self.leading_peer(group)?.node.id))
+    }
+
+    /// Sends a peer request to another node and decodes its response.
+    pub async fn ask_peer<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        path: &'static str,
+        request: &Q,
+        timeout: Duration,
+    ) -> Result<A, CallError> {
+        let unknown = || CallError::Unreachable { reason: format!("the address of node {node} is not known") };
+        self.client.question(&self.peers.target(node).ok_or_else(unknown)?, path, request, timeout).await
+    }
+}

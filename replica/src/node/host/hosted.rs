@@ -1,0 +1,106 @@
+//! The state that starting and leaving groups share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_wire::id::GroupId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::custody::Custody;
+use crate::index::engine::Engine;
+use crate::index::{Effects, Index};
+use crate::log::Log;
+use crate::member::{Health, Member};
+use crate::node::stamp::IdentityStamp;
+
+/// The storage and the tasks of the groups on this node.
+pub struct HostedGroups {
+    pub member: Arc<Member>,
+    pub custody: Arc<Custody>,
+    pub health: Arc<Health>,
+    pub log: Log,
+    pub engine: Arc<dyn Engine>,
+    pub stamp: Arc<IdentityStamp>,
+    /// Held while a group is started or left.
+    pub changing: tokio::sync::Mutex<LeavingGroups>,
+    /// The shards that were split off on this node and are about to start.
+    pub split_off: Mutex<BTreeMap<GroupId, Index>>,
+    /// Notified when a shard is added to `split_off`.
+    pub split_applied: Notify,
+    /// Notified when the root group has applied a new layout.
+    pub layout_applied: Arc<Notify>,
+    /// Cancels the tasks of each running group.
+    pub group_tasks: Mutex<BTreeMap<GroupId, CancellationToken>>,
+    pub stop: CancellationToken,
+    tasks: TaskTracker,
+}
+
+/// The groups that this node is leaving.
+#[derive(Default)]
+pub struct LeavingGroups {
+    /// The groups whose remaining rows and blobs are being deleted. They cannot start again until that has finished.
+    pub swept: BTreeSet<GroupId>,
+}
+
+impl HostedGroups {
+    pub fn new(
+        custody: Arc<Custody>,
+        health: Arc<Health>,
+        log: Log,
+        engine: Arc<dyn Engine>,
+        stamp: Arc<IdentityStamp>,
+        tasks: TaskTracker,
+        stop: CancellationToken,
+    ) -> Self {
+        Self {
+            member: custody.member.clone(),
+            custody,
+            health,
+            log,
+            engine,
+            stamp,
+            changing: tokio::sync::Mutex::default(),
+            split_off: Mutex::default(),
+            split_applied: Notify::new(),
+            layout_applied: Arc::default(),
+            group_tasks: Mutex::default(),
+            stop,
+            tasks,
+        }
+    }
+
+    /// Runs a one-time task until it ends or `token` is cancelled.
+    pub fn spawn(&self, token: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(token.clone().run_until_cancelled_owned(task));
+    }
+
+    /// Opens the indexes of the log's groups, which uses the time in which a restarted node must stay silent. An index
+    /// that fails to open is left to the start of its group. So is an empty one, because its parent may still fill it
+    /// by replaying a split.
+    pub fn open_indexes(&self) -> BTreeMap<GroupId, Index> {
+        let opened = self.log.groups().into_iter().filter_map(|group| Index::open(self.engine.clone(), group).ok());
+        opened.filter(|index| index.applied().position.is_some()).map(|index| (index.group(), index)).collect()
+    }
+
+    /// Handles what the entry at `index` has changed outside the group's index.
+    pub fn on_effects(&self, group: GroupId, index: u64, effects: Effects) {
+        if effects.layout {
+            if let Ok(root) = self.member.group(GroupId::ROOT) {
+                self.member.adopt_layout(&root.index().layout());
+            }
+            self.layout_applied.notify_one();
+        }
+        if effects.born.is_some()
+            && let Ok(parent) = self.member.group(group)
+        {
+            self.queue_child(&parent);
+        }
+        for blob in effects.referenced.iter().chain(&effects.released) {
+            self.custody.blobs.unpin(group, *blob);
+        }
+        self.custody.repair.applied(group, index, effects);
+    }
+}

@@ -1,0 +1,96 @@
+//! Gives each background worker the parts of the node that it needs.
+
+use super::Host;
+use super::leaving::{DirectoryCleaner, GroupLeaver};
+use super::rollback_check::RollbackCheck;
+use crate::task::disk_full::DiskFullMonitor;
+use crate::task::divergence::DivergenceCheck;
+use crate::task::engine::EngineMonitor;
+use crate::task::gc::{GarbageCollector, GcSettings, GcState};
+use crate::task::invite::Inviter;
+use crate::task::lifecycle::LifecycleWorker;
+use crate::task::members::MembershipWorker;
+use crate::task::peers::{LayoutSync, MarkCollector, TimerReview};
+use crate::task::plan::Planner;
+use crate::task::repair::RepairWorker;
+use crate::task::root::RootWorker;
+use crate::task::scrub::ScrubWorker;
+use crate::task::slow_disk::SlowDiskMonitor;
+use crate::task::split::{SplitDriver, SplitPreparer};
+use crate::task::sweep::IndexSweeper;
+use crate::task::trim::LogTrimmer;
+use crate::worker::{PerGroup, Throttle};
+
+impl Host {
+    /// Starts the workers that require the log's groups to be running.
+    pub(super) fn spawn_workers(&self, rollback: RollbackCheck) {
+        let Self { handler, hosted, config, .. } = self;
+        let workers = &handler.workers;
+        let member = || handler.member.clone();
+        let groups = || handler.member.running().clone();
+        let health = || handler.health.clone();
+        let custody = || handler.custody.clone();
+        let blobs = || handler.custody.blobs.clone();
+
+        workers.spawn(LayoutSync::new(member()));
+        workers.spawn(TimerReview(member()));
+        workers.spawn(MarkCollector::new(member(), handler.marks.clone()));
+        workers.spawn(rollback);
+        workers.spawn(DivergenceCheck::new(member(), handler.divergence.clone()));
+        workers.spawn(PerGroup::new(groups(), GroupLeaver(hosted.clone())));
+        workers.spawn(DirectoryCleaner(hosted.clone()));
+        workers.spawn(EngineMonitor::new(member(), health(), hosted.engine.clone()));
+        workers.spawn(PerGroup::new(groups(), MembershipWorker(custody())));
+        workers.spawn(Planner {
+            member: member(),
+            balancing: handler.balancing.clone(),
+            splitting: handler.splitting.clone(),
+            blobs: blobs(),
+            cooldowns: config.rests,
+            split_rows: config.split_rows,
+            history: None,
+        });
+        let (retain_bytes, retain_entries) = (config.log_retain_bytes, config.log_retain_entries);
+        let trimmer = LogTrimmer { groups: groups(), blobs: blobs(), health: health(), retain_bytes, retain_entries };
+        workers.spawn(PerGroup::new(groups(), trimmer));
+        let preparer = SplitPreparer { splitting: handler.splitting.clone(), custody: custody() };
+        workers.spawn(PerGroup::new(groups(), preparer));
+        workers.spawn(SplitDriver::new(handler.splitting.clone()));
+        workers.spawn(PerGroup::new(groups(), IndexSweeper));
+        workers.spawn(RepairWorker(custody()));
+        workers.spawn(LifecycleWorker::new(member(), handler.lifecycle.clone()));
+        workers.spawn(GarbageCollector {
+            custody: custody(),
+            health: health(),
+            holds: handler.holds.clone(),
+            stats: self.gc_stats.clone(),
+            seams: self.seams.clone(),
+            grid: workers.grid(),
+            settings: GcSettings {
+                interval: config.gc_every,
+                grace: config.gc_grace,
+                undelete: config.undelete,
+                upload_max: config.upload_max,
+            },
+            state: GcState::default(),
+        });
+        workers.spawn(ScrubWorker {
+            scrub: handler.scrub.clone(),
+            groups: groups(),
+            blobs: blobs(),
+            repair: handler.custody.repair.clone(),
+            engine: hosted.engine.clone(),
+            lane: self.lane.clone(),
+            files: self.files.clone(),
+            path: config.data.join("scrub"),
+            every: config.scrub_every,
+            throttle: Throttle::Bandwidth(config.scrub_bytes_per_second),
+        });
+        let transfers = self.slow_disk_transfers.clone();
+        workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), transfers));
+        workers.spawn(DiskFullMonitor::new(member(), health(), handler.log.clone(), blobs()));
+        let initial = self.identity.founding.as_ref().map(|founding| (founding.layout.clone(), founding.replicas));
+        workers.spawn(RootWorker::new(handler.coordinator.clone(), initial, hosted.layout_applied.clone()));
+        workers.spawn(Inviter(member()));
+    }
+}

@@ -1,0 +1,195 @@
+//! What a node reports about itself: heartbeats, readiness, and the figures that rebalancing uses.
+
+mod load;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
+use holdfast_wire::request::TrailingField;
+use holdfast_wire::seam::Clock;
+use holdfast_wire::usage::Usage;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use crate::custody::wanted::Repair;
+use crate::file::Files;
+use crate::group::RaftGroup;
+use crate::index::engine::{Engine, EngineOutage};
+use crate::log::Log;
+use crate::member::marks::durable_mark;
+use crate::member::{Divergence, Health, Member};
+use crate::worker::Grid;
+
+pub use load::LoadMeter;
+
+/// An outage of the index engine that is shorter than this does not make the node unready or move its leaderships.
+pub const TOLERATED_OUTAGE: Duration = Duration::from_millis(300);
+/// The interval between heartbeats while nothing changes.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
+/// Changes that are closer together than this share a heartbeat.
+const HEARTBEAT_GAP: Duration = Duration::from_millis(5);
+
+/// Builds a node's reports.
+pub struct Reporter {
+    pub member: Arc<Member>,
+    pub health: Arc<Health>,
+    pub divergence: Arc<Divergence>,
+    pub repair: Arc<Repair>,
+    pub log: Log,
+    pub engine: Arc<dyn Engine>,
+    pub files: Arc<dyn Files>,
+    /// The node's own wall clock.
+    pub clock: Arc<dyn Clock>,
+    pub load: LoadMeter,
+    pub settings: ReportedSettings,
+    pub grid: Grid,
+    /// Ends all heartbeat streams.
+    pub ended: CancellationToken,
+}
+
+/// The settings that reports depend on.
+pub struct ReportedSettings {
+    /// The data directory, whose free space is reported.
+    pub data: PathBuf,
+    /// Whether `bootstrap` is `auto`.
+    pub bootstraps: bool,
+    pub zone: String,
+    pub weight: u32,
+    pub cpu_millis: u32,
+    pub memory_limit: Option<u64>,
+}
+
+impl Reporter {
+    /// Why the node is not ready to serve requests; `None` if it is ready.
+    pub fn not_ready(&self) -> Option<String> {
+        if self.health.is_stopping() {
+            return Some("stopping".to_owned());
+        }
+        if let Some(reason) = self.divergence.reason() {
+            return Some(reason);
+        }
+        if !self.health.is_started() {
+            return Some("starting: waiting out leases that may have been granted before the restart".to_owned());
+        }
+        if let Some(EngineOutage::Silent { since, reason }) = self.engine.trouble()
+            && since >= TOLERATED_OUTAGE
+        {
+            return Some(format!("the index cannot be read: {reason}"));
+        }
+        let groups = self.member.groups();
+        let leaderless: Vec<String> =
+            groups.iter().filter(|group| group.leader().is_none()).map(|group| group.id().to_string()).collect();
+        if !leaderless.is_empty() {
+            return Some(format!("no leader known for groups {}", leaderless.join(", ")));
+        }
+        (self.member.layout().version == 0).then(|| "the cluster's layout is not known yet".to_owned())
+    }
+
+    /// The log's sync time in microseconds: the mean, or the 99th percentile while the disk is slow.
+    fn sync_us(&self) -> u32 {
+        u32::try_from(self.log.stats().sync_micros.max(self.health.slow_sync_us())).unwrap_or(u32::MAX)
+    }
+
+    /// Builds a heartbeat from the current state.
+    pub fn heartbeat(&self) -> Heartbeat {
+        let layout = self.member.layout();
+        let groups = self.member.groups();
+        Heartbeat {
+            cluster: self.member.cluster(),
+            node: self.member.info().clone(),
+            clock_ms: self.clock.unix_millis(),
+            not_ready: self.not_ready(),
+            load: self.load.load(&*self.files, &self.settings.data, self.sync_us()),
+            groups: groups.iter().map(|group| self.group_status(group)).collect(),
+            full: self.health.is_disk_full(),
+            custody: true,
+            hashes: groups.iter().flat_map(|group| group.index().hashes()).collect(),
+            durable: groups.iter().filter_map(|group| durable_mark(group)).collect(),
+            may_bootstrap: self.may_bootstrap(&layout),
+            quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
+            layout,
+        }
+    }
+
+    /// Whether this node and its peers would create a second cluster if they lost their disks while the other nodes are
+    /// down.
+    fn may_bootstrap(&self, layout: &Layout) -> bool {
+        let own = &self.member.info().name;
+        let in_peers = |name: &str| match self.member.configured_peers() {
+            [] => name == own,
+            peers => peers.iter().any(|(peer, _)| peer == name),
+        };
+        self.settings.bootstraps && in_peers(own) && layout.nodes.iter().any(|node| !in_peers(&node.name))
+    }
+
+    /// The status of every group on this node.
+    pub fn statuses(&self) -> Vec<GroupStatus> {
+        self.member.groups().iter().map(|group| self.group_status(group)).collect()
+    }
+
+    /// This node's capacity, and the size of its groups.
+    pub fn figures(&self, pause: Pause) -> NodeFigures {
+        let groups = self.member.groups();
+        let held = groups.iter().map(|group| {
+            let kept = group.index().kept();
+            let all =
+                group.index().usages().into_iter().fold(Usage::default(), |sum, one| sum.plus(one.usage)).weight();
+            GroupFigures {
+                group: group.id(),
+                rows: all.objects + kept.objects,
+                bytes: all.bytes + kept.bytes,
+                reads: group.reads(),
+            }
+        });
+        NodeFigures {
+            pause,
+            zone: self.settings.zone.clone(),
+            weight: self.settings.weight,
+            cpu_millis: self.settings.cpu_millis,
+            memory: self.settings.memory_limit.or_else(|| load::machine_memory(&*self.files)).unwrap_or(0),
+            groups: held.collect(),
+            index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
+        }
+    }
+
+    /// The applied index is read first, so that every missing blob up to that index is counted.
+    fn group_status(&self, group: &RaftGroup) -> GroupStatus {
+        let status = group.status();
+        let report = self.repair.report(group.id(), status.applied);
+        GroupStatus { missing_blobs: report.missing, whole_to: report.whole_to, ..status }
+    }
+
+    /// A stream of heartbeats: at regular intervals, and at once when something changes.
+    pub fn heartbeats(self: &Arc<Self>) -> BoxStream<'static, Heartbeat> {
+        let (state, grid) = ((Arc::downgrade(self), self.health.changes(), Instant::now()), self.grid);
+        futures::stream::unfold(state, move |(reporter, mut changes, due)| async move {
+            tokio::select! {
+                () = sleep_until(due) => {}
+                changed = changes.changed() => {
+                    changed.ok()?;
+                    sleep(HEARTBEAT_GAP).await;
+                    changes.borrow_and_update();
+                }
+            }
+            let heartbeat = reporter.upgrade()?.heartbeat();
+            Some((heartbeat, (reporter, changes, grid.after(HEARTBEAT_INTERVAL))))
+        })
+        .take_until(self.ended.clone().cancelled_owned())
+        .boxed()
+    }
+
+    /// The cluster as this node sees it.
+    pub fn view(&self) -> ClusterView {
+        let mut heartbeats = vec![(self.heartbeat(), 0)];
+        let view = self.member.view();
+        heartbeats
+            .extend(view.peers().map(|heard| ((*heard.heartbeat).clone(), heard.at.elapsed().as_millis() as u64)));
+        heartbeats.sort_by_key(|(heartbeat, _)| heartbeat.node.id);
+        ClusterView { cluster: self.member.cluster(), layout: (*self.member.layout()).clone(), heartbeats }
+    }
+}

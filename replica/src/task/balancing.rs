@@ -1,0 +1,113 @@
+//! The state of rebalancing that every node keeps: whether it is paused, and the planner's last result.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::balance::{Balance, FIGURES, NodeFigures, Pause};
+use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::{Heartbeat, Layout};
+use holdfast_wire::id::GroupId;
+use holdfast_wire::transport::{decode, encode};
+use parking_lot::Mutex;
+
+use super::split::Splitting;
+use crate::file::{self, Files};
+use crate::member::Member;
+use crate::report::Reporter;
+
+/// The file in the data directory that holds the newest [`Pause`].
+const PAUSE_FILE: &str = "rebalance";
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause setting and the last plan.
+pub struct Balancing {
+    member: Arc<Member>,
+    reporter: Arc<Reporter>,
+    splitting: Arc<Splitting>,
+    files: Arc<dyn Files>,
+    path: PathBuf,
+    pause: Mutex<Pause>,
+    /// The result of the planner's last round; `None` until this node leads the root group and has run one.
+    pub(super) last: Mutex<Option<Balance>>,
+}
+
+impl Balancing {
+    /// Loads the pause setting from the data directory. If it cannot be read, the other nodes supply it.
+    pub fn load(reporter: Arc<Reporter>, splitting: Arc<Splitting>, files: Arc<dyn Files>, data: &Path) -> Self {
+        let (member, path) = (reporter.member.clone(), data.join(PAUSE_FILE));
+        let stored = file::read(&*files, &path).ok().flatten();
+        let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
+        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last: Mutex::default() }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.pause.lock().paused
+    }
+
+    /// Adopts a pause setting if it is newer than the known one, and returns the newest.
+    ///
+    /// # Errors
+    /// Fails if a new setting cannot be stored. It takes effect regardless, because a full disk must not keep the
+    /// cluster from draining that disk.
+    pub fn adopt_pause(&self, received: Pause) -> io::Result<Pause> {
+        let mut pause = self.pause.lock();
+        if received > *pause {
+            *pause = received;
+            file::replace(&*self.files, &self.path, &encode(&received))?;
+        }
+        Ok(*pause)
+    }
+
+    /// Pauses or resumes rebalancing if `paused` is set, and returns the current plan. Live nodes are notified first.
+    ///
+    /// # Errors
+    /// Fails if this node does not lead the root group.
+    pub async fn handle(&self, paused: Option<bool>) -> Result<Balance, CallError> {
+        if !self.member.group(GroupId::ROOT)?.leads() {
+            return Err(CallError::NotLeader { leader: self.member.leader_of(GroupId::ROOT) });
+        }
+        if let Some(paused) = paused {
+            let at_ms = self.member.now_ms().max(self.pause.lock().at_ms + 1);
+            self.adopt_pause(Pause { at_ms, paused }).map_err(CallError::unavailable)?;
+            if let Err(reason) = self.collect_figures(&self.member.layout()).await {
+                tracing::info!(reason, "failed to send the pause setting to a node; will retry");
+            }
+        }
+        let unplanned = || Balance {
+            waits: Some("the root leader is new and will plan within a few seconds".to_owned()),
+            ..Balance::default()
+        };
+        let last = self.last.lock().clone().unwrap_or_else(unplanned);
+        Ok(Balance { paused: self.is_paused(), split: self.splitting.progress(), ..last })
+    }
+
+    /// Returns the heartbeat and figures of every live node, and exchanges the pause setting with them.
+    pub(super) async fn collect_figures(&self, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, NodeFigures)>, String> {
+        let (member, pause) = (&self.member, *self.pause.lock());
+        let alive = layout.nodes.iter().filter_map(|node| match node.id == member.id() {
+            true => Some(Arc::new(self.reporter.heartbeat())),
+            false => member.peer(node.id),
+        });
+        let requests = alive.map(|heartbeat| async move {
+            let node = heartbeat.node.id;
+            if node == member.id() {
+                return Ok((heartbeat, self.reporter.figures(pause)));
+            }
+            let figures: Result<NodeFigures, _> = member.ask_peer(node, FIGURES, &pause, TIMEOUT).await;
+            figures.map(|figures| (heartbeat.clone(), figures)).map_err(|error| {
+                format!(
+                    "{} (version {}) does not report its load: {error}",
+                    heartbeat.node.name, heartbeat.node.version
+                )
+            })
+        });
+        let all: Vec<_> = join_all(requests).await.into_iter().collect::<Result<_, _>>()?;
+        for (_, figures) in &all {
+            self.adopt_pause(figures.pause).map_err(|error| format!("failed to store the pause setting: {error}"))?;
+        }
+        Ok(all)
+    }
+}

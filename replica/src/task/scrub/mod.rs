@@ -1,0 +1,235 @@
+//! The scrub verifies every blob that an index references, so that bit rot is found while other copies are still
+//! intact. Corrupt and missing blobs go to [`repair`](super::repair). It then verifies the log and the index files,
+//! which may otherwise not be read before the restart that needs them. Damage there is only reported: the node has to
+//! be replaced by emptying its data directory.
+//!
+//! A scrub runs on a schedule or on request, with a bandwidth limit. It resumes from its checkpoint after a restart.
+
+mod checkpoint;
+mod stored;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
+use holdfast_wire::seam::Clock;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use self::checkpoint::ScrubCheckpoint;
+use crate::blob::BlobStore;
+use crate::custody::wanted::Repair;
+use crate::file::{self, Files, Lane};
+use crate::group::RaftGroup;
+use crate::index::engine::Engine;
+use crate::member::Groups;
+use crate::worker::{Activity, Next, Throttle, Worker};
+
+/// The checkpoint is saved after this many blobs.
+const SAVE_INTERVAL: u64 = 200;
+/// The number of blobs that are read from the index at once.
+const PAGE: usize = 200;
+/// The interval between checks whether a scrub is due.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The state of a node's scrub.
+pub struct Scrub {
+    clock: Arc<dyn Clock>,
+    checkpoint: Mutex<ScrubCheckpoint>,
+    requested: Notify,
+}
+
+impl Scrub {
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, checkpoint: Mutex::default(), requested: Notify::new() }
+    }
+
+    /// Executes a command, and returns the resulting state.
+    pub fn execute(&self, command: ScrubCommand) -> ScrubState {
+        let mut checkpoint = self.checkpoint.lock();
+        if command == ScrubCommand::Start && checkpoint.running.is_none() {
+            checkpoint.running = Some(ScrubReport { started_ms: self.clock.unix_millis(), ..ScrubReport::default() });
+            checkpoint.at = None;
+            self.requested.notify_one();
+        }
+        ScrubState { running: checkpoint.running, last: checkpoint.last }
+    }
+
+    fn is_due(&self, every: Duration) -> bool {
+        let (now_ms, checkpoint) = (self.clock.unix_millis(), self.checkpoint.lock());
+        checkpoint.running.is_none()
+            && checkpoint.last.is_some_and(|last| now_ms.saturating_sub(last.finished_ms) >= every.as_millis() as u64)
+    }
+
+    /// Updates the report of the running scrub.
+    fn note(&self, change: impl FnOnce(&mut ScrubReport)) {
+        if let Some(running) = &mut self.checkpoint.lock().running {
+            change(running);
+        }
+    }
+
+    /// Records the result for the blob `at`, and returns the report so far.
+    fn count(&self, at: (GroupId, BlobId), change: impl FnOnce(&mut ScrubReport)) -> ScrubReport {
+        let mut checkpoint = self.checkpoint.lock();
+        checkpoint.at = Some(at);
+        let Some(running) = &mut checkpoint.running else { return ScrubReport::default() };
+        change(running);
+        *running
+    }
+}
+
+/// Runs scrubs when they are due or requested.
+pub struct ScrubWorker {
+    pub scrub: Arc<Scrub>,
+    pub groups: Groups,
+    pub blobs: BlobStore,
+    pub repair: Arc<Repair>,
+    pub engine: Arc<dyn Engine>,
+    /// Runs the blocking reads of the log and the index.
+    pub lane: Lane,
+    pub files: Arc<dyn Files>,
+    /// The checkpoint file.
+    pub path: PathBuf,
+    /// The time from the end of one scrub to the start of the next.
+    pub every: Duration,
+    pub throttle: Throttle,
+}
+
+impl Worker for ScrubWorker {
+    const NAME: &'static str = "scrub";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(POLL_INTERVAL)
+    }
+
+    fn throttle(&self) -> Option<Throttle> {
+        Some(self.throttle)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        // A loaded checkpoint always has a last report.
+        if self.scrub.checkpoint.lock().last.is_none() {
+            self.load();
+            self.save(activity);
+        }
+        if self.scrub.is_due(self.every) {
+            self.scrub.execute(ScrubCommand::Start);
+        }
+        if self.scrub.checkpoint.lock().running.is_some() {
+            self.scrub_all(activity).await;
+        }
+        Next::Interval
+    }
+
+    async fn wait(&mut self) {
+        self.scrub.requested.notified().await;
+    }
+}
+
+impl ScrubWorker {
+    fn save(&self, activity: &Activity) {
+        let checkpoint = *self.scrub.checkpoint.lock();
+        if let Err(error) = file::replace(&*self.files, &self.path, &checkpoint.encode()) {
+            tracing::warn!(%error, "failed to save the scrub checkpoint; a restart would resume from an earlier one");
+            activity.failed(format_args!("failed to save the checkpoint: {error}"));
+        }
+    }
+
+    fn load(&self) {
+        let found = file::read(&*self.files, &self.path).ok().flatten();
+        let mut checkpoint = found.and_then(|bytes| ScrubCheckpoint::decode(&bytes)).unwrap_or_default();
+        // The directory is new or the file is damaged. The first scrub is then due after a whole interval.
+        let now = self.scrub.clock.unix_millis();
+        checkpoint.last.get_or_insert(ScrubReport { started_ms: now, finished_ms: now, ..ScrubReport::default() });
+        *self.scrub.checkpoint.lock() = checkpoint;
+    }
+
+    async fn scrub_all(&self, activity: &Activity) {
+        let resume_at = self.scrub.checkpoint.lock().at;
+        tracing::info!(resumed = resume_at.is_some(), "started a scrub");
+        let groups = self.groups.all();
+        if resume_at.is_none() {
+            let total = groups.iter().map(|group| referenced_bytes(group)).sum();
+            self.scrub.checkpoint.lock().repaired_before = self.repaired();
+            self.scrub.note(|report| report.total_bytes = total);
+        }
+        for group in &groups {
+            let after = match resume_at {
+                Some((of, _)) if group.id() < of => continue,
+                Some((of, blob)) if group.id() == of => Some(blob),
+                _ => None,
+            };
+            if let Err(error) = self.scrub_blobs(group, after, activity).await {
+                tracing::warn!(group = %group.id(), error, "failed to scrub a group; skipping it");
+                activity.failed_in(group.id(), error);
+            }
+        }
+        self.scrub_log(&groups, activity).await;
+        self.scrub_index(activity).await;
+        let report = {
+            let mut checkpoint = self.scrub.checkpoint.lock();
+            let (finished_ms, repaired) =
+                (self.scrub.clock.unix_millis(), self.repaired() - checkpoint.repaired_before);
+            let report = checkpoint.running.take().map(|report| ScrubReport { finished_ms, repaired, ..report });
+            (checkpoint.last, checkpoint.at) = (report, None);
+            report
+        };
+        self.save(activity);
+        tracing::info!(?report, "finished a scrub");
+    }
+
+    /// The number of blobs that were repaired or fetched since the node started.
+    fn repaired(&self) -> u64 {
+        self.blobs.stats().repaired + self.repair.fetched()
+    }
+
+    async fn scrub_blobs(
+        &self,
+        group: &RaftGroup,
+        mut after: Option<BlobId>,
+        activity: &Activity,
+    ) -> Result<(), String> {
+        loop {
+            let page = group.index().blobs(after, PAGE).map_err(|error| error.to_string())?;
+            let Some((last, _)) = page.last() else { return Ok(()) };
+            after = Some(*last);
+            for (blob, len) in page {
+                let began = Instant::now();
+                let at = (group.id(), blob);
+                let report = match self.blobs.verify(group.id(), blob).await {
+                    Ok(Some(held)) if held == len => self.scrub.count(at, |report| {
+                        report.blobs += 1;
+                        report.bytes += len;
+                    }),
+                    // The blob may have been deleted since the index was read. Repair checks that.
+                    Ok(None) => {
+                        self.repair.want(group.id(), blob);
+                        self.scrub.count(at, |report| report.missing += 1)
+                    }
+                    // The blob store has notified repair.
+                    Ok(Some(_)) | Err(_) => self.scrub.count(at, |report| report.corrupt += 1),
+                };
+                if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL) {
+                    self.save(activity);
+                }
+                activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
+                self.throttle.pause_after(began, len).await;
+            }
+        }
+    }
+}
+
+/// The total size of the blobs that a group references.
+fn referenced_bytes(group: &RaftGroup) -> u64 {
+    let (mut sum, mut after) = (0, None);
+    while let Ok(page) = group.index().blobs(after, PAGE) {
+        let Some((last, _)) = page.last() else { break };
+        after = Some(*last);
+        sum += page.iter().map(|(_, len)| len).sum::<u64>();
+    }
+    sum
+}

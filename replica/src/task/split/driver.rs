@@ -1,0 +1,150 @@
+//! Drives the split that the root group has planned: waits until the replicas are prepared, splits the shard, and adds
+//! the new shard to the map.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::split::{PREPARED, Prepared, Split, SplitProgress};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting, TIMEOUT};
+use crate::coordinator::{propose, push};
+use crate::index::ActiveSplit;
+use crate::index::command::{Command, CommandOutcome, RootCommand};
+use crate::member::Member;
+use crate::worker::{Activity, Next, Worker};
+
+/// A split that makes no progress for this long is cancelled.
+const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
+
+/// Drives splits while this node leads the root group.
+pub struct SplitDriver {
+    splitting: Arc<Splitting>,
+    /// The current split's progress, and when that last changed.
+    last_progress: Option<(SplitProgress, Instant)>,
+}
+
+impl SplitDriver {
+    pub fn new(splitting: Arc<Splitting>) -> Self {
+        Self { splitting, last_progress: None }
+    }
+}
+
+impl Worker for SplitDriver {
+    const NAME: &'static str = "split";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(IDLE_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let root = self.splitting.coordinator.member.group(GroupId::ROOT).ok().filter(|root| root.leads());
+        let active = root.and_then(|root| root.index().split_under_way());
+        let Some((active, progress)) = active.zip(self.splitting.progress()) else {
+            self.last_progress = None;
+            return Next::Interval;
+        };
+        let Split { parent, child, .. } = active.split;
+        activity.progress(format!("splitting shard {child} off shard {parent}"));
+        if self.last_progress.as_ref().is_none_or(|(known, _)| *known != progress) {
+            self.last_progress = Some((progress, Instant::now()));
+        }
+        let stalled = self.last_progress.as_ref().is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT);
+        match timeout(TIMEOUT, advance(&self.splitting, active, stalled)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::debug!(%child, %error, "a step of a split failed; will retry");
+                activity.failed_in(parent, error);
+            }
+            Err(_) => {
+                tracing::info!(%child, "a step of a split timed out; will retry");
+                activity.failed_in(parent, "a step of the split timed out");
+            }
+        }
+        sleep(ACTIVE_INTERVAL).await;
+        Next::Now
+    }
+}
+
+async fn advance(
+    splitting: &Splitting,
+    ActiveSplit { split, round }: ActiveSplit,
+    give_up: bool,
+) -> Result<(), CallError> {
+    let member = &*splitting.coordinator.member;
+    let Split { parent, child, .. } = split;
+    let deadline = Instant::now() + TIMEOUT;
+    if round > 0 {
+        let _exclusive = splitting.coordinator.lock_shards().await;
+        return cut(member, split, deadline).await;
+    }
+    let planned = push(member, parent, &Command::PlanSplit(split), deadline).await?;
+    if give_up || planned == CommandOutcome::None {
+        tracing::info!(%parent, %child, "cancelling a split");
+        push(member, parent, &Command::DropSplit { child }, deadline).await?;
+        return propose(member, None, RootCommand::DropSplit { child }, deadline).await.map(drop);
+    }
+    let voters = voters_of(member, parent);
+    let alive = voters.iter().filter(|voter| **voter == member.id() || member.peer(**voter).is_some());
+    let asked = alive.map(|voter| async move {
+        match *voter == member.id() {
+            true => Ok((*voter, splitting.prepared(split))),
+            false => {
+                member.ask_peer(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared: Prepared| (*voter, prepared))
+            }
+        }
+    });
+    let answers = join_all(asked).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let ready: Vec<NodeId> = answers.iter().filter(|(_, how)| how.ready && !how.held).map(|(node, _)| *node).collect();
+    let rows = answers.iter().map(|(_, how)| how.rows).min().unwrap_or_default();
+    let waits_for = answers.iter().filter(|(node, _)| !ready.contains(node)).map(|(node, _)| *node).collect();
+    *splitting.progress.lock() = Some(SplitProgress { split, rows, waits_for });
+    if ready.len() < answers.len() || !is_majority(&voters, &ready) {
+        return Ok(());
+    }
+    // From here on, no command goes to all shards until the map lists the new one.
+    let _exclusive = splitting.coordinator.lock_shards().await;
+    propose(member, None, RootCommand::CutSplit { child }, deadline).await?;
+    cut(member, split, deadline).await
+}
+
+/// A group's voters as its leader reports them; empty while no leader is known. The map only has the voters that the
+/// group is moving to.
+fn voters_of(member: &Member, group: GroupId) -> Vec<NodeId> {
+    let view = member.view();
+    let status = view.leader(group).and_then(|leader| view.node(leader.node)?.status(group));
+    status.map(|status| status.voters.clone()).unwrap_or_default()
+}
+
+fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
+    2 * voters.iter().filter(|voter| some.contains(voter)).count() > voters.len()
+}
+
+/// Splits the shard, and updates the map once a majority runs the new shard.
+async fn cut(member: &Member, split: Split, deadline: Instant) -> Result<(), CallError> {
+    let Split { parent, child, .. } = split;
+    let root = member.group(GroupId::ROOT)?;
+    let Some(ActiveSplit { round: round @ 1.., .. }) = root.index().split_under_way() else { return Ok(()) };
+    let began = Instant::now();
+    if push(member, parent, &Command::Split { child, round }, deadline).await? != CommandOutcome::Done {
+        return Err(CallError::Unavailable { reason: format!("shard {parent} has no planned split") });
+    }
+    loop {
+        let mut running = member.peers_in(child);
+        running.extend(member.group(child).is_ok().then_some(member.id()));
+        if is_majority(&voters_of(member, child), &running) {
+            break;
+        }
+        if Instant::now() >= deadline {
+            return Err(CallError::Unavailable { reason: format!("shard {child} has no majority yet") });
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    propose(member, None, RootCommand::EndSplit { child }, deadline).await?;
+    tracing::info!(%parent, %child, ms = began.elapsed().as_millis() as u64, "finished splitting a shard");
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! Splits shards. Every replica prepares its rows and blobs ([`SplitPreparer`]). The root leader then decides when to
+//! split, and publishes the new shard ([`SplitDriver`]). The state of a split is in the root group's log, so a new
+//! leader continues it.
+
+mod driver;
+mod prepare;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::membership::NodeLink;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
+use holdfast_wire::request::RootRefusal;
+use holdfast_wire::split::{MIDDLE, Prepared, Split, SplitPoint, SplitProgress, SplitRefusal, SplitRequest};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::hold::BackupHolds;
+use crate::coordinator::{Coordinator, format, propose};
+use crate::custody;
+use crate::file::Lane;
+use crate::index::command::{CommandOutcome, RootCommand};
+use crate::index::{self, ActiveSplit};
+
+pub use driver::SplitDriver;
+pub use prepare::SplitPreparer;
+
+/// The interval between checks for a planned split.
+const IDLE_INTERVAL: Duration = Duration::from_millis(400);
+/// The interval between steps of a split, and between updates of a prepared shard.
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Finding a shard's split point reads all of its keys.
+const SPLIT_POINT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The state of splits on this node, and the requests that concern them.
+pub struct Splitting {
+    coordinator: Arc<Coordinator>,
+    holds: Arc<BackupHolds>,
+    /// Runs long scans of the index.
+    lane: Lane,
+    prepared: Mutex<BTreeMap<GroupId, (Split, Prepared)>>,
+    /// What the replicas last reported, on the root leader.
+    progress: Mutex<Option<SplitProgress>>,
+}
+
+impl Splitting {
+    pub fn new(coordinator: Arc<Coordinator>, holds: Arc<BackupHolds>, lane: Lane) -> Self {
+        Self { coordinator, holds, lane, prepared: Mutex::default(), progress: Mutex::default() }
+    }
+
+    /// How far this node has prepared a split.
+    pub fn prepared(&self, split: Split) -> Prepared {
+        let found = self.prepared.lock().get(&split.parent).filter(|(known, _)| *known == split).copied();
+        let (_, prepared) = found.unwrap_or((split, Prepared::default()));
+        Prepared { held: self.holds.is_active(), ..prepared }
+    }
+
+    /// The progress of the current split. Only the root leader knows it.
+    pub fn progress(&self) -> Option<SplitProgress> {
+        let ActiveSplit { split, .. } = self.coordinator.member.group(GroupId::ROOT).ok()?.index().split_under_way()?;
+        let reported = self.progress.lock().clone().filter(|progress| progress.split == split);
+        Some(reported.unwrap_or(SplitProgress { split, rows: 0, waits_for: Vec::new() }))
+    }
+
+    /// Finds the point that divides a shard on this node most evenly.
+    pub async fn split_point(&self, group: GroupId) -> Result<Option<SplitPoint>, CallError> {
+        let reader = self.coordinator.member.group(group)?.index().reader();
+        let found = self.lane.run(move || index::middle(&reader)).await;
+        found.map_err(|error| CallError::Unavailable { reason: error.to_string() })
+    }
+
+    /// Plans the split of a shard, or only computes it in a dry run. This node must lead the root group.
+    pub async fn start(&self, request: SplitRequest) -> Result<Result<(Split, SplitPoint), SplitRefusal>, CallError> {
+        let member = &*self.coordinator.member;
+        let (root, group) = (member.group(GroupId::ROOT)?, request.shard);
+        if !root.leads() {
+            return Err(CallError::NotLeader { leader: member.leader_of(GroupId::ROOT) });
+        }
+        if let Err(older) = format::read_by_all(&self.coordinator) {
+            return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
+        }
+        if let Err(pending) = custody::all_nodes_upgraded(member) {
+            return Ok(Err(SplitRefusal::TooEarly(pending.to_string())));
+        }
+        if member.layout().map.group(group).is_none_or(|place| place.range.is_none()) {
+            return Ok(Err(SplitRefusal::NoSuchShard(group)));
+        }
+        if let Some(ActiveSplit { split, .. }) = root.index().split_under_way() {
+            return Ok(Err(SplitRefusal::UnderWay(split.parent)));
+        }
+        // Ask the leader, because another replica may still be empty or may not have applied the last split.
+        let find = |leader: Arc<NodeLink>, within| async move {
+            match leader.local {
+                true => self.split_point(group).await,
+                false => member.ask_peer(leader.node, MIDDLE, &group, within).await,
+            }
+        };
+        let found =
+            member.router().at_leader(group, SPLIT_POINT_TIMEOUT, Instant::now() + SPLIT_POINT_TIMEOUT, find).await;
+        let found = found.map_err(|error| CallError::Unavailable { reason: format!("shard {group}: {error}") })?;
+        let Some(middle @ SplitPoint { at, .. }) = found else { return Ok(Err(SplitRefusal::Indivisible(group))) };
+        if request.dry_run {
+            return Ok(Ok((Split { parent: group, child: root.index().next_shard(), at }, middle)));
+        }
+        match propose(member, None, RootCommand::PlanSplit { group, at }, Instant::now() + TIMEOUT).await? {
+            CommandOutcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
+            _ => match root.index().split_under_way() {
+                Some(ActiveSplit { split, .. }) if split.parent == group => Ok(Ok((split, middle))),
+                _ => Err(CallError::Unknown { reason: "the planned split has already ended".to_owned() }),
+            },
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Remembers the groups in which nothing is due, so that a worker does not scan their indexes in every round.
+
+use std::collections::BTreeMap;
+
+use holdfast_wire::id::GroupId;
+
+/// How far ahead a worker looks for due rows, in milliseconds. An idle group is scanned once in this time.
+const HORIZON_MS: u64 = 5 * 60 * 1000;
+
+/// For each group, the applied index at its last scan, and the cluster time until which nothing is due at that index.
+#[derive(Default)]
+pub struct IdleGroups(BTreeMap<GroupId, (u64, u64)>);
+
+impl IdleGroups {
+    /// Whether the group has applied nothing since a scan that found nothing due until after `now_ms`.
+    pub fn contains(&self, group: GroupId, applied: u64, now_ms: u64) -> bool {
+        self.0.get(&group).is_some_and(|(scanned, until_ms)| *scanned == applied && now_ms < *until_ms)
+    }
+
+    /// Records a scan. `applied` must have been read before it. `nothing_due_by` is only called for a group that has
+    /// applied nothing since the previous scan, so a busy group does not pay for looking ahead.
+    pub fn scanned(&mut self, group: GroupId, applied: u64, now_ms: u64, nothing_due_by: impl FnOnce(u64) -> bool) {
+        let unchanged = self.0.get(&group).is_some_and(|(scanned, _)| *scanned == applied);
+        let horizon_ms = now_ms + HORIZON_MS;
+        self.0.insert(group, (applied, if unchanged && nothing_due_by(horizon_ms) { horizon_ms } else { 0 }));
+    }
+}
