@@ -7,16 +7,16 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
+use holdfast_replica::index::transplant;
 use holdfast_replica::index::transplant::Ranges;
-use holdfast_replica::index::{IndexError, transplant};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
+use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest, ManifestGroup};
 use super::routes::{HoldRequest, INDEX};
 use super::store::BackupStore;
@@ -31,8 +31,6 @@ const PARALLEL: usize = 8;
 const SPLIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a stream that breaks off, or a whole pass, is attempted.
 const ATTEMPTS: usize = 3;
-/// The longest chunk of rows.
-const CHUNK_MAX: usize = 64 << 20;
 
 /// Makes a backup of the cluster behind `client`.
 pub async fn create(client: &AdminClient, store: &dyn BackupStore, seams: &Seams) -> Result<Manifest, BackupError> {
@@ -197,36 +195,6 @@ async fn copy(
     Ok(writer.finish().await?)
 }
 
-/// Chunks out of `length u32 LE | chunk`, however the bytes come.
-#[derive(Default)]
-pub struct ChunkDecoder(BytesMut);
-
-impl ChunkDecoder {
-    /// More bytes.
-    pub fn push(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-    }
-
-    /// The next chunk, if all of it is here.
-    pub fn next(&mut self) -> Result<Option<Bytes>, IndexError> {
-        let Some(len) = self.0.first_chunk::<4>() else { return Ok(None) };
-        let len = u32::from_le_bytes(*len) as usize;
-        if len > CHUNK_MAX {
-            return Err(IndexError::BrokenSnapshot);
-        }
-        if self.0.len() < 4 + len {
-            return Ok(None);
-        }
-        self.0.advance(4);
-        Ok(Some(self.0.split_to(len).freeze()))
-    }
-
-    /// There are no more bytes.
-    pub fn end(&self) -> Result<(), IndexError> {
-        if self.0.is_empty() { Ok(()) } else { Err(IndexError::BrokenSnapshot) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -260,24 +228,5 @@ mod tests {
                 || async { if begun.replace(begun.get() + 1) < failures { Err(error().into()) } else { Ok(()) } };
             assert_eq!((anew(copy).await.is_ok(), begun.get()), expected);
         }
-    }
-
-    #[test]
-    fn chunks_come_out_whole_however_the_bytes_come() {
-        let bytes = [&[2, 0, 0, 0, 7, 8, 0, 0, 0, 0, 1, 0, 0, 0, 9][..]].concat();
-        for step in 1..bytes.len() {
-            let (mut chunks, mut found) = (ChunkDecoder::default(), Vec::new());
-            for part in bytes.chunks(step) {
-                chunks.push(part);
-                while let Some(chunk) = chunks.next().unwrap() {
-                    found.push(chunk.to_vec());
-                }
-            }
-            chunks.end().unwrap();
-            assert_eq!(found, [vec![7, 8], vec![], vec![9]]);
-        }
-        let mut cut = ChunkDecoder::default();
-        cut.push(&bytes[..5]);
-        assert!(cut.next().unwrap().is_none() && cut.end().is_err());
     }
 }

@@ -11,6 +11,7 @@
 //! Every file of rows and every blob ends with a trailer: the SHA-256 of what is before it, its length, and eight bytes
 //! that say so. Nothing is restored that does not match.
 
+mod chunk;
 pub mod command;
 mod create;
 mod directory;

@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_replica::index::transplant;
 use serde::Serialize;
 
-use super::create::ChunkDecoder;
+use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::trailer::CheckedFile;

@@ -13,7 +13,7 @@ use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use super::create::ChunkDecoder;
+use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::trailer::CheckedFile;

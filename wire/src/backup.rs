@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{BlobId, GroupId};
-use crate::request::TrailingField;
+use crate::trailing::TrailingField;
 
 /// A backup request. Any group member can serve it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,9 +5,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::acl::Acl;
+use crate::encryption::{Encryption, Salt};
 use crate::id::{BlobId, ObjectKey, Seq, UploadId, VersionId};
 use crate::lock::ObjectLock;
-use crate::sealed::{Encryption, Salt};
 
 /// The checksum algorithms of S3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

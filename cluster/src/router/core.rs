@@ -12,7 +12,7 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::buckets::BucketCache;
+use super::bucket_cache::BucketCache;
 use super::metrics::{RetryCause, RouterMetrics};
 use super::retry::Backoff;
 use super::{RouteError, RouterOptions};

@@ -5,6 +5,7 @@
 //! applied from those that may have been. Reads go to any replica ([`query`]).
 
 mod body;
+mod bucket_cache;
 mod buckets;
 mod core;
 mod group;

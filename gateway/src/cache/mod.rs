@@ -12,6 +12,7 @@
 
 mod body;
 mod counts;
+mod name;
 mod seal;
 mod serving;
 mod splitter;

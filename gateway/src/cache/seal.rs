@@ -15,7 +15,7 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
 use super::body::Block;
-use super::tier::BlockName;
+use super::name::BlockName;
 
 const PURPOSE: &str = "cached blocks";
 const TAG: usize = 16;

@@ -2,7 +2,6 @@
 //! are [encrypted](super::seal), lookups have a timeout, and a circuit breaker skips a tier that keeps failing or is
 //! slow.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::body::Block;
 use super::counts::TierCounters;
+pub use super::name::BlockName;
 use super::seal::BlockCipher;
 use crate::breaker::CircuitBreaker;
 
@@ -27,17 +27,6 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 const STORE_COOLDOWN: Duration = Duration::from_secs(5);
 /// The maximum number of bytes queued for storing. Further blocks are dropped.
 const QUEUE: usize = 16 << 20;
-
-/// The opaque name of a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct BlockName(pub [u8; 32]);
-
-/// 64 hexadecimal digits.
-impl fmt::Display for BlockName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(self.0))
-    }
-}
 
 /// An error from a cache tier.
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,5 @@
 //! The rows of the operation table, and the macros that define them.
 
-use super::table::MODIFIERS;
 use super::{Operation, Requirement};
 
 /// How an operation is supported.
@@ -50,11 +49,6 @@ impl OperationGroup {
     pub fn selected(&self, name: &str) -> Option<(usize, &'static str)> {
         let mut selectors = self.operations.iter().map(|operation| operation.row().selector).enumerate();
         selectors.find_map(|(at, selector)| Some((at, selector.filter(|selector| *selector == name)?)))
-    }
-
-    /// Whether a parameter qualifies operations of any method.
-    pub fn has_modifier(name: &str) -> bool {
-        MODIFIERS.iter().any(|modifiers| modifiers.contains(&name))
     }
 
     /// The operation at this index, or the next one if the request has its distinguishing parameter or header.
@@ -126,10 +120,13 @@ macro_rules! operations {
             }
         }
 
-        /// The parameters of all groups.
-        pub(super) const MODIFIERS: &[&[&str]] = &[$($modifiers),*];
-
         impl OperationGroup {
+            /// Whether a parameter qualifies operations of any method.
+            pub fn has_modifier(name: &str) -> bool {
+                const MODIFIERS: &[&[&str]] = &[$($modifiers),*];
+                MODIFIERS.iter().any(|modifiers| modifiers.contains(&name))
+            }
+
             /// The operations of a method on a kind of path; `None` if the method is not allowed there.
             pub fn of(method: &str, kind: PathKind) -> Option<Self> {
                 match (method, kind) {

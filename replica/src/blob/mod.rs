@@ -23,7 +23,7 @@ mod measure;
 pub mod peer;
 mod pins;
 pub mod reader;
-mod rebuild;
+pub mod rebuild;
 mod staged;
 pub mod stats;
 pub mod store;

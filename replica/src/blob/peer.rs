@@ -1,4 +1,4 @@
-//! Node-to-node blob transfers: writing to a follower, reading from a holder, fetching and repairing.
+//! Node-to-node blob transfers: writing to a follower, reading from a holder, and fetching.
 
 use std::time::Duration;
 
@@ -13,8 +13,7 @@ use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::error::{BlobError, Damage};
-use super::rebuild::{Expected, rebuild};
+use super::error::BlobError;
 use super::store::BlobStore;
 use super::writer::BlobWriter;
 use crate::custody::DeletionProof;
@@ -53,13 +52,13 @@ struct ReadHead {
 }
 
 #[derive(Serialize, Deserialize)]
-struct BlobReadResponse {
+pub(super) struct BlobReadResponse {
     /// The length of the whole blob.
     len: u64,
-    created_ms: u64,
+    pub created_ms: u64,
     /// The checksums of all blocks, if the whole blob was requested.
     #[serde(with = "serde_bytes")]
-    table: Vec<u8>,
+    pub table: Vec<u8>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -166,49 +165,7 @@ pub async fn fetch(
     copy(client, target, group, id, |answer| store.create_copy(group, id, answer.created_ms)).await
 }
 
-/// Reads this node's copy again and, if it is bad or missing, replaces it by a holder's: the first in `targets` that
-/// has a good one. If none has, it is rebuilt from the good blocks of all copies. `true` if it was replaced.
-///
-/// # Errors
-/// [`FetchError::NoGoodBlock`] if a block is corrupt in every copy. If no footer can be read, the last holder's error,
-/// or [`CallError::NotHeld`] if there are no holders.
-pub async fn repair(
-    store: &BlobStore,
-    client: &Client,
-    targets: &[PeerTarget],
-    group: GroupId,
-    id: BlobId,
-) -> Result<bool, FetchError> {
-    match store.verify(group, id).await {
-        Ok(Some(_)) => {
-            store.acquit(group, id);
-            return Ok(false);
-        }
-        Ok(None) => {}
-        Err(error) if error.is_bad_copy() => {}
-        Err(error) => return Err(error.into()),
-    }
-    let mut last = FetchError::Holder(CallError::NotHeld);
-    let mut told = None;
-    for target in targets {
-        let replace = |answer: &BlobReadResponse| {
-            told = Some(Expected { created_ms: answer.created_ms, table: answer.table.clone() });
-            store.replace(group, id, answer.created_ms)
-        };
-        match copy(client, target, group, id, replace).await {
-            Ok(_) => return Ok(true),
-            Err(error @ FetchError::Store(BlobError::Corrupt { damage: Damage::Differs, .. })) => last = error,
-            Err(error @ FetchError::Holder(_)) => last = error,
-            Err(error) => return Err(error),
-        }
-    }
-    let own = store.open_blob(group, id).await.ok().flatten();
-    let stored = own.as_ref().map(|own| Expected { created_ms: own.created_ms(), table: own.table().to_vec() });
-    let Some(expected) = stored.or(told) else { return Err(last) };
-    rebuild(store, client, targets, (group, id), expected, own).await.map(|()| true)
-}
-
-async fn copy(
+pub(super) async fn copy(
     client: &Client,
     target: &PeerTarget,
     group: GroupId,

@@ -1,5 +1,5 @@
-//! Repairs a blob of which no copy is intact, block by block: from this node's copy where its checksum is right, and
-//! from any holder otherwise.
+//! Repairs a corrupt blob. If no copy is intact, the blob is rebuilt block by block: from this node's copy where its
+//! checksum is right, and from any holder otherwise.
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -8,20 +8,63 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};
 use tokio::time::timeout;
 
+use super::error::{BlobError, Damage};
 use super::format::{BLOCK, block_sum};
-use super::peer::{self, FetchError, PROGRESS_TIMEOUT};
+use super::peer::{self, BlobReadResponse, FetchError, PROGRESS_TIMEOUT};
 use super::reader::BlobReader;
 use super::store::BlobStore;
 
 /// The footer values that all copies share.
-pub(super) struct Expected {
-    pub created_ms: u64,
+struct Expected {
+    created_ms: u64,
     /// The checksums of all blocks.
-    pub table: Vec<u8>,
+    table: Vec<u8>,
+}
+
+/// Reads this node's copy again and, if it is bad or missing, replaces it by a holder's: the first in `targets` that
+/// has a good one. If none has, it is rebuilt from the good blocks of all copies. `true` if it was replaced.
+///
+/// # Errors
+/// [`FetchError::NoGoodBlock`] if a block is corrupt in every copy. If no footer can be read, the last holder's error,
+/// or [`CallError::NotHeld`] if there are no holders.
+pub async fn repair(
+    store: &BlobStore,
+    client: &Client,
+    targets: &[PeerTarget],
+    group: GroupId,
+    id: BlobId,
+) -> Result<bool, FetchError> {
+    match store.verify(group, id).await {
+        Ok(Some(_)) => {
+            store.acquit(group, id);
+            return Ok(false);
+        }
+        Ok(None) => {}
+        Err(error) if error.is_bad_copy() => {}
+        Err(error) => return Err(error.into()),
+    }
+    let mut last = FetchError::Holder(CallError::NotHeld);
+    let mut told = None;
+    for target in targets {
+        let replace = |answer: &BlobReadResponse| {
+            told = Some(Expected { created_ms: answer.created_ms, table: answer.table.clone() });
+            store.replace(group, id, answer.created_ms)
+        };
+        match peer::copy(client, target, group, id, replace).await {
+            Ok(_) => return Ok(true),
+            Err(error @ FetchError::Store(BlobError::Corrupt { damage: Damage::Differs, .. })) => last = error,
+            Err(error @ FetchError::Holder(_)) => last = error,
+            Err(error) => return Err(error),
+        }
+    }
+    let own = store.open_blob(group, id).await.ok().flatten();
+    let stored = own.as_ref().map(|own| Expected { created_ms: own.created_ms(), table: own.table().to_vec() });
+    let Some(expected) = stored.or(told) else { return Err(last) };
+    rebuild(store, client, targets, (group, id), expected, own).await.map(|()| true)
 }
 
 /// Writes a good copy in place of the one that `own` reads, if there is one.
-pub(super) async fn rebuild(
+async fn rebuild(
     store: &BlobStore,
     client: &Client,
     targets: &[PeerTarget],

@@ -15,7 +15,8 @@ use holdfast_wire::request::Write;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Custody;
-use super::holders::{BlobQuery, held_by};
+use super::fetch::BlobQuery;
+use super::holders::held_by;
 use super::report;
 use crate::group::RaftGroup;
 use crate::index::{IndexError, IndexReader};

@@ -4,15 +4,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::transport::PeerTarget;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Custody;
-use super::holders::BlobQuery;
 use super::wanted::{RepairItem, RepairOutcome};
-use crate::blob::BlobError;
 use crate::blob::peer::{self as blob_peer, FetchError};
+use crate::blob::{BlobError, rebuild};
 use crate::worker::Throttle;
 
 /// The path for checking whether a node has an intact copy. It takes a [`BlobQuery`] and returns a `bool`.
@@ -20,6 +20,13 @@ pub const INTACT_PATH: &str = "/blob/sound";
 
 /// The node may have to read the whole blob.
 const INTACT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Identifies a blob in a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct BlobQuery {
+    pub group: GroupId,
+    pub blob: BlobId,
+}
 
 /// Ensures that this node has an intact copy of a blob, unless nothing references it any more. Only one fetch with a
 /// `throttle` runs at a time.
@@ -59,7 +66,7 @@ async fn transfer(custody: &Custody, ask: BlobQuery, corrupt: bool) -> RepairOut
             Err(FetchError::Holder(_) | FetchError::NoGoodBlock(_)) => {}
         }
     }
-    match blob_peer::repair(&custody.blobs, custody.member.client(), &sources, group, blob).await {
+    match rebuild::repair(&custody.blobs, custody.member.client(), &sources, group, blob).await {
         Ok(replaced) => {
             tracing::info!(%group, %blob, replaced, "finished repairing a corrupt blob");
             RepairOutcome::Settled

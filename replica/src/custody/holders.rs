@@ -9,10 +9,10 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::{Custody, fetch, living_nodes_upgraded};
+use super::fetch::{self, BlobQuery};
+use super::{Custody, living_nodes_upgraded};
 use crate::group::quorum::{self, is_quorum};
 use crate::group::{Holders, ProposalPermit, RaftGroup};
 
@@ -34,13 +34,6 @@ const LEARNER_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 const ATTEMPTS: usize = 4;
 /// An upload that no write has referenced after this long is forgotten.
 const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
-
-/// Identifies a blob in a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct BlobQuery {
-    pub group: GroupId,
-    pub blob: BlobId,
-}
 
 /// Uploads that this node has received as the leader, with their holders and length. They save the first count.
 #[derive(Default)]

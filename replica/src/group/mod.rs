@@ -43,10 +43,10 @@ use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::early::EarlyAcks;
 use crate::raft::log::LogStore;
-use crate::raft::machine::{Machine, OnEffects};
+use crate::raft::machine::{Machine, OnEffects, Raft};
 use crate::raft::message::{RoundQuery, RoundResponse};
 use crate::raft::network::GroupNetwork;
-use crate::raft::types::{Raft, Types, position};
+use crate::raft::types::{Types, position};
 
 use barrier::BarrierGate;
 pub(crate) use barrier::{Holders, ProposalPermit};

@@ -28,8 +28,9 @@ use super::timers::RaftTimers;
 use crate::log::GroupLog;
 use crate::position::Position;
 use crate::raft::commit_tracker::CommitTracker;
+use crate::raft::machine::Raft;
 use crate::raft::message::{Extent, RoundQuery, RoundResponse};
-use crate::raft::types::{Raft, StoredMembership, position};
+use crate::raft::types::{StoredMembership, position};
 
 /// Obtains read indexes for one group.
 pub struct ReadIndex {

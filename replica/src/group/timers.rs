@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::quiescence::{GroupObservation, Quiescence};
 use super::{RaftGroup, Timings};
-use crate::raft::types::{Raft, Types};
+use crate::raft::machine::Raft;
+use crate::raft::types::Types;
 
 /// The Raft timers of one replica.
 pub struct RaftTimers {
@@ -56,8 +57,8 @@ impl RaftTimers {
         self.update(Quiescence::refuses_candidate)
     }
 
-    /// Call this before every proposal. openraft refuses proposals without a lease, so the first one after quiescence waits for
-    /// one round of heartbeats. If no quorum answers, openraft's refusal is the right answer.
+    /// Call this before every proposal. openraft refuses proposals without a lease, so the first one after quiescence
+    /// waits for one round of heartbeats. If no quorum answers, openraft's refusal is the right answer.
     pub async fn wake(&self) {
         let Some(resumed) = self.update(Quiescence::propose) else { return };
         let mut metrics = self.raft.metrics();

@@ -4,30 +4,14 @@ use std::io;
 use std::sync::Arc;
 
 use holdfast_wire::id::GroupId;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use super::group_state::{DurableListener, LogGroup};
 use super::memory::InMemoryLog;
 use super::queue::{DurableCallback, Op, OpKind};
 use super::record::{BODY_MAX, ENTRY_HEAD, HEADER};
 use super::{LogEntry, WriterGuard, read};
 use crate::position::{Ballot, Position};
-
-/// Called with the entries of one append as soon as they are durable, before the append's own callback.
-pub type DurableListener = Arc<dyn Fn(&[LogEntry]) + Send + Sync>;
-
-/// A group's state in the log.
-pub struct LogGroup {
-    pub id: GroupId,
-    pub memory: Mutex<InMemoryLog>,
-    pub listener: Mutex<Option<DurableListener>>,
-}
-
-impl LogGroup {
-    pub fn new(id: GroupId, memory: InMemoryLog) -> Arc<Self> {
-        Arc::new(Self { id, memory: Mutex::new(memory), listener: Mutex::new(None) })
-    }
-}
 
 /// Where a group's log begins and ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

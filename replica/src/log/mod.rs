@@ -13,6 +13,7 @@
 
 mod error;
 mod group;
+mod group_state;
 mod memory;
 mod queue;
 mod read;
@@ -38,7 +39,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::group::LogGroup;
+use self::group_state::LogGroup;
 use self::memory::InMemoryLog;
 use self::queue::WriteQueue;
 use self::segment::Segment;
@@ -47,7 +48,8 @@ use crate::file::{Files, is_full};
 use crate::position::Position;
 
 pub use self::error::{Corruption, LogError};
-pub use self::group::{DurableListener, GroupLog, GroupLogState};
+pub use self::group::{GroupLog, GroupLogState};
+pub use self::group_state::DurableListener;
 
 /// One entry of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::group::LogGroup;
+use super::group_state::LogGroup;
 use super::record::{SMALL_RECORD, entry_bytes};
 use super::{LogEntry, LogFailure};
 use crate::gather::gather;

@@ -13,7 +13,6 @@ use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::salvage;
 use crate::file::{self, Files};
 use crate::group::FormerGroup;
 
@@ -65,6 +64,11 @@ pub enum IdentityError {
     },
 }
 
+/// The file that exists from the start of a salvage until the new identity is stored.
+pub(super) fn salvage_mark(data: &Path) -> PathBuf {
+    data.join("salvage")
+}
+
 impl NodeIdentity {
     /// The identity of a node that joins an existing cluster.
     pub fn joined(cluster: ClusterId, node: NodeId, name: String) -> Self {
@@ -77,9 +81,9 @@ impl NodeIdentity {
 
     /// Loads the identity in `data`, if there is one, for starting a node. Fails after an interrupted salvage.
     pub fn load(files: &dyn Files, data: &Path, name: &str) -> Result<Option<Self>, IdentityError> {
-        match salvage::is_half_done(files, data) {
-            Ok(false) => Self::stamped(files, data, name),
-            Ok(true) => Err(IdentityError::HalfSalvaged(data.to_owned())),
+        match file::read(files, &salvage_mark(data)) {
+            Ok(None) => Self::stamped(files, data, name),
+            Ok(Some(_)) => Err(IdentityError::HalfSalvaged(data.to_owned())),
             Err(source) => Err(IdentityError::Io { path: data.to_owned(), source }),
         }
     }

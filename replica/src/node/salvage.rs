@@ -10,7 +10,7 @@
 //! salvage must be repeated, and every step is idempotent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, ObjectKey};
@@ -19,6 +19,7 @@ use holdfast_wire::placement::{HashRange, ShardMap};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
+use super::identity::salvage_mark;
 use super::restore::settle;
 use super::{IdentityError, NodeConfig, NodeIdentity, cluster_mismatch, log_salt, log_start};
 use crate::blob::{BlobError, BlobStore};
@@ -122,15 +123,6 @@ enum SalvageMode {
     Founding,
 }
 
-fn mark(data: &Path) -> PathBuf {
-    data.join("salvage")
-}
-
-/// Whether a salvage of `data` was begun and not finished.
-pub(super) fn is_half_done(files: &dyn Files, data: &Path) -> std::io::Result<bool> {
-    Ok(file::read(files, &mark(data))?.is_some())
-}
-
 impl Salvage {
     /// Opens the directory that `config` names as a start would, and changes nothing that a start would not.
     pub async fn open(
@@ -175,7 +167,7 @@ impl Salvage {
     pub async fn found(self) -> Result<Vec<LostObject>, SalvageError> {
         let data = &self.config.data;
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
-        file::replace(&*self.files, &mark(data), b"see `holdfast salvage`\n").map_err(data_error)?;
+        file::replace(&*self.files, &salvage_mark(data), b"see `holdfast salvage`\n").map_err(data_error)?;
 
         let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
@@ -231,7 +223,7 @@ impl Salvage {
         }
         self.log.close().await;
         NodeIdentity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
-        self.files.remove_file(&mark(data)).map_err(data_error)?;
+        self.files.remove_file(&salvage_mark(data)).map_err(data_error)?;
         self.files.sync_dir(data).map_err(data_error)?;
         Ok(lost)
     }

@@ -18,6 +18,9 @@ use crate::file::Lane;
 use crate::format::Format;
 use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer};
 
+/// One group's Raft.
+pub type Raft = openraft::Raft<Types, Machine>;
+
 /// The content of a snapshot: a frozen view to send, or received rows that are not yet active.
 pub enum SnapshotData {
     /// A view of this node's own index.

@@ -30,8 +30,6 @@ openraft::declare_raft_types!(
         AsyncRuntime = openraft_rt_tokio::TokioRuntime,
 );
 
-/// One group's Raft.
-pub type Raft = openraft::Raft<Types, super::machine::Machine>;
 pub type LogId = LogIdOf<Types>;
 pub type Vote = VoteOf<Types>;
 pub type RaftLogEntry = openraft::alias::EntryOf<Types>;

@@ -22,8 +22,8 @@ use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
 use crate::blob::peer as blob_peer;
 use crate::coordinator::{SHARD, ShardCommand};
-use crate::custody::fetch::{self, INTACT_PATH};
-use crate::custody::holders::{self, BlobQuery, HOLDS, PULL};
+use crate::custody::fetch::{self, BlobQuery, INTACT_PATH};
+use crate::custody::holders::{self, HOLDS, PULL};
 use crate::custody::report::{self, REPORT};
 use crate::member::marks::MARKS;
 use crate::raft::message::{

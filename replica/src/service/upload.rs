@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use super::Handler;
 use crate::blob::fanout::{self, FollowerRole};
 use crate::custody::DeletionProof;
-use crate::custody::holders::{self, BlobQuery};
+use crate::custody::fetch::BlobQuery;
+use crate::custody::holders;
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
 

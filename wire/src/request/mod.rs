@@ -19,6 +19,7 @@ use crate::moving::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::usage::BucketUsage;
 
+pub use crate::trailing::TrailingField;
 pub use read::*;
 pub use root::*;
 pub use write::*;

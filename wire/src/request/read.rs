@@ -1,6 +1,6 @@
 //! Read requests to a shard, and their responses.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::bucket::ReadMode;
 use crate::condition::{ReadCondition, ReadRefusal};
@@ -9,6 +9,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
 use crate::moving::KeySelection;
 use crate::object::{Object, Summary};
 use crate::placement::HashRange;
+use crate::trailing::TrailingField;
 
 /// A read of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,28 +21,6 @@ pub struct ReadRequest {
     pub read: Read,
     /// If set, only a shard with exactly this range may respond, because the caller merges pages from several shards.
     pub range: TrailingField<HashRange>,
-}
-
-/// An optional field that was appended to a message. Older releases ignore it, and it is `None` in their messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TrailingField<T>(pub Option<T>);
-
-impl<T> Default for TrailingField<T> {
-    fn default() -> Self {
-        Self(None)
-    }
-}
-
-impl<T: Serialize> Serialize for TrailingField<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0.serialize(serializer)
-    }
-}
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for TrailingField<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self(Option::deserialize(deserializer).unwrap_or(None)))
-    }
 }
 
 /// How fresh a read must be.

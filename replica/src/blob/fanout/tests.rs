@@ -12,6 +12,7 @@ use holdfast_wire::transport::{Client, PeerTarget};
 use tokio_util::task::TaskTracker;
 
 use super::super::peer::{self, FetchError};
+use super::super::rebuild;
 use super::super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
 use super::receive;
@@ -224,7 +225,7 @@ async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_a
             crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::OpenMode::Write).unwrap();
         file.write_all_at(b"rot", 500_000).unwrap();
     }
-    let repair = |targets| peer::repair(&three.own.store, &three.client, targets, GROUP, ID);
+    let repair = |targets| rebuild::repair(&three.own.store, &three.client, targets, GROUP, ID);
     assert!(repair(&targets[..1]).await.is_err(), "the only other copy is bad too");
     assert!(matches!(
         three.own.store.verify(GROUP, ID).await,
@@ -250,7 +251,7 @@ async fn copies_with_different_bad_blocks_repair_each_other() {
             crate::file::Files::open(&crate::file::RealFiles, &rig.file(ID), crate::file::OpenMode::Write).unwrap();
         blocks.iter().for_each(|block| file.write_all_at(b"rot", block * 65_536 + 9).unwrap());
     }
-    let repair = |targets| peer::repair(&three.own.store, &three.client, targets, GROUP, ID);
+    let repair = |targets| rebuild::repair(&three.own.store, &three.client, targets, GROUP, ID);
     assert!(matches!(repair(&targets[1..]).await, Err(FetchError::NoGoodBlock(15))));
     assert_eq!(
         read(&three.own.store, ID, 65_536..131_072).await.unwrap(),
@@ -273,7 +274,7 @@ async fn a_missing_copy_is_assembled_from_damaged_ones() {
         let file = crate::file::Files::open(&crate::file::RealFiles, &node.rig.file(ID), crate::file::OpenMode::Write);
         file.unwrap().write_all_at(b"rot", at).unwrap();
     }
-    assert!(peer::repair(&three.own.store, &three.client, &targets, GROUP, ID).await.unwrap());
+    assert!(rebuild::repair(&three.own.store, &three.client, &targets, GROUP, ID).await.unwrap());
     assert_eq!(read(&three.own.store, ID, 0..u64::MAX).await.unwrap(), data);
     three.end().await;
 }

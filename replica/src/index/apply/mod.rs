@@ -8,6 +8,7 @@ mod copy;
 mod draft;
 mod gc;
 mod ingest;
+mod layout;
 mod lifecycle;
 mod lock;
 mod migration;

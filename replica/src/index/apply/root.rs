@@ -9,10 +9,11 @@ use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::moving::MigrationStage;
-use holdfast_wire::placement::{GroupPlacement, Placement, ShardMap};
+use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
+use super::layout::{change_layout, moved};
 use super::{migration, remote, split};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, RootCommand};
@@ -354,29 +355,4 @@ fn change_identities(
     after.version = draft.place.position.index;
     draft.put_identities(after);
     Ok(CommandOutcome::Done)
-}
-
-/// Stores a changed layout and advances its version and epochs. `change` may edit each group and returns whether it
-/// did.
-pub(super) fn change_layout(
-    draft: &mut Draft<'_>,
-    mut root: RootRecord,
-    mut change: impl FnMut(&mut GroupPlacement) -> bool,
-) {
-    let Layout { version, nodes, map: ShardMap { epoch, groups }, .. } = &mut root.layout;
-    *version = draft.place.position.index;
-    epoch.0 += 1;
-    nodes.sort_by_key(|node| node.id);
-    for group in groups {
-        if change(group) {
-            moved(group);
-        }
-    }
-    draft.put_root(root);
-}
-
-/// Advances the epoch of a group whose voters have changed.
-fn moved(group: &mut GroupPlacement) {
-    group.voters.sort_unstable();
-    group.epoch.0 += 1;
 }

@@ -5,7 +5,7 @@ use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{Split, SplitRefusal};
 
 use super::draft::Draft;
-use super::root::change_layout;
+use super::layout::change_layout;
 use crate::index::command::CommandOutcome;
 use crate::index::record::{ActiveSplit, Lineage, ShardRecord, Splits};
 

@@ -14,7 +14,7 @@ use holdfast_wire::planted::PlantedBug;
 use tokio::time::{Instant, sleep};
 
 use self::segments::{chore, until};
-use super::group::LogGroup;
+use super::group_state::LogGroup;
 use super::queue::{Op, OpKind};
 use super::record::{BLOCK, Encoder, RecordBody, SMALL_RECORD, SegmentStart, VERSION};
 use super::segment::Segment;
