@@ -13,7 +13,7 @@
 # make image             build the container image holdfast:dev without pulling anything; PROFILE as above
 # make compose-test      build the image and test docker-compose.yml (requires Docker)
 # make sbom              write a software bill of materials as CycloneDX JSON
-# make prove             run 3,000 simulated clusters, planted bugs and real faults; writes docs/reliability.md
+# make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
 #                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
 #                        next one resumes if the simulator is unchanged
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
