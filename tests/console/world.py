@@ -105,7 +105,7 @@ class World:
         page.get_by_label("Name").fill(name)
         named(page, "checkbox", name).check()
         named(page, "button", "Save").click()
-        key = page.get_by_label("Access key").input_value()
+        key = page.get_by_role("textbox", name="Access key").input_value()
         secret = page.get_by_label("Secret key").input_value()
         named(page, "button", "Close").click()
         return {"aws_access_key_id": key, "aws_secret_access_key": secret}
