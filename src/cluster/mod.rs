@@ -81,8 +81,13 @@ impl Cluster {
 
     /// Updates the history from which [`status`](Self::status) knows when a problem began. Never returns.
     pub async fn watch(&self) {
+        let mut was_at_rest = false;
         loop {
-            if let Some(status) = self.status() {
+            // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
+            let at_rest = self.router.membership().view().is_at_rest(tokio::time::Instant::now());
+            if !(std::mem::replace(&mut was_at_rest, at_rest) && at_rest)
+                && let Some(status) = self.status()
+            {
                 let silent = status.nodes.into_iter().filter(|node| !node.alive);
                 let calls = silent.map(async |node| Some((node.id, self.unreachable(&node.address).await?)));
                 let unreachable = join_all(calls).await.into_iter().flatten().collect();

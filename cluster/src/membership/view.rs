@@ -139,6 +139,17 @@ impl MembershipView {
         Some(PeerTarget { address: address.clone(), cluster: self.cluster, node: Some(id) })
     }
 
+    /// Whether every node is alive, has disk space and all its blobs, and has only quiescent groups.
+    pub fn is_at_rest(&self, now: Instant) -> bool {
+        let rests = |heartbeat: &Arc<Heartbeat>| {
+            !heartbeat.full
+                && heartbeat.quiescent.len() == heartbeat.groups.len()
+                && heartbeat.groups.iter().all(|status| status.missing_blobs == 0)
+        };
+        !self.layout.nodes.is_empty()
+            && self.layout.nodes.iter().all(|node| self.alive(node.id, now).is_some_and(rests))
+    }
+
     /// Whether a group has a live leader, or enough live members to elect one.
     pub fn can_lead(&self, group: GroupId, now: Instant) -> bool {
         let leads = |link: &Arc<NodeLink>| self.leader(group).is_some_and(|leader| leader.node == link.node);

@@ -13,6 +13,7 @@ use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::Clock;
 use holdfast_wire::usage::Usage;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -48,6 +49,8 @@ pub struct Reporter {
     pub load: LoadMeter,
     pub settings: ReportedSettings,
     pub grid: Grid,
+    /// The last periodic heartbeat and the tick that it was built for. All streams share it.
+    pub periodic: Mutex<Option<(Instant, Heartbeat)>>,
     /// Ends all heartbeat streams.
     pub ended: CancellationToken,
 }
@@ -116,6 +119,14 @@ impl Reporter {
         }
     }
 
+    /// The heartbeat of a tick, which is built only once. Without a tick, it is built now.
+    fn heartbeat_for(&self, tick: Option<Instant>) -> Heartbeat {
+        let Some(tick) = tick else { return self.heartbeat() };
+        let mut periodic = self.periodic.lock();
+        periodic.take_if(|(built_for, _)| *built_for != tick);
+        periodic.get_or_insert_with(|| (tick, self.heartbeat())).1.clone()
+    }
+
     /// Whether this node and its peers would create a second cluster if they lost their disks while the other nodes are
     /// down.
     fn may_bootstrap(&self, layout: &Layout) -> bool {
@@ -166,18 +177,21 @@ impl Reporter {
 
     /// A stream of heartbeats: at regular intervals, and at once when something changes.
     pub fn heartbeats(self: &Arc<Self>) -> BoxStream<'static, Heartbeat> {
-        let (state, grid) = ((Arc::downgrade(self), self.health.changes(), Instant::now()), self.grid);
-        futures::stream::unfold(state, move |(reporter, mut changes, due)| async move {
-            tokio::select! {
-                () = sleep_until(due) => {}
-                changed = changes.changed() => {
-                    changed.ok()?;
-                    sleep(HEARTBEAT_GAP).await;
-                    changes.borrow_and_update();
+        let (state, grid) = ((Arc::downgrade(self), self.health.changes(), None), self.grid);
+        futures::stream::unfold(state, move |(reporter, mut changes, mut tick)| async move {
+            if let Some(due) = tick {
+                tokio::select! {
+                    () = sleep_until(due) => {}
+                    changed = changes.changed() => {
+                        changed.ok()?;
+                        sleep(HEARTBEAT_GAP).await;
+                        changes.borrow_and_update();
+                        tick = None;
+                    }
                 }
             }
-            let heartbeat = reporter.upgrade()?.heartbeat();
-            Some((heartbeat, (reporter, changes, grid.after(HEARTBEAT_INTERVAL))))
+            let heartbeat = reporter.upgrade()?.heartbeat_for(tick);
+            Some((heartbeat, (reporter, changes, Some(grid.after(HEARTBEAT_INTERVAL)))))
         })
         .take_until(self.ended.clone().cancelled_owned())
         .boxed()

@@ -95,6 +95,7 @@ impl Host {
             member: member.clone(),
             health: health.clone(),
             divergence: Arc::default(),
+            periodic: Default::default(),
             repair: custody.repair.clone(),
             log: log.clone(),
             engine: engine.clone(),
