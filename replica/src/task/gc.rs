@@ -126,6 +126,7 @@ impl Worker for GarbageCollector {
             return Next::Interval;
         }
         self.state.orphans.retain(|group, _| member.group(*group).is_ok());
+        let began = Instant::now();
         let (now_ms, short_of_space) = (member.now_ms(), full || self.a_peer_is_full());
         for group in member.groups() {
             let applied = group.applied();
@@ -138,7 +139,8 @@ impl Worker for GarbageCollector {
             idle.scanned(group.id(), applied, now_ms, |ms| matches!(self.is_due_by(&group, ms), Ok(false)));
             self.state.idle = idle;
         }
-        Next::Interval
+        // The time budget lets other groups take a turn. It must not limit the rate, or a busy shard would outrun it.
+        if began.elapsed() >= PURGE_TIME_BUDGET { Next::Now } else { Next::Interval }
     }
 
     /// Resolves when this node's disk is full, or that of a voter in a group that it leads.
