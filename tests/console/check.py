@@ -220,7 +220,7 @@ def who_may_see_one_bucket_sees_that_one(world):
     assert named(page, "button", "Upload files").count() == 0
     world.open(page, "browse", "html", "")
     named(page, "link", "Why denied?").click()
-    expect(page.get_by_text("Denied: nothing allows it")).to_be_visible()
+    expect(page.get_by_text("Denied: no policy allows the action")).to_be_visible()
 
 
 def a_denial_shows_its_statement(world):

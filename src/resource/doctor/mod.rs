@@ -319,7 +319,7 @@ mod tests {
         let name = certs(dir.path(), "127.0.0.1:9003", "ca.crt", now);
         assert!(name.contains("peers will reject it: its certificate is not for 127.0.0.1"), "{name}");
         let stranger = certs(dir.path(), "localhost:9003", "other.crt", now);
-        assert!(stranger.contains("from an authority that is not trusted here"), "{stranger}");
+        assert!(stranger.contains("issued by a CA that is not trusted"), "{stranger}");
         let nothing = certs(dir.path(), "localhost:9003", "n1.key", now);
         assert!(nothing.contains("no certificate in PEM form"), "{nothing}");
     }

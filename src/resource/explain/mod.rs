@@ -222,7 +222,7 @@ impl Explainer<'_> {
         let (source, why) = match decision {
             Decision::Allowed(source) => (Some(source), format!("allowed by {}", place(source))),
             Decision::Denied(source) => (Some(source), format!("denied by {}", place(source))),
-            Decision::NotAllowed => (None, "nothing allows it".to_owned()),
+            Decision::NotAllowed => (None, "no policy allows the action".to_owned()),
             Decision::NotInSession => (None, "the session or key policy does not allow it".to_owned()),
         };
         let of_key = request.key.as_deref().and_then(|id| records::key_policy(self.identities, id));
@@ -321,7 +321,7 @@ mod tests {
         assert_eq!(allowed.statement.unwrap()["Effect"], "Allow");
         let denied = request(Some("AK"), "s3:DeleteObject", "ann-data/k", 1);
         assert_eq!((&*denied.decision, &*denied.why), ("denied", "denied by statement 1 (keep) of policy own"));
-        assert_eq!(request(Some("AK"), "s3:GetObject", "bob-data/k", 1).why, "nothing allows it");
+        assert_eq!(request(Some("AK"), "s3:GetObject", "bob-data/k", 1).why, "no policy allows the action");
         assert_eq!(request(Some("AK"), "s3:GetObject", "ann-data/k", 100).why, "the key has expired");
         assert_eq!(request(Some("OFF"), "s3:GetObject", "ann-data/k", 1).why, "the key or its user is disabled");
         assert_eq!(request(None, "s3:GetObject", "ann-data/k", 1).who, "anonymous");

@@ -210,7 +210,7 @@ async fn what_dev_prints_works_in_any_shell() {
             let text = std::fs::read_to_string(&dev.log).map_err(|error| error.to_string())?;
             let (_, pasted) = text.split_once("Copy and paste:").ok_or("nothing to paste yet")?;
             pasted
-                .split_once("Ctrl-C")
+                .split_once("Press Ctrl-C")
                 .map(|(pasted, _)| pasted.to_owned())
                 .ok_or_else(|| "not all of it yet".to_owned())
         };

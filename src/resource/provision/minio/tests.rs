@@ -67,7 +67,7 @@ fn users_keep_their_keys_groups_and_rights() {
     assert!(policies[0].document.as_ref().unwrap().as_str().unwrap().contains("s3:*"));
     assert_eq!(moved.provision.keys[3].policy, Some(whole_policy("Deny").into()), "an empty policy allows nothing");
     let (notes, problems) = (moved.notes.join("\n"), moved.problems.join("\n"));
-    for note in ["\"readwrite\" is without admin:ServerInfo, kms:*", "\"diagnostics\" is left out"] {
+    for note in ["\"readwrite\" omits admin:ServerInfo, kms:*", "\"diagnostics\" is left out"] {
         assert!(notes.contains(note), "{note} is not in:\n{notes}");
     }
     for problem in ["\"a/b\" is left out", "\"KEY4\" of \"uid=x,dc=io\" is left out"] {
