@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::leader::TransferLeader;
 use super::plan::{ClusterPlan, Rebalance, ShardSplit, SplitShard};
-use super::report;
+use super::{report, workers};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::status::ClusterStatus;
 use crate::command::api::{ApiArgs, ApiConnection};
@@ -39,6 +39,8 @@ enum ClusterAction {
     Status,
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
+    /// List the background workers of every node, with their progress and last error
+    Workers,
     /// Pause or resume automatic rebalancing
     #[command(subcommand)]
     Rebalance(RebalanceAction),
@@ -81,6 +83,7 @@ impl Run for ClusterCommand {
                 Ok(report::exit_code(status.health))
             }
             ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
+            ClusterAction::Workers => api.output.print(&api.client.get("/v1/cluster/workers").await?, workers::text),
             ClusterAction::Rebalance(action) => {
                 let request = Rebalance { pause: matches!(action, RebalanceAction::Pause) };
                 api.output.print(&api.client.request("/v1/cluster/rebalance", &request).await?, ClusterPlan::to_string)

@@ -1,4 +1,4 @@
-//! The cluster as a whole: its status, rebalancing, shard splits and leadership.
+//! The cluster as a whole: its status, rebalancing, shard splits, leadership and background workers.
 
 pub mod command;
 mod leader;
@@ -6,3 +6,4 @@ pub mod load;
 pub mod plan;
 pub mod report;
 pub mod routes;
+mod workers;

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
-use super::{leader, load, plan};
+use super::{leader, load, plan, workers};
 use crate::admin::route::{Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
@@ -37,6 +37,13 @@ pub fn routes() -> Vec<Route> {
             "Get node utilization and the rebalancing plan",
         )
         .json(|admin, _| async move { Ok(plan::balance(&admin.cluster, None).await?) }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/cluster/workers",
+            "cluster workers",
+            "List the background workers of every node",
+        )
+        .json(|admin, _| async move { Ok(workers::of_all_nodes(&admin.cluster).await?) }),
         RouteSpec::new(
             Method::POST,
             "/v1/cluster/rebalance",

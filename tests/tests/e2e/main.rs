@@ -52,3 +52,4 @@ mod undelete;
 mod upgrade;
 mod versions;
 mod volumes;
+mod workers;
