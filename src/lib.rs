@@ -27,7 +27,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 
 use crate::cli::Cli;
-use crate::command::{CommandError, Program, Run, USAGE_ERROR, complain};
+use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 
 pub use crate::backup::source as backup_source;
 pub use crate::release::Release;
@@ -41,8 +41,8 @@ pub fn main(release: Release) -> ExitCode {
         Err(error) if error.exit_code() == 0 || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             error.exit()
         }
-        Err(error) => return complain(USAGE_ERROR, &cli::in_one_line(&error)),
+        Err(error) => return print_error(USAGE_ERROR, &cli::in_one_line(&error)),
     };
     let program = Program { release, definition: cli::definition };
-    command.run(&program).unwrap_or_else(|CommandError { code, error }| complain(code, &error))
+    command.run(&program).unwrap_or_else(|CommandError { code, error }| print_error(code, &error))
 }

@@ -149,13 +149,13 @@ impl FakeCluster {
     /// Sets a new leader, which every node that sends heartbeats announces.
     pub fn lead(&self, group: GroupId, leader: u64, term: u64) {
         self.cluster.lock().leaders.insert(group, (NodeId(leader), term));
-        self.tell();
+        self.publish_heartbeat();
     }
 
     /// Removes the leaders of all groups.
     pub fn no_leaders(&self) {
         self.cluster.lock().leaders.clear();
-        self.tell();
+        self.publish_heartbeat();
     }
 
     /// Replaces the shards and advances the epoch.
@@ -170,7 +170,7 @@ impl FakeCluster {
             cluster.leaders.entry(group).or_insert((NodeId(1), 1));
         }
         drop(cluster);
-        self.tell();
+        self.publish_heartbeat();
     }
 
     /// Changes the layout's nodes.
@@ -179,7 +179,7 @@ impl FakeCluster {
         cluster.layout.version += 1;
         change(&mut cluster.layout);
         drop(cluster);
-        self.tell();
+        self.publish_heartbeat();
     }
 
     pub fn put_bucket(&self, bucket: Bucket) {
@@ -199,7 +199,7 @@ impl FakeCluster {
         }
     }
 
-    fn tell(&self) {
+    fn publish_heartbeat(&self) {
         for node in &self.nodes {
             if matches!(*node.beat.borrow(), FakeHeartbeat::Says(_)) {
                 node.speak();
@@ -272,7 +272,7 @@ impl FakeNode {
     }
 
     /// Stops sending heartbeats but keeps connections open, like a partitioned or paused node.
-    pub fn fall_silent(&self) {
+    pub fn stop_heartbeats(&self) {
         self.beat.send_replace(FakeHeartbeat::Silent);
     }
 
@@ -291,7 +291,7 @@ impl FakeNode {
     }
 
     /// The response of a healthy replica.
-    pub fn soundly(&self, request: &Request) -> ServiceResponse {
+    pub fn healthy_response(&self, request: &Request) -> ServiceResponse {
         let mut cluster = self.cluster.lock();
         let not_leader = |cluster: &FakeClusterState, group| {
             let leader = cluster.leaders.get(&group).map(|(node, _)| *node);
@@ -381,7 +381,7 @@ impl Service for FakeNode {
             ScriptedReply::Never => futures::future::pending().boxed(),
             ScriptedReply::Body(made) => made(body),
             ScriptedReply::Soundly => {
-                let answer = self.soundly(&request);
+                let answer = self.healthy_response(&request);
                 async move { answer }.boxed()
             }
         }

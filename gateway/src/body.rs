@@ -216,7 +216,7 @@ impl Intake {
         Self { bytes, len, claim, trailers: None }
     }
 
-    fn judge(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<ReceivedBody, IntakeError> {
+    fn verify_body(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<ReceivedBody, IntakeError> {
         if len != self.len {
             return Err(IntakeError::Incomplete);
         }
@@ -248,7 +248,7 @@ impl Intake {
             }
         }
         let (md5, value) = digests.finish();
-        let received = self.judge(len, &md5, &value)?;
+        let received = self.verify_body(len, &md5, &value)?;
         Ok((if all.is_empty() { first } else { all.freeze() }, received))
     }
 
@@ -301,7 +301,7 @@ impl VerifyingStream {
             Some(Err(error)) => error,
             None => {
                 let judged = match self.hashing.finish().await {
-                    Some((md5, value)) => self.intake.judge(self.passed, &md5, &value),
+                    Some((md5, value)) => self.intake.verify_body(self.passed, &md5, &value),
                     None => Err(IntakeError::Incomplete),
                 };
                 match judged {

@@ -50,7 +50,7 @@ impl RequestTap {
     }
 
     /// Subscribes to requests that complete from now on.
-    pub fn look_on(&self) -> broadcast::Receiver<Arc<FinishedRequest>> {
+    pub fn subscribe_to_requests(&self) -> broadcast::Receiver<Arc<FinishedRequest>> {
         self.0.subscribe()
     }
 }

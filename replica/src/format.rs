@@ -48,7 +48,7 @@ pub enum FormatError {
 /// directories. Must be called before anything else in the directory is opened.
 pub fn check(files: &dyn Files, data: &Path, written: u32) -> Result<(), FormatError> {
     let known = written.max(NEWEST);
-    match found(files, data)? {
+    match read_stored_version(files, data)? {
         Some(found) if found > known => Err(FormatError::Newer { path: data.to_owned(), found, known }),
         Some(found) if found >= written => Ok(()),
         Some(_) | None => stamp(files, data, written).map_err(|error| FormatError::Io { path: data.to_owned(), error }),
@@ -59,7 +59,7 @@ fn stamp(files: &dyn Files, data: &Path, form: u32) -> io::Result<()> {
     file::replace(files, &data.join("format"), format!("{form}\n").as_bytes())
 }
 
-fn found(files: &dyn Files, data: &Path) -> Result<Option<u32>, FormatError> {
+fn read_stored_version(files: &dyn Files, data: &Path) -> Result<Option<u32>, FormatError> {
     let bytes = file::read(files, &data.join("format"));
     let Some(bytes) = bytes.map_err(|error| FormatError::Io { path: data.to_owned(), error })? else { return Ok(None) };
     let number = std::str::from_utf8(&bytes).ok().and_then(|text| text.trim_end().parse().ok());
@@ -77,7 +77,7 @@ pub struct Format {
 impl Format {
     /// Reads the format version of `data`. If older releases cannot read it, `secret` refuses their protocol versions.
     pub fn open(files: Arc<dyn Files>, data: PathBuf, secret: ClusterSecret) -> Result<Self, FormatError> {
-        let form = found(&*files, &data)?.unwrap_or(FORMAT);
+        let form = read_stored_version(&*files, &data)?.unwrap_or(FORMAT);
         let format = Self { files, data, form: Mutex::new(form), secret };
         format.speak(form);
         Ok(format)

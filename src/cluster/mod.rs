@@ -84,7 +84,7 @@ impl Cluster {
         let mut was_at_rest = false;
         loop {
             // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
-            let at_rest = self.router.membership().view().is_at_rest(tokio::time::Instant::now());
+            let at_rest = self.router.membership().view().is_at_rest(Instant::now());
             if !(std::mem::replace(&mut was_at_rest, at_rest) && at_rest)
                 && let Some(status) = self.status()
             {

@@ -67,7 +67,7 @@ pub fn failed(error: impl Into<AnyError>) -> CommandError {
 }
 
 /// Prints the error to stderr and returns the exit code.
-pub fn complain(code: u8, error: &dyn fmt::Display) -> ExitCode {
+pub fn print_error(code: u8, error: &dyn fmt::Display) -> ExitCode {
     eprintln!("holdfast: {error}");
     ExitCode::from(code)
 }

@@ -108,7 +108,7 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Res
 pub fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     let table: toml::Table = text.parse().map_err(|error| ConfigError::Settings(text::toml(path, text, &error)))?;
     let wrong = |field: &str, what: String| {
-        ConfigError::Settings(text::flawed(path, text, text::toml_key(text, field), TextProblem::Syntax(what)))
+        ConfigError::Settings(text::error_at_offset(path, text, text::toml_key(text, field), TextProblem::Syntax(what)))
     };
     let mut layer = Layer::new();
     for (field, value) in table {

@@ -50,7 +50,8 @@ pub fn key_file(path: &Path, read: ReadFile<'_>) -> Result<KeySet, TextFileError
     let text = text::markup(path, Markup::Json, read)?;
     text::json(path, &text)?;
     let no_keys = r#"not a JSON Web Key Set: expected {"keys": [{"kty": …}]}"#;
-    KeySet::parse(text.as_bytes()).ok_or_else(|| text::flawed(path, &text, 0, TextProblem::Syntax(no_keys.to_owned())))
+    KeySet::parse(text.as_bytes())
+        .ok_or_else(|| text::error_at_offset(path, &text, 0, TextProblem::Syntax(no_keys.to_owned())))
 }
 
 /// The entries of a setting.

@@ -180,7 +180,7 @@ impl ConsoleInner {
             }
             match path {
                 "file" => return self.follow(&call).await,
-                "sign-in" => return own(self.ways_in(&call)),
+                "sign-in" => return own(self.sign_in_methods(&call)),
                 "sign-in/provider" => return own(self.authorization().await?),
                 _ => {}
             }
@@ -191,18 +191,26 @@ impl ConsoleInner {
         let session = self.sessions.calling(&parts.headers, &cookie_name(host)).await?;
         match (method, path) {
             (_, "s3") => self.s3(&call, &session, body).await,
-            (&Method::GET, "session") => own(self.tell(&call, &session).await?),
+            (&Method::GET, "session") => own(self.describe_session(&call, &session).await?),
             (&Method::DELETE, "session") => own(self.sign_out(&call)),
             (&Method::POST, "sign-out") => own(self.sign_out_everywhere(&call, &session, read(body).await?).await?),
-            (&Method::GET, "buckets") => own(buckets::list(&self.api, &self.rights, call.asker(&session.who)).await?),
+            (&Method::GET, "buckets") => {
+                own(buckets::list(&self.api, &self.rights, call.to_requester(&session.who)).await?)
+            }
             (&Method::GET, "activity") => {
                 let ask = RouteRequest::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
-                own(denials::activity(&self.activity, &self.rights, call.asker(&session.who), &ask).await)
+                own(denials::activity(&self.activity, &self.rights, call.to_requester(&session.who), &ask).await)
             }
             (&Method::POST, "explain") => {
                 let limit = self.sessions.of_role(session.with()).and_then(|claims| claims.policy);
-                own(denials::explain(&self.api, &self.rights, call.asker(&session.who), limit, read(body).await?)
-                    .await?)
+                own(denials::explain(
+                    &self.api,
+                    &self.rights,
+                    call.to_requester(&session.who),
+                    limit,
+                    read(body).await?,
+                )
+                .await?)
             }
             (&Method::POST, "ticket") => {
                 let ticket = Ticket::new(session.proof, self.sessions.now_ms(), read(body).await?);
@@ -314,7 +322,7 @@ impl ConsoleInner {
             SignInMethod::Provider(name) => ("provider", Some(name)),
             SignInMethod::Proxy(name) => ("proxy", Some(name)),
         };
-        let asker = call.asker(&session.who);
+        let asker = call.to_requester(&session.who);
         let may = |action| self.rights.may_administer(asker, action);
         object!({
             "name": name,
@@ -332,11 +340,15 @@ impl ConsoleInner {
     }
 
     /// Describes the session or, given `bucket` and `prefix`, the user's permissions there.
-    async fn tell(&self, call: &ConsoleCall<'_>, session: &Session) -> Result<Response<HttpBody>, ConsoleError> {
+    async fn describe_session(
+        &self,
+        call: &ConsoleCall<'_>,
+        session: &Session,
+    ) -> Result<Response<HttpBody>, ConsoleError> {
         let ask = RouteRequest::new(Vec::new(), call.parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
         let Some(bucket) = ask.query("bucket") else { return Ok(json(StatusCode::OK, &self.told(call, session))) };
         let prefix = ask.query("prefix").unwrap_or_default();
-        let may = rights::folder(&self.rights, call.asker(&session.who), &bucket, &prefix).await?;
+        let may = rights::folder(&self.rights, call.to_requester(&session.who), &bucket, &prefix).await?;
         let versioning = buckets::versioning(&*self.buckets, &bucket).await;
         Ok(json(StatusCode::OK, &object!({ "may": may, "versioning": versioning })))
     }
@@ -354,7 +366,8 @@ impl ConsoleInner {
         };
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
         let ask = RouteRequest::new(parameters, query, body);
-        if let Err(refused) = rights::admit(&self.rights, call.asker(&session.who), route.spec.right, &ask).await {
+        if let Err(refused) = rights::admit(&self.rights, call.to_requester(&session.who), route.spec.right, &ask).await
+        {
             self.audit(call, Some(&session.who), route.spec.command, ask.parameter(0), Some(&refused));
             return Err(refused);
         }
@@ -374,7 +387,7 @@ impl ConsoleInner {
 }
 
 impl ConsoleCall<'_> {
-    fn asker<'a>(&'a self, who: &'a CallerIdentity) -> Requester<'a> {
+    fn to_requester<'a>(&'a self, who: &'a CallerIdentity) -> Requester<'a> {
         Requester { who, origin: self.origin, headers: &self.parts.headers }
     }
 }

@@ -57,7 +57,7 @@ pub struct SignOut {
 
 impl ConsoleInner {
     /// Lists the sign-in methods other than access keys.
-    pub(super) fn ways_in(&self, call: &ConsoleCall<'_>) -> Response<HttpBody> {
+    pub(super) fn sign_in_methods(&self, call: &ConsoleCall<'_>) -> Response<HttpBody> {
         let provider = self.oidc.as_ref().map(RelyingParty::provider);
         json(StatusCode::OK, &object!({ "provider": provider, "proxy": self.sessions.proxy_user(&call.parts.headers) }))
     }
@@ -89,7 +89,7 @@ impl ConsoleInner {
                         "The access key or secret key is incorrect, or the key is disabled or expired",
                     )
                 };
-                Ok(self.welcome(call, self.sessions.begin(given).await?.ok_or_else(wrong)?, ""))
+                Ok(self.complete_sign_in(call, self.sessions.begin(given).await?.ok_or_else(wrong)?, ""))
             }
             SignInProof::Code { oidc } => {
                 let person = self.relying_party()?.redeem(&oidc, now_ms).await.map_err(of_provider)?;
@@ -120,11 +120,11 @@ impl ConsoleInner {
             return Err(ConsoleError::forbidden("The proxy did not authenticate this user"));
         }
         let mut roles =
-            self.sessions.roles(&person, &self.rights.context(call.asker(&CallerIdentity::Anonymous))).await;
+            self.sessions.roles(&person, &self.rights.context(call.to_requester(&CallerIdentity::Anonymous))).await;
         roles.retain(|role| chosen.as_ref().is_none_or(|chosen| chosen == role));
         let named = format!("{} of {}", person.identity.subject, person.identity.provider);
         match roles.as_slice() {
-            [role] => Ok(self.welcome(call, self.sessions.assume(&person, role).await?, &named)),
+            [role] => Ok(self.complete_sign_in(call, self.sessions.assume(&person, role).await?, &named)),
             [] => {
                 let hint = match person.groups {
                     Some(_) => "",
@@ -144,7 +144,7 @@ impl ConsoleInner {
         }
     }
 
-    fn welcome(
+    fn complete_sign_in(
         &self,
         call: &ConsoleCall<'_>,
         NewSession { session, cookie, header }: NewSession,
@@ -177,7 +177,7 @@ impl ConsoleInner {
     ) -> Result<Response<HttpBody>, ConsoleError> {
         let own = matches!(&session.who, CallerIdentity::User { name, .. } if **name == *user)
             && super::denials::limited_key(&session.who).is_none();
-        let answer = if own || self.rights.may_administer(call.asker(&session.who), ADMIN_WRITE) {
+        let answer = if own || self.rights.may_administer(call.to_requester(&session.who), ADMIN_WRITE) {
             match key::sign_out(self.api.admin(), &user).await {
                 Ok(true) => Ok(json(StatusCode::OK, &object!({}))),
                 Ok(false) => Err(ConsoleError::bad("no user with this name has an access key")),

@@ -293,7 +293,7 @@ impl Process {
 
     /// Runs forever: reloads rotated certificates, forwards audit records, and tracks how long cluster problems have
     /// lasted.
-    pub async fn keep_watch(&self) {
+    pub async fn supervise(&self) {
         tokio::join!(self.tls.watch(), self.cluster.watch(), self.activity.watch());
     }
 

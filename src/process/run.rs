@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{clock, dev, logging, profile};
 use crate::command::flags::Flags;
-use crate::command::{AnyError, FAILED, USAGE_ERROR, complain};
+use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
 use crate::config::{Config, LogConfig, peers};
@@ -38,12 +38,12 @@ type Exporting = (Exporter, Arc<dyn Net>);
 pub fn run(release: Release, role: CommandRole, nodes: usize, flags: Flags) -> ExitCode {
     let (config, exporter) = match configure(release, role, flags) {
         Ok(configured) => configured,
-        Err(error) => return complain(USAGE_ERROR, &error),
+        Err(error) => return print_error(USAGE_ERROR, &error),
     };
     if config.profiles
         && let Err(error) = profile::prepare()
     {
-        return complain(USAGE_ERROR, &error);
+        return print_error(USAGE_ERROR, &error);
     }
     let threads =
         config.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get).max(2));
@@ -54,7 +54,7 @@ pub fn run(release: Release, role: CommandRole, nodes: usize, flags: Flags) -> E
         .build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return complain(USAGE_ERROR, &error),
+        Err(error) => return print_error(USAGE_ERROR, &error),
     };
     let seams = Seams { turns: Scheduler::of(threads), ..Seams::real() };
     let code = runtime.block_on(async {
@@ -143,7 +143,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let began = Instant::now();
     let mut signals = match Signals::listen() {
         Ok(signals) => signals,
-        Err(error) => return complain(USAGE_ERROR, &error),
+        Err(error) => return print_error(USAGE_ERROR, &error),
     };
     let starting = async {
         let lock = config.role.has_replica().then(|| DataLock::take(&RealFiles, &config.data)).transpose()?;
@@ -156,7 +156,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     let (process, config, nodes, _lock) = tokio::select! {
         started = starting => match started {
             Ok(started) => started,
-            Err(error) => return complain(USAGE_ERROR, &error),
+            Err(error) => return print_error(USAGE_ERROR, &error),
         },
         _ = signals.next() => return ExitCode::SUCCESS,
     };
@@ -185,11 +185,11 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         tokio::select! {
             reason = process.failed() => {
                 // Exit immediately: the process must not respond, write or transfer leadership any more.
-                complain(FAILED, &reason);
+                print_error(FAILED, &reason);
                 std::process::exit(FAILED.into());
             }
             () = ready => {}
-            () = process.keep_watch() => {}
+            () = process.supervise() => {}
         }
     };
     let mut at_work = Box::pin(at_work);
@@ -198,7 +198,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         () = &mut at_work => ShutdownSignal::ByHand,
     };
     tracing::info!("stopping");
-    let at_once = || complain(FAILED, &"received a second signal; exiting without a graceful shutdown");
+    let at_once = || print_error(FAILED, &"received a second signal; exiting without a graceful shutdown");
     if asked == ShutdownSignal::ByManager && !config.linger.is_zero() {
         process.leave();
         tokio::select! {

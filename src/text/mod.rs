@@ -112,7 +112,7 @@ fn text(path: &Path, bytes: &[u8]) -> Result<String, TextFileError> {
         Err(error) => Err(match std::str::from_utf8(bytes) {
             Err(at) if error == XmlEncodingError::Not("UTF-8") => {
                 let valid = String::from_utf8_lossy(&bytes[..at.valid_up_to()]);
-                flawed(path, &valid, valid.len(), TextProblem::Byte(bytes[at.valid_up_to()]))
+                error_at_offset(path, &valid, valid.len(), TextProblem::Byte(bytes[at.valid_up_to()]))
             }
             _ => TextFileError::Encoding { path: path.to_owned(), error },
         }),
@@ -120,7 +120,7 @@ fn text(path: &Path, bytes: &[u8]) -> Result<String, TextFileError> {
 }
 
 /// Builds the error for a problem at byte `offset` of the file's text.
-pub fn flawed(path: &Path, text: &str, offset: usize, flaw: TextProblem) -> TextFileError {
+pub fn error_at_offset(path: &Path, text: &str, offset: usize, flaw: TextProblem) -> TextFileError {
     TextFileError::Flawed { path: path.to_owned(), place: TextPosition::of(text, offset), flaw }
 }
 
@@ -130,7 +130,7 @@ pub fn flawed(path: &Path, text: &str, offset: usize, flaw: TextProblem) -> Text
 /// As [`read`], and for invisible characters inside strings.
 pub fn markup(path: &Path, markup: Markup, from: ReadFile<'_>) -> Result<String, TextFileError> {
     let text = read(path, from)?;
-    markup::plain(&text, markup).map_err(|(offset, flaw)| flawed(path, &text, offset, flaw))
+    markup::plain(&text, markup).map_err(|(offset, flaw)| error_at_offset(path, &text, offset, flaw))
 }
 
 /// Deserializes a TOML time, with or without quotation marks.
@@ -163,13 +163,13 @@ pub fn json(path: &Path, text: &str) -> Result<(), TextFileError> {
     let line: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let offset = text.floor_char_boundary(line + error.column().saturating_sub(1));
     let reason = error.to_string().replace(&format!(" at line {} column {}", error.line(), error.column()), "");
-    Err(flawed(path, text, offset, TextProblem::Syntax(reason)))
+    Err(error_at_offset(path, text, offset, TextProblem::Syntax(reason)))
 }
 
 /// Converts an error of the TOML parser.
 pub fn toml(path: &Path, text: &str, error: &toml::de::Error) -> TextFileError {
     let reason = error.message().replace('\n', " ");
-    flawed(path, text, error.span().map_or(0, |span| span.start), TextProblem::Syntax(reason))
+    error_at_offset(path, text, error.span().map_or(0, |span| span.start), TextProblem::Syntax(reason))
 }
 
 /// The error for a required file that does not exist.

@@ -6,7 +6,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use super::{ReadFile, TextFileError, TextProblem, flawed, is_invisible};
+use super::{ReadFile, TextFileError, TextProblem, error_at_offset, is_invisible};
 
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
@@ -44,7 +44,7 @@ pub(super) fn plain(path: &Path, bytes: &[u8]) -> Result<String, TextFileError> 
         Err(TextFileError::Flawed { .. }) => bytes.iter().copied().map(char::from).collect(),
         Err(error) => return Err(error),
     };
-    blocks(&text).map_err(|(offset, flaw)| flawed(path, &text, offset, flaw))
+    blocks(&text).map_err(|(offset, flaw)| error_at_offset(path, &text, offset, flaw))
 }
 
 /// Returns the normalized blocks, or the byte offset of a problem.

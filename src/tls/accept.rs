@@ -60,7 +60,7 @@ pub struct TlsListener {
 }
 
 impl TlsListener {
-    fn shake(&self, (stream, from): Accepted) -> Accepted {
+    fn start_handshake(&self, (stream, from): Accepted) -> Accepted {
         let shaking = TlsAcceptor::from(self.acceptor.current.read().clone()).accept(stream);
         let state = HandshakeState::Shaking(Box::new(shaking), Box::pin(sleep(HANDSHAKE_TIMEOUT)));
         (Box::new(IncomingTls { state, from, acceptor: self.acceptor.clone() }), from)
@@ -69,11 +69,11 @@ impl TlsListener {
 
 impl Listener for TlsListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<Accepted>> {
-        self.inner.accept().map_ok(|plain| self.shake(plain)).boxed()
+        self.inner.accept().map_ok(|plain| self.start_handshake(plain)).boxed()
     }
 
     fn accepted(&self) -> Option<io::Result<Accepted>> {
-        Some(self.inner.accepted()?.map(|plain| self.shake(plain)))
+        Some(self.inner.accepted()?.map(|plain| self.start_handshake(plain)))
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -115,12 +115,12 @@ impl Tls {
             if now.0 != seen.0
                 && let Some(server) = &self.server
             {
-                took_over("clients", server.reload(&self.sources));
+                log_reload("clients", server.reload(&self.sources));
             }
             if now.1 != seen.1
                 && let Some(peers) = &self.peers
             {
-                took_over("peers", peers.reload(&self.sources));
+                log_reload("peers", peers.reload(&self.sources));
             }
             seen = now;
         }
@@ -158,7 +158,7 @@ impl PeerTlsState {
     }
 }
 
-fn took_over(purpose: &'static str, result: Result<i64, TlsError>) {
+fn log_reload(purpose: &'static str, result: Result<i64, TlsError>) {
     match result {
         Ok(not_after) => {
             tracing::info!(purpose, valid_until = super::date(not_after), "reloaded rotated certificates")

@@ -131,7 +131,7 @@ impl Membership {
     /// # Errors
     /// Fails if the heartbeat does not belong to this cluster.
     pub fn hear(&self, heartbeat: Heartbeat, source: HeartbeatSource, at: Instant) -> Result<(), ForeignHeartbeat> {
-        self.shared.absorb(heartbeat, source, at)?;
+        self.shared.apply_heartbeat(heartbeat, source, at)?;
         self.shared.wake.notify_waiters();
         Ok(())
     }
@@ -189,7 +189,7 @@ impl MembershipShared {
         })
         .await;
         // A node that left the layout no longer counts as alive.
-        self.lose(&source);
+        self.mark_source_lost(&source);
     }
 
     /// Consumes one heartbeat stream to its end. Returns the delay before reconnecting, or `None` if no heartbeat was
@@ -207,7 +207,7 @@ impl MembershipShared {
         let mut heard = None;
         while let Some(heartbeat) = heartbeats.next().await {
             let node = heartbeat.node.id;
-            match self.absorb(heartbeat, source.clone(), Instant::now()) {
+            match self.apply_heartbeat(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(PAUSE_MIN),
                 // A replica that has just started sends its identity later on the same stream.
                 Err(ForeignHeartbeat::Nobody) => heard = Some(PAUSE_MIN),
@@ -221,12 +221,12 @@ impl MembershipShared {
             }
         }
         if heard.is_some() {
-            self.lose(source);
+            self.mark_source_lost(source);
         }
         heard
     }
 
-    fn absorb(
+    fn apply_heartbeat(
         self: &Arc<Self>,
         heartbeat: Heartbeat,
         source: HeartbeatSource,
@@ -249,7 +249,7 @@ impl MembershipShared {
         Ok(())
     }
 
-    fn lose(&self, source: &HeartbeatSource) {
+    fn mark_source_lost(&self, source: &HeartbeatSource) {
         let listening = self.listening.lock();
         let next = self.view.load().after_silence(source);
         self.view.store(Arc::new(next));

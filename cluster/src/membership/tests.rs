@@ -55,7 +55,7 @@ async fn a_silent_node_is_suspected_after_a_second_and_a_broken_stream_at_once()
     let fleet = FakeCluster::new(3, 1);
     let membership = start(&fleet, None, &["n1"]);
     membership.until(|view| heard(view, 3)).await;
-    fleet.node(2).fall_silent();
+    fleet.node(2).stop_heartbeats();
     sleep(Duration::from_millis(890)).await;
     assert!(alive(&membership, 2));
     sleep(Duration::from_millis(220)).await;
@@ -80,7 +80,7 @@ async fn heartbeats_of_another_cluster_are_refused() {
     stranger.cluster = ClusterId(8);
     Arc::make_mut(&mut stranger.layout).version = 99;
     let membership = start(&fleet, None, &["n1", "n2"]);
-    fleet.node(2).fall_silent();
+    fleet.node(2).stop_heartbeats();
     membership.until(|view| heard(view, 1)).await;
     fleet.node(2).say(stranger);
     sleep(Duration::from_secs(5)).await;
@@ -92,7 +92,7 @@ async fn heartbeats_of_another_cluster_are_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_process_belongs_to_the_cluster_of_its_replica_whoever_was_heard_first() {
     let fleet = FakeCluster::new(2, 1);
-    fleet.node(1).fall_silent();
+    fleet.node(1).stop_heartbeats();
     let membership = start(&fleet, Some(1), &["n2"]);
     membership.until(|view| heard(view, 1)).await;
     fleet.node(1).say(Heartbeat { cluster: ClusterId(8), ..fleet.node(1).heartbeat() });

@@ -183,7 +183,7 @@ impl MembershipView {
     }
 
     /// The node of this process, if it votes in the group.
-    pub fn voter_beside(&self, group: GroupId) -> Option<NodeId> {
+    pub fn local_voter(&self, group: GroupId) -> Option<NodeId> {
         let voters = &self.map().group(group)?.voters;
         voters.iter().copied().find(|voter| self.link(*voter).is_some_and(|link| link.local))
     }

@@ -88,7 +88,7 @@ impl ResumableBody {
                 Err(_) => CallError::Unknown { reason: format!("no data received for {STALL_TIMEOUT:?}") },
             };
             tracing::debug!(node = %self.open.node(), %failure, left = self.left, "object stream was interrupted");
-            if let Err(error) = self.go_on(failure).await {
+            if let Err(error) = self.resume_from_other_replica(failure).await {
                 tracing::warn!(%error, left = self.left, "failed to resume an object stream; aborting the download");
                 return Some(Err(error));
             }
@@ -96,7 +96,7 @@ impl ResumableBody {
     }
 
     /// Requests the remaining bytes from another replica.
-    async fn go_on(&mut self, failure: CallError) -> Result<(), CallError> {
+    async fn resume_from_other_replica(&mut self, failure: CallError) -> Result<(), CallError> {
         if self.continuations == CONTINUATIONS_MAX {
             return Err(failure);
         }

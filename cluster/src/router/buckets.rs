@@ -43,13 +43,13 @@ impl RouterCore {
                 Err(RouteError::NoSuchBucket)
             }
             Response::RootRefused(refusal) => Err(RouteError::Root(refusal)),
-            other => Err(self.nonsense(&other)),
+            other => Err(self.unexpected_response(&other)),
         }
     }
 
     /// Resolves an uncached bucket from the root group or, while that does not respond, from any replica. Such a record
     /// may be stale, as cached records may be then: reads that tolerate this continue, and shards reject the others.
-    async fn meet(self: &Arc<Self>, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
+    async fn load_bucket(self: &Arc<Self>, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         let asking = self.resolve(name, self.deadline());
         tokio::pin!(asking);
         if let Ok(answer) = tokio::time::timeout(ROOT_TIMEOUT, &mut asking).await {
@@ -111,7 +111,7 @@ impl RouterCore {
             }
             Response::RootRefused(RootRefusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
             Response::RootRefused(refusal) => Err(RouteError::Root(refusal)),
-            other => Err(self.nonsense(&other)),
+            other => Err(self.unexpected_response(&other)),
         }
     }
 }
@@ -134,7 +134,7 @@ impl Router {
                     Ok(Err(_)) | Err(_) => Ok(bucket),
                 }
             }
-            CachedBucket::Nothing => Box::pin(self.core.meet(name)).await,
+            CachedBucket::Nothing => Box::pin(self.core.load_bucket(name)).await,
         }
     }
 
@@ -150,7 +150,7 @@ impl Router {
                 buckets.retain(|bucket| bucket.state != BucketState::Creating);
                 Ok(buckets)
             }
-            other => Err(self.core.nonsense(&other)),
+            other => Err(self.core.unexpected_response(&other)),
         }
     }
 
@@ -158,7 +158,7 @@ impl Router {
     pub async fn identities(&self, known: u64) -> Result<Option<Identities>, RouteError> {
         match self.core.ask_root(RootRequest::Identities { known }, self.core.deadline()).await? {
             Response::Identities(identities) => Ok(identities.map(|identities| *identities)),
-            other => Err(self.core.nonsense(&other)),
+            other => Err(self.core.unexpected_response(&other)),
         }
     }
 
@@ -171,7 +171,7 @@ impl Router {
     pub async fn remotes(&self, known: u64) -> Result<Option<Remotes>, RouteError> {
         match self.core.ask_root(RootRequest::Remotes { known }, self.core.deadline()).await? {
             Response::Remotes(remotes) => Ok(remotes.map(|remotes| *remotes)),
-            other => Err(self.core.nonsense(&other)),
+            other => Err(self.core.unexpected_response(&other)),
         }
     }
 
@@ -199,7 +199,7 @@ impl Router {
             Response::Done | Response::Bucket(_) => Ok(()),
             Response::RootRefused(RootRefusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
             Response::RootRefused(refusal) => Err(RouteError::Root(refusal)),
-            other => Err(self.core.nonsense(&other)),
+            other => Err(self.core.unexpected_response(&other)),
         }
     }
 

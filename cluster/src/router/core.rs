@@ -69,7 +69,7 @@ impl RouterCore {
     }
 
     /// A number that is uniform enough to spread load (SplitMix64). Ids come from the seam instead.
-    pub fn chance(&self) -> u64 {
+    pub fn next_random(&self) -> u64 {
         let mut z = self.dice.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -106,7 +106,7 @@ impl RouterCore {
     ) {
         let known = |view: &MembershipView| group(view).is_some_and(|group| view.leader(group).is_some());
         if known(&self.view()) {
-            tokio::time::sleep_until(until.min(Instant::now() + backoff.pause(self.chance()))).await;
+            tokio::time::sleep_until(until.min(Instant::now() + backoff.pause(self.next_random()))).await;
         } else {
             self.pause(until, known).await;
         }
@@ -159,7 +159,7 @@ impl RouterCore {
     }
 
     /// Reports a response of an unexpected type.
-    pub fn nonsense(&self, response: &Response) -> RouteError {
+    pub fn unexpected_response(&self, response: &Response) -> RouteError {
         tracing::error!(?response, "a replica returned an unexpected response type");
         self.slow_down(RetryCause::Malformed, "a replica returned an unexpected response type")
     }

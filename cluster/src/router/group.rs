@@ -68,7 +68,7 @@ impl Router {
                 Err(error) if after_leader(&error) != RetryAction::GiveUp && Instant::now() < deadline => {}
                 answer => return answer,
             }
-            tokio::time::sleep(backoff.pause(self.core.chance())).await;
+            tokio::time::sleep(backoff.pause(self.core.next_random())).await;
         }
     }
 
@@ -88,7 +88,7 @@ impl Router {
                 self.ask_leader(group, &Request::Read(read), deadline).await.map_err(|error| (group, error))
             });
             match try_join_all(asked).await {
-                Err((_, CallError::Moved(_))) => tokio::time::sleep(backoff.pause(self.core.chance())).await,
+                Err((_, CallError::Moved(_))) => tokio::time::sleep(backoff.pause(self.core.next_random())).await,
                 answers => return answers,
             }
         }

@@ -133,7 +133,7 @@ impl RouterCore {
                 RetryAction::Again(_) => {}
             }
             last = Some(error);
-            let until = lead.deadline.min(Instant::now() + backoff.pause(self.chance()));
+            let until = lead.deadline.min(Instant::now() + backoff.pause(self.next_random()));
             self.pause(until, |view| {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })

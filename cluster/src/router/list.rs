@@ -114,7 +114,7 @@ impl RouterCore {
         let pages: Result<Vec<_>, _> = answers.into_iter().map(page).collect();
         let pages = pages.map_err(|other| match other {
             Response::NotRead(not) => RouteError::NotRead(not),
-            other => self.nonsense(&other),
+            other => self.unexpected_response(&other),
         })?;
         merge::merge(pages, limit as usize).map_err(|error| self.slow_down(RetryCause::Malformed, error))
     }

@@ -15,7 +15,7 @@ impl Router {
     pub async fn moves(&self, bucket: Option<BucketId>) -> Result<Vec<Migration>, RouteError> {
         match self.core.ask_root(RootRequest::Moves(bucket), self.core.deadline()).await? {
             Response::Moves(moves) => Ok(moves),
-            other => Err(self.core.nonsense(&other)),
+            other => Err(self.core.unexpected_response(&other)),
         }
     }
 
@@ -37,7 +37,7 @@ impl Router {
         };
         let (mut standing, mut states) = (None, Vec::new());
         for answer in answers {
-            let Response::KeyStates(some) = answer else { return Err(core.nonsense(&answer)) };
+            let Response::KeyStates(some) = answer else { return Err(core.unexpected_response(&answer)) };
             standing = Some(match (standing.unwrap_or(some.standing), some.standing) {
                 (one, other) if one == other => one,
                 (ShardBucketState::Here, _) | (_, ShardBucketState::Here) => ShardBucketState::Here,

@@ -89,7 +89,7 @@ impl RouterCore {
                         // Every replica was tried, or none is known. Back off, then try all of them again.
                         tried.clear();
                         let known = candidates_known(self, &ask);
-                        let until = ask.deadline.min(Instant::now() + backoff.pause(self.chance()));
+                        let until = ask.deadline.min(Instant::now() + backoff.pause(self.next_random()));
                         self.pause(until, |view| !known && (ask.group)(view).is_some()).await;
                         continue;
                     }
@@ -150,7 +150,7 @@ impl RouterCore {
         let view = self.view();
         let group = (ask.group)(&view)?;
         view.candidates(group, tried, Instant::now(), candidates);
-        let chosen = candidates[balance::choose(candidates, self.chance())?];
+        let chosen = candidates[balance::choose(candidates, self.next_random())?];
         Some((group, view.link(chosen.node)?.clone()))
     }
 

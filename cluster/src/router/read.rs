@@ -110,7 +110,7 @@ impl Router {
             }
             Response::Absent(seq) => Err(RouteError::Absent(seq)),
             Response::NotRead(not) => Err(RouteError::NotRead(not)),
-            other => Err(core.nonsense(&other)),
+            other => Err(core.unexpected_response(&other)),
         }
     }
 
@@ -129,7 +129,7 @@ impl Router {
         match core.read_key(bucket, key, modes, core.deadline(), read).await?.0.response {
             Response::Parts { upload, parts, more } => Ok((*upload, parts, more)),
             Response::NotRead(not) => Err(RouteError::NotRead(not)),
-            other => Err(core.nonsense(&other)),
+            other => Err(core.unexpected_response(&other)),
         }
     }
 }

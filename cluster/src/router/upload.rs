@@ -131,7 +131,7 @@ impl ReplayableBody {
     }
 
     /// The deadline for the write that references the blob, counted from the client's last byte.
-    fn name_by(&self, patience: Duration) -> Instant {
+    fn commit_deadline(&self, patience: Duration) -> Instant {
         let now = Instant::now();
         let since = self.shared.lock().ended.unwrap_or(now);
         (since + patience).max(now + COMMIT_TIMEOUT_MIN)
@@ -208,7 +208,7 @@ impl RouterCore {
             let view = self.view();
             let group = view.shard_of(point);
             let known = group.and_then(|group| view.leader(group));
-            let beside = group.filter(|_| known.is_some() && last.is_none()).and_then(|group| view.voter_beside(group));
+            let beside = group.filter(|_| known.is_some() && last.is_none()).and_then(|group| view.local_voter(group));
             let link = hint.take().or(beside).or(known.map(|leader| leader.node)).and_then(|node| view.link(node));
             if Instant::now() >= deadline {
                 return Err(match last {
@@ -234,9 +234,9 @@ impl RouterCore {
             };
             let error = match answer {
                 Ok((Response::Uploaded { .. }, _, _)) => {
-                    return Ok(UploadedBlob { id: blob, name_by: kept.name_by(self.options.deadline) });
+                    return Ok(UploadedBlob { id: blob, name_by: kept.commit_deadline(self.options.deadline) });
                 }
-                Ok((other, _, _)) => return Err(self.nonsense(&other)),
+                Ok((other, _, _)) => return Err(self.unexpected_response(&other)),
                 Err(_) if kept.broken() => return Err(RouteError::Aborted),
                 Err(error) => error,
             };
@@ -254,7 +254,7 @@ impl RouterCore {
             }
             let asked = link.node;
             last = Some(error);
-            let until = deadline.min(Instant::now() + backoff.pause(self.chance()));
+            let until = deadline.min(Instant::now() + backoff.pause(self.next_random()));
             self.pause(until, |view| view.leader(group).is_some_and(|leader| leader.node != asked)).await;
         }
     }

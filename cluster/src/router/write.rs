@@ -59,7 +59,7 @@ impl RouterCore {
                 }
                 Ok(RequestOutcome { outcome, ack, group: led.group, repeated: led.repeated })
             }
-            other => Err(self.nonsense(&other)),
+            other => Err(self.unexpected_response(&other)),
         }
     }
 
@@ -134,7 +134,7 @@ impl RouterCore {
     /// Waits briefly for a newer shard map.
     async fn wait_for_map(&self, backoff: &mut Backoff, deadline: Instant) -> Result<(), RouteError> {
         let version = self.view().layout().version;
-        let until = Instant::now() + backoff.pause(self.chance());
+        let until = Instant::now() + backoff.pause(self.next_random());
         if until + ATTEMPT_MIN > deadline {
             return Err(self.slow_down(RetryCause::Unavailable, "timed out waiting for a newer shard map"));
         }

@@ -239,7 +239,7 @@ impl ConditionFacts for RequestFacts<'_> {
         }
     }
 
-    fn presume(&self, condition: &Condition, denies: bool) -> Option<bool> {
+    fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
         let is_migrated = || self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned);
         let names_a_value = matches!(condition.demand, ConditionCheck::Match { negated: false, .. });
         match ConditionKey::parse(&condition.key)? {
@@ -249,7 +249,7 @@ impl ConditionFacts for RequestFacts<'_> {
             }
             // A migrated version also has the ID that its source gave it, and a denial may name either ID.
             ConditionKey::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
-            _ => self.context.presume(condition, denies),
+            _ => self.context.assumed_result(condition, denies),
         }
     }
 }

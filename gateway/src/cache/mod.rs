@@ -195,7 +195,7 @@ impl BodyCache {
     /// Caches a block that no tier had.
     fn put(&self, block: Block, bytes: Bytes) {
         if self.wanted.get(&block) == Some(true) {
-            self.hand_on(block, &bytes, self.tiers.len());
+            self.store_in_tiers(block, &bytes, self.tiers.len());
         }
         self.remember(block, bytes);
     }
@@ -207,7 +207,7 @@ impl BodyCache {
     }
 
     /// Stores a block in the first `tiers` tiers.
-    fn hand_on(&self, block: Block, bytes: &Bytes, tiers: usize) {
+    fn store_in_tiers(&self, block: Block, bytes: &Bytes, tiers: usize) {
         self.wanted.insert(block, true);
         self.tiers[..tiers].iter().for_each(|tier| tier.put(block, bytes.clone()));
     }
@@ -218,13 +218,13 @@ impl BodyCache {
             && let Some(bytes) = counts.looked(memory.get(&block))
         {
             if self.wanted.get(&block) != Some(true) {
-                self.hand_on(block, &bytes, self.tiers.len());
+                self.store_in_tiers(block, &bytes, self.tiers.len());
             }
             return Some(bytes);
         }
         for (at, tier) in self.tiers.iter().enumerate() {
             if let Some(bytes) = tier.get(block).await {
-                self.hand_on(block, &bytes, at);
+                self.store_in_tiers(block, &bytes, at);
                 self.remember(block, bytes.clone());
                 return Some(bytes);
             }

@@ -71,7 +71,7 @@ impl NormalizedForm {
         }
         // An invalid redirect target or status is ignored.
         let redirect = fields.get("success_action_redirect").or(fields.get("redirect"));
-        if let Some(redirect) = redirect.filter(|text| leads_somewhere(text)) {
+        if let Some(redirect) = redirect.filter(|text| is_valid_redirect(text)) {
             plain.add("success_action_redirect", redirect);
         }
         // The operation itself responds with 201.
@@ -126,7 +126,7 @@ fn is_header(name: &str, value: &str) -> Result<(), GuardRefusal> {
 }
 
 /// Whether the text is a valid redirect target.
-fn leads_somewhere(text: &str) -> bool {
+fn is_valid_redirect(text: &str) -> bool {
     !text.chars().any(char::is_control)
         && Url::parse(text).is_ok_and(|url| ["http", "https"].contains(&url.scheme()) && url.has_host())
 }

@@ -42,7 +42,7 @@ impl QueryCredentials {
         match pair.name.as_ref() {
             "X-Amz-Credential" => {
                 (self.version_4, self.session_key) = (true, pair.value.starts_with(SESSION_PREFIX));
-                self.elsewhere = elsewhere(&pair.value);
+                self.elsewhere = foreign_service(&pair.value);
             }
             "X-Amz-Algorithm" => self.version_4 = true,
             "X-Amz-Signature" => (self.version_4, self.signature) = (true, true),
@@ -113,7 +113,7 @@ fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
 const SERVICES: [&str; 2] = ["s3", "sts"];
 
 /// The service in a credential scope, if it is not one of ours. s3s rejects malformed credentials.
-fn elsewhere(credential: &str) -> Option<String> {
+fn foreign_service(credential: &str) -> Option<String> {
     let service = CredentialV4::parse(credential).ok()?.aws_service;
     (!SERVICES.contains(&service)).then(|| service.chars().take(SERVICE_MAX).collect())
 }
@@ -143,7 +143,7 @@ fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
         Some(list) if !covers_host(list) => Err(host_not_signed()),
         Some(_) => {
             let credential = text.split_once("Credential=").map(|(_, rest)| rest.split(',').next().unwrap_or(rest));
-            match credential.and_then(|credential| elsewhere(credential.trim())) {
+            match credential.and_then(|credential| foreign_service(credential.trim())) {
                 None => Ok(()),
                 Some(service) => {
                     let what = "The authorization header is malformed";

@@ -111,7 +111,7 @@ pub fn check(parts: &Parts, operation: Operation) -> Result<(), GuardRefusal> {
     let writes = !matches!(parts.method, Method::GET | Method::HEAD);
     for name in parts.headers.keys() {
         known(name.as_str())?;
-        if writes && !obeys(operation, name) {
+        if writes && !honors_header(operation, name) {
             return Err(not_implemented(name.as_str()));
         }
     }
@@ -135,7 +135,7 @@ pub fn known(name: &str) -> Result<(), GuardRefusal> {
 }
 
 /// Whether a write honors this header, which makes it conditional or sends only part of the content.
-fn obeys(operation: Operation, name: &HeaderName) -> bool {
+fn honors_header(operation: Operation, name: &HeaderName) -> bool {
     use Operation as Op;
     match *name {
         header::CONTENT_RANGE => !operation.streams(),

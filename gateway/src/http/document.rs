@@ -16,7 +16,7 @@ use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 
 use super::body::{BodyReport, RequestBody, RequestBodyError};
-use super::failure::blame;
+use super::failure::client_body_error;
 use crate::call::SignedHead;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
@@ -42,7 +42,7 @@ impl PendingDocument {
     /// Reads the whole document and verifies it against the headers.
     pub async fn read(mut self, head: &SignedHead, report: &BodyReport) -> Result<Vec<u8>, GuardRefusal> {
         while let Some(Ok(_)) = self.upload.frame().await {}
-        if let Some(refusal) = blame(StatusCode::INTERNAL_SERVER_ERROR, report, head) {
+        if let Some(refusal) = client_body_error(StatusCode::INTERNAL_SERVER_ERROR, report, head) {
             return Err(refusal);
         }
         let document = report.document().unwrap_or_default();

@@ -181,7 +181,7 @@ async fn dispatch(
         Some(upload) => (None, s3s::Body::http_body(upload)),
     };
     parts.extensions.insert(call.clone());
-    let body = match judged(shared, call, &mut parts, body).await {
+    let body = match check_form_upload(shared, call, &mut parts, body).await {
         Ok(body) => body,
         Err(answer) => return explained(answer, call, completion, report),
     };
@@ -244,7 +244,7 @@ async fn dispatch(
         }
         return response;
     }
-    let failure = match Box::pin(concealed(shared, call, &response)).await {
+    let failure = match Box::pin(mask_key_existence(shared, call, &response)).await {
         Some(refusal) => return refuse(&refusal, completion),
         None => RequestFailure::Error(Box::new(response)),
     };
@@ -252,7 +252,7 @@ async fn dispatch(
 }
 
 /// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.
-fn concealed<'a>(
+fn mask_key_existence<'a>(
     shared: &'a GatewayShared,
     call: &'a Call,
     response: &Response<s3s::Body>,
@@ -300,7 +300,7 @@ async fn legible(
 }
 
 /// Checks a form upload and returns the rewritten body for s3s.
-async fn judged(
+async fn check_form_upload(
     shared: &GatewayShared,
     call: &Call,
     parts: &mut Parts,

@@ -36,7 +36,7 @@ pub fn explained(
         RequestFailure::Refusal(refusal) => refusal.status,
         RequestFailure::Error(response) => response.status(),
     };
-    let refusal = match (report.and_then(|report| blame(status, report, &call.head)), failure) {
+    let refusal = match (report.and_then(|report| client_body_error(status, report, &call.head)), failure) {
         (Some(blamed), _) => blamed,
         (None, RequestFailure::Refusal(refusal)) => refusal,
         (None, RequestFailure::Error(response)) => return complete(*response, call, completion, report),
@@ -46,7 +46,7 @@ pub fn explained(
 }
 
 /// A problem with the client's body explains a failure better than the handler's resulting error.
-pub fn blame(status: StatusCode, report: &BodyReport, head: &SignedHead) -> Option<GuardRefusal> {
+pub fn client_body_error(status: StatusCode, report: &BodyReport, head: &SignedHead) -> Option<GuardRefusal> {
     let bad = |code, message: Cow<'static, str>| {
         Some(GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::BrokenBody))
     };

@@ -370,7 +370,7 @@ async fn accept(
             }),
             Ok(waiting) => {
                 shared.metrics.refused(RefusalCause::Connections);
-                executor.tasks.spawn(overload::turn_away(shared, stream, waiting));
+                executor.tasks.spawn(overload::reject_overloaded(shared, stream, waiting));
             }
             Err(_) => shared.metrics.refused(RefusalCause::Connections),
         }

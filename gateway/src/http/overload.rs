@@ -17,7 +17,11 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads what the client sent first (otherwise a reset would overtake the response), responds, and waits for the client
 /// to disconnect.
-pub async fn turn_away(shared: Arc<GatewayShared>, mut stream: Box<dyn Connection>, _place: OwnedSemaphorePermit) {
+pub async fn reject_overloaded(
+    shared: Arc<GatewayShared>,
+    mut stream: Box<dyn Connection>,
+    _place: OwnedSemaphorePermit,
+) {
     let id = shared.ids.next();
     let body = GuardRefusal::slow_down(RefusalCause::Connections).xml("/", id.as_str(), shared.ids.host());
     let head = format!(

@@ -27,7 +27,7 @@ pub enum Shortage {
 }
 
 impl Shortage {
-    fn is_eased_by(self, wait: ClientWait) -> bool {
+    fn is_relieved_by(self, wait: ClientWait) -> bool {
         match self {
             Self::Connections => true,
             Self::Requests => wait != ClientWait::Request,
@@ -91,7 +91,7 @@ impl ConnectionRegistry {
         }
         let candidate = |(id, pulse): (&u64, &Arc<ConnectionActivity>)| {
             let (wait, since) = pulse.waiting()?;
-            (shortage.is_eased_by(wait) && now.duration_since(since) >= self.shed_after).then_some((since, *id))
+            (shortage.is_relieved_by(wait) && now.duration_since(since) >= self.shed_after).then_some((since, *id))
         };
         let mut idle: Vec<(Instant, u64)> = state.pulses.iter().filter_map(candidate).collect();
         let count = how_many(idle.len());

@@ -15,7 +15,7 @@ pub enum AclRequirement {
 }
 
 /// The ACL that governs `action` (such as `s3:GetObject`), if any.
-pub fn speaks(action: &str) -> Option<AclRequirement> {
+pub fn governing_acl(action: &str) -> Option<AclRequirement> {
     Some(match action.strip_prefix("s3:")? {
         "ListBucket" | "ListBucketVersions" | "ListBucketMultipartUploads" => AclRequirement::Bucket(Permission::Read),
         "GetBucketAcl" => AclRequirement::Bucket(Permission::ReadAcp),
@@ -63,7 +63,7 @@ pub fn judge(action: &str, caller: Option<&str>, lists: &Acls<'_>) -> AclVerdict
         listed.list.is_some_and(|list| list.grants(caller, permission, lists.public))
     };
     let bucket = &lists.bucket;
-    match (speaks(action), &lists.object) {
+    match (governing_acl(action), &lists.object) {
         (Some(AclRequirement::Object(permission)), Some(object)) => {
             AclVerdict { owner: owns(object), granted: grants(object, permission) }
         }
@@ -80,7 +80,7 @@ pub fn judge(action: &str, caller: Option<&str>, lists: &Acls<'_>) -> AclVerdict
 
 /// Whether the evaluation needs the object's record.
 pub fn needs_object(action: &str) -> bool {
-    matches!(speaks(action), Some(AclRequirement::Object(_) | AclRequirement::OwnObject(_)))
+    matches!(governing_acl(action), Some(AclRequirement::Object(_) | AclRequirement::OwnObject(_)))
 }
 
 #[cfg(test)]
@@ -120,10 +120,12 @@ mod tests {
 
     #[test]
     fn lists_speak_of_actions_that_there_are() {
-        let spoken = action::all().filter(|(name, _)| speaks(&format!("s3:{name}")).is_some());
+        let spoken = action::all().filter(|(name, _)| governing_acl(&format!("s3:{name}")).is_some());
         let levels = spoken.map(|(name, level)| {
-            let about =
-                matches!(speaks(&format!("s3:{name}")), Some(AclRequirement::Object(_) | AclRequirement::OwnObject(_)));
+            let about = matches!(
+                governing_acl(&format!("s3:{name}")),
+                Some(AclRequirement::Object(_) | AclRequirement::OwnObject(_))
+            );
             assert!(!about || level == action::ActionLevel::Object, "{name}");
         });
         assert_eq!(levels.count(), 15);

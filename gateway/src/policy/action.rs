@@ -151,7 +151,7 @@ const OPERATIONS: &[(&str, &str)] = &[
 const TYPOS_MAX: usize = 2;
 
 /// Suggests an action for the invalid `name`: that of the operation with this name, or one with a similar spelling.
-pub fn meant(name: &str) -> Option<&'static str> {
+pub fn suggest_action(name: &str) -> Option<&'static str> {
     if let Some((_, action)) = OPERATIONS.iter().find(|(operation, _)| operation.eq_ignore_ascii_case(name)) {
         return Some(action);
     }

@@ -29,7 +29,7 @@ pub trait ConditionFacts {
     }
 
     /// Whether a condition of a denial or a grant holds, if the values of its key cannot decide that.
-    fn presume(&self, condition: &Condition, denies: bool) -> Option<bool> {
+    fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
         self.is_unknown(&condition.key).then_some(denies)
     }
 }

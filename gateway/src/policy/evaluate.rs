@@ -166,7 +166,7 @@ impl Statement {
 
     fn covers(&self, question: &AccessQuery<'_>) -> bool {
         let holds = |condition: &Condition| {
-            let presumed = question.facts.presume(condition, self.effect == Effect::Deny);
+            let presumed = question.facts.assumed_result(condition, self.effect == Effect::Deny);
             presumed.unwrap_or_else(|| condition.holds(question.facts))
         };
         self.covers_action(question.action) && self.covers_resource(question) && self.conditions.iter().all(holds)

@@ -235,8 +235,8 @@ impl PolicyParser<'_> {
         let names = texts(tree, &at)?;
         let mut patterns = Vec::with_capacity(names.len());
         for name in &names {
-            let bad = || wrong(&at, PolicyProblem::Action { name: name.clone(), meant: meant(name) });
-            if !self.is_action(name) || self.new && meant(name).is_some() {
+            let bad = || wrong(&at, PolicyProblem::Action { name: name.clone(), meant: suggest_action(name) });
+            if !self.is_action(name) || self.new && suggest_action(name).is_some() {
                 return Err(bad());
             }
             patterns.push(Pattern::new(name, false, true).map_err(|_| bad())?);
@@ -383,10 +383,10 @@ fn known(pattern: &str) -> Vec<ActionLevel> {
 }
 
 /// Suggests a replacement for an invalid S3 action.
-fn meant(name: &str) -> Option<&'static str> {
+fn suggest_action(name: &str) -> Option<&'static str> {
     let (service, action) = name.split_once(':')?;
     let unknown = service.eq_ignore_ascii_case("s3") && known(action).is_empty();
-    if unknown { action::meant(action) } else { None }
+    if unknown { action::suggest_action(action) } else { None }
 }
 
 fn is_sid(sid: &str) -> bool {

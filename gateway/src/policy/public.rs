@@ -23,19 +23,19 @@ const RESTRICTING_KEYS: &[&str] = &[
 
 /// Whether the policy grants public access.
 pub fn is_public(policy: &Policy) -> bool {
-    policy.statements.iter().any(lets_everybody_in)
+    policy.statements.iter().any(grants_public_access)
 }
 
-fn lets_everybody_in(statement: &Statement) -> bool {
+fn grants_public_access(statement: &Statement) -> bool {
     let everybody = match &statement.principals {
         Some(Scope::Only(listed)) => listed.contains(&Principals::Everybody),
         Some(Scope::AllBut(_)) => true,
         None => false,
     };
-    statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(ties)
+    statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(restricts_callers)
 }
 
-fn ties(condition: &Condition) -> bool {
+fn restricts_callers(condition: &Condition) -> bool {
     let ConditionCheck::Match { quantifier, negated: false, if_exists: false, tests } = &condition.demand else {
         return false;
     };

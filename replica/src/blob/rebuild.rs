@@ -36,7 +36,7 @@ pub async fn repair(
 ) -> Result<bool, FetchError> {
     match store.verify(group, id).await {
         Ok(Some(_)) => {
-            store.acquit(group, id);
+            store.clear_damage_mark(group, id);
             return Ok(false);
         }
         Ok(None) => {}

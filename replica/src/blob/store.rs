@@ -251,7 +251,7 @@ impl BlobStore {
     }
 
     /// Clears the damage mark of a copy that has been verified as intact or is no longer referenced.
-    pub(crate) fn acquit(&self, group: GroupId, id: BlobId) {
+    pub(crate) fn clear_damage_mark(&self, group: GroupId, id: BlobId) {
         self.0.damaged.lock().remove(&(group, id));
     }
 

@@ -35,7 +35,7 @@ pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>
     match custody.member.group(group).map_or(Ok(0), |member| member.index().references(blob)) {
         // Deleting is left to garbage collection: a younger shard may own the file, and a read error may be transient.
         Ok(0) => {
-            custody.blobs.acquit(group, blob);
+            custody.blobs.clear_damage_mark(group, blob);
             return RepairOutcome::Settled;
         }
         Ok(_) => {}

@@ -494,7 +494,7 @@ impl RaftGroup {
             tracing::warn!(group = %self.id, %error, "Raft group did not shut down cleanly");
         }
         // When everything shuts down at once, Redis may have stopped first. Do not wait for it.
-        let synced = match self.index.trouble() {
+        let synced = match self.index.current_outage() {
             Some(EngineOutage::Silent { reason, .. } | EngineOutage::Lost(reason)) => Err(reason),
             None => self.index.finish().map_err(|error| error.to_string()),
         };

@@ -31,7 +31,7 @@ struct CrossReferences {
 }
 
 impl CrossReferences {
-    fn tell(&mut self, problem: String) {
+    fn report_problem(&mut self, problem: String) {
         if self.problems.len() < REPORTED_MAX {
             self.problems.push(problem);
         }
@@ -43,7 +43,7 @@ impl CrossReferences {
                 PieceSource::Blob(blob) => *self.named.entry(blob).or_default() += 1,
                 PieceSource::Inline(number) => {
                     if self.inline.insert(number, piece.len).is_some() {
-                        self.tell(format!("inline body {number} is referenced more than once"));
+                        self.report_problem(format!("inline body {number} is referenced more than once"));
                     }
                 }
             }
@@ -88,7 +88,7 @@ fn uploads(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexE
         let place: UploadPosition = read(&suffix, record::decode(&value))?;
         let upload = holdfast_wire::id::UploadId(id);
         if rows.get(&key::upload(place.bucket, place.key.as_str(), place.initiated_ms, upload))?.is_none() {
-            seen.tell(format!("upload {upload} is missing from the table of uploads"));
+            seen.report_problem(format!("upload {upload} is missing from the table of uploads"));
         }
     }
     Ok(())
@@ -102,17 +102,19 @@ fn deleted(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexE
         let name = key::read_version_key(&suffix).ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         let bucket = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         if rows.get(&key::deleted_at(leaving.since_ms, bucket, &name, object.summary.seq))?.is_none() {
-            seen.tell(format!("deleted object {} is not scheduled to be purged", object.summary.seq));
+            seen.report_problem(format!("deleted object {} is not scheduled to be purged", object.summary.seq));
         }
         by_time = by_time.saturating_sub(1);
     }
     if by_time > 0 {
-        seen.tell(format!("{by_time} objects are scheduled to be purged but do not exist"));
+        seen.report_problem(format!("{by_time} objects are scheduled to be purged but do not exist"));
     }
     let counted: RetainedUsage = rows.record(&key::table(Table::Kept))?.unwrap_or_default();
     if counted != seen.kept {
         let kept = seen.kept;
-        seen.tell(format!("the counters of deleted objects are {counted:?}, but the rows add up to {kept:?}"));
+        seen.report_problem(format!(
+            "the counters of deleted objects are {counted:?}, but the rows add up to {kept:?}"
+        ));
     }
     Ok(())
 }
@@ -125,12 +127,15 @@ fn blobs(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexErr
         let row: BlobRow = read(&suffix, record::decode(&value))?;
         let names = named.remove(&id).unwrap_or(0);
         if names != row.references {
-            seen.tell(format!("blob {id} has {names} references, but its reference count is {}", row.references));
+            seen.report_problem(format!(
+                "blob {id} has {names} references, but its reference count is {}",
+                row.references
+            ));
         }
         let trash = row.trashed_ms.map(|at_ms| rows.get(&key::timed(Table::Trash, at_ms, id.0)));
         let in_trash = trash.transpose()?.flatten().is_some();
         if in_trash != (row.references == 0) {
-            seen.tell(format!(
+            seen.report_problem(format!(
                 "blob {id} has {} references but is {}in the trash",
                 row.references,
                 if in_trash { "" } else { "not " }
@@ -138,7 +143,7 @@ fn blobs(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexErr
         }
     }
     for blob in named.keys() {
-        seen.tell(format!("blob {blob} is referenced but has no row"));
+        seen.report_problem(format!("blob {blob} is referenced but has no row"));
     }
     Ok(())
 }
@@ -151,15 +156,17 @@ fn bodies(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexEr
         let number = key::read_number(&suffix).ok_or(IndexError::Corrupt { table: Table::Bodies as u8 })?;
         match inline.remove(&number) {
             Some(len) if len == value.len() as u64 => {}
-            Some(len) => seen.tell(format!("inline body {number} has {} bytes instead of {len}", value.len())),
+            Some(len) => {
+                seen.report_problem(format!("inline body {number} has {} bytes instead of {len}", value.len()))
+            }
             None => drop(unnamed.insert(number)),
         }
     }
     for number in unnamed {
-        seen.tell(format!("inline body {number} is not referenced"));
+        seen.report_problem(format!("inline body {number} is not referenced"));
     }
     for number in inline.keys() {
-        seen.tell(format!("inline body {number} is referenced but missing"));
+        seen.report_problem(format!("inline body {number} is referenced but missing"));
     }
     Ok(())
 }
@@ -172,11 +179,13 @@ fn usage(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexErr
         let counted: Usage = read(&suffix, record::decode(&value))?;
         let there = usage.remove(&bucket).unwrap_or_default();
         if counted != there {
-            seen.tell(format!("bucket {bucket}: the counters are {counted:?}, but the rows add up to {there:?}"));
+            seen.report_problem(format!(
+                "bucket {bucket}: the counters are {counted:?}, but the rows add up to {there:?}"
+            ));
         }
     }
     for (bucket, there) in usage {
-        seen.tell(format!("bucket {bucket}: there are no counters, but the rows add up to {there:?}"));
+        seen.report_problem(format!("bucket {bucket}: there are no counters, but the rows add up to {there:?}"));
     }
     Ok(())
 }

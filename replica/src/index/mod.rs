@@ -219,7 +219,7 @@ impl Index {
         let Decided { outcome, changes, entering, leaving } = decided;
         if let Some(split) = changes.split {
             let effects = Effects { born: Some(split.0.child), ..changes.effects.clone() };
-            self.fall_in_two(&mut writer, split, changes, progress)?;
+            self.split_shard_state(&mut writer, split, changes, progress)?;
             return Ok((outcome, effects));
         }
         let membership = match entry {
@@ -276,8 +276,8 @@ impl Index {
     }
 
     /// The failure that currently makes the engine unavailable, if any.
-    pub fn trouble(&self) -> Option<EngineOutage> {
-        self.0.engine.trouble()
+    pub fn current_outage(&self) -> Option<EngineOutage> {
+        self.0.engine.current_outage()
     }
 
     /// Opens a point-in-time view, for several reads that must be consistent.

@@ -82,7 +82,7 @@ pub async fn settle(
         match stamp.identity() {
             Some(identity) => {
                 if let Some(founding) = identity.founding.as_ref().filter(|founding| !founding.begun) {
-                    finish_founding(stamp, config, client, &identity, founding).await?;
+                    finish_bootstrap(stamp, config, client, &identity, founding).await?;
                 }
             }
             None => match next_step(stamp, config, client).await {
@@ -229,7 +229,7 @@ pub(super) fn draw(config: &NodeConfig, cluster: ClusterId) -> NodeIdentity {
 
 /// The bootstrapping node assigns every peer its identity and then tells all of them to begin. The other nodes poll
 /// whether that has happened.
-async fn finish_founding(
+async fn finish_bootstrap(
     stamp: &IdentityStamp,
     config: &NodeConfig,
     client: &Client,

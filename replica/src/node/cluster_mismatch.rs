@@ -53,7 +53,7 @@ enum PeerProbe {
 }
 
 /// The cluster of the node at `address`, if it has one and answers in time.
-async fn shake(
+async fn probe_cluster_id(
     identity: &NodeIdentity,
     address: &str,
     config: &NodeConfig,
@@ -68,10 +68,15 @@ async fn shake(
 }
 
 /// Contacts all peers concurrently.
-async fn meet(identity: &NodeIdentity, config: &NodeConfig, seams: &Seams) -> Result<PeerProbe, ClusterMismatch> {
+async fn probe_peers(
+    identity: &NodeIdentity,
+    config: &NodeConfig,
+    seams: &Seams,
+) -> Result<PeerProbe, ClusterMismatch> {
     let others = config.peers.iter().filter(|(name, _)| *name != config.name);
-    let mut asked: FuturesUnordered<_> =
-        others.map(|(name, address)| async move { (name, shake(identity, address, config, seams).await) }).collect();
+    let mut asked: FuturesUnordered<_> = others
+        .map(|(name, address)| async move { (name, probe_cluster_id(identity, address, config, seams).await) })
+        .collect();
     let mut foreign = Vec::new();
     while let Some((name, answer)) = asked.next().await {
         match answer {
@@ -95,7 +100,7 @@ pub async fn kin(
     seams: &Seams,
 ) -> Vec<String> {
     let asked = others.iter().map(|(name, address)| async move {
-        let answer = shake(identity, address, config, seams).await;
+        let answer = probe_cluster_id(identity, address, config, seams).await;
         answer.is_ok_and(|found| found == Some(identity.cluster)).then(|| name.clone())
     });
     futures::future::join_all(asked).await.into_iter().flatten().collect()
@@ -110,7 +115,7 @@ pub async fn check(
     engine: &Arc<dyn Engine>,
 ) -> Result<(), ClusterMismatch> {
     let Some(identity) = stamp.identity() else { return Ok(()) };
-    let Err(ClusterMismatch { peers, .. }) = meet(&identity, config, seams).await else { return Ok(()) };
+    let Err(ClusterMismatch { peers, .. }) = probe_peers(&identity, config, seams).await else { return Ok(()) };
     tracing::warn!(
         peers,
         "configured peers belong to another cluster; waiting for a member of this node's own cluster"
@@ -121,7 +126,7 @@ pub async fn check(
     let alone = !members.is_empty() && others.is_empty();
     let deadline = Instant::now() + if alone { CALL_TIMEOUT } else { MEMBERS_TIMEOUT };
     while !stamp.was_called_by(identity.cluster) && kin(&identity, &others, config, seams).await.is_empty() {
-        match meet(&identity, config, seams).await {
+        match probe_peers(&identity, config, seams).await {
             Ok(_) => break,
             Err(stray) if Instant::now() >= deadline => return Err(stray),
             Err(_) => sleep(HANDSHAKE_TIMEOUT).await,
@@ -160,7 +165,7 @@ impl Worker for MismatchCheck {
         if (self.met)() {
             return Next::Stop;
         }
-        match meet(&self.identity, &self.config, &self.seams).await {
+        match probe_peers(&self.identity, &self.config, &self.seams).await {
             Ok(PeerProbe::Nobody) => return Next::Interval,
             Ok(PeerProbe::Kin) => {}
             Err(mismatch) => self.health.fail(mismatch.to_string()),

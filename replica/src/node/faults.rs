@@ -81,7 +81,7 @@ impl FaultInjector {
     ///
     /// # Errors
     /// [`CallError::Unavailable`] if the command does not take effect within ten seconds.
-    pub async fn obey(&self, order: FaultCommand) -> Result<FaultResponse, CallError> {
+    pub async fn execute_fault_command(&self, order: FaultCommand) -> Result<FaultResponse, CallError> {
         if !matches!(order, FaultCommand::Status | FaultCommand::Reached | FaultCommand::Object { .. }) {
             tracing::warn!(?order, "FAULT INJECTION: executing a fault API command");
         }

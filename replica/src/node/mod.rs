@@ -379,7 +379,7 @@ impl NodeInner {
         async move {
             let order = transport::decode(&head)?;
             let answer = match faults {
-                Some(faults) => faults.obey(order).await?,
+                Some(faults) => faults.execute_fault_command(order).await?,
                 None => {
                     tracing::warn!(?order, "refused a fault injection request: fault injection is disabled");
                     FaultResponse::Refused

@@ -196,7 +196,7 @@ impl Salvage {
                 |at| MemberSets { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
             let position = match held.remove(&group) {
                 Some(index) => {
-                    lost.extend(self.let_go_of_lost(&index).await?);
+                    lost.extend(self.drop_lost_objects(&index).await?);
                     let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
                     let change = |root: &mut RootRecord| {
                         root.layout.map = map.clone();
@@ -319,7 +319,7 @@ impl Salvage {
     }
 
     /// Removes everything that references a missing blob. Otherwise joining nodes would wait for those blobs forever.
-    async fn let_go_of_lost(&self, index: &Index) -> Result<Vec<LostObject>, SalvageError> {
+    async fn drop_lost_objects(&self, index: &Index) -> Result<Vec<LostObject>, SalvageError> {
         let group = index.group();
         let failed = |source| SalvageError::Index { group, source };
         let missing = self.missing_blobs(index, SalvageMode::Founding).await?;

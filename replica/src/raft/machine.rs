@@ -101,7 +101,7 @@ impl RaftStateMachine<Types> for Machine {
                 }
             };
             self.commits.announce(position.index);
-            while self.index.get_ready_for(&what).map_err(io_error)? {
+            while self.index.prepare_for(&what).map_err(io_error)? {
                 yield_now().await;
             }
             let began = Instant::now();

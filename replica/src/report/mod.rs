@@ -79,7 +79,7 @@ impl Reporter {
         if !self.health.is_started() {
             return Some("starting: waiting out leases that may have been granted before the restart".to_owned());
         }
-        if let Some(EngineOutage::Silent { since, reason }) = self.engine.trouble()
+        if let Some(EngineOutage::Silent { since, reason }) = self.engine.current_outage()
             && since >= TOLERATED_OUTAGE
         {
             return Some(format!("the index cannot be read: {reason}"));

@@ -42,7 +42,7 @@ impl Worker for EngineMonitor {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        match self.engine.trouble() {
+        match self.engine.current_outage() {
             Some(EngineOutage::Lost(reason)) => {
                 self.health.fail(reason);
                 Next::Stop

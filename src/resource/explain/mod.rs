@@ -101,7 +101,7 @@ fn action(asked: &str) -> Result<String, AdminError> {
         return Ok(asked.to_owned());
     }
     let known = action::all().find(|(known, _)| known.eq_ignore_ascii_case(name));
-    match (known, action::meant(name)) {
+    match (known, action::suggest_action(name)) {
         (Some((known, _)), _) => Ok(format!("s3:{known}")),
         (None, Some(meant)) => Err(AdminError::invalid(format!("unknown action {asked:?}: did you mean s3:{meant}?"))),
         (None, None) => Ok(asked.to_owned()),

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
     use crate::cluster::status::tests::healthy;
 
-    fn may_go(view: &ClusterView, node: usize) -> Result<(), RemovalRisk> {
+    fn check_removable(view: &ClusterView, node: usize) -> Result<(), RemovalRisk> {
         let status = ClusterStatus::of(view);
         check(&status, &status.nodes[node])
     }
@@ -89,12 +89,12 @@ mod tests {
     fn a_living_node_stays_while_another_is_dead() {
         let mut view = healthy();
         view.heartbeats[2].1 = 9000;
-        let refused = may_go(&view, 1).unwrap_err();
+        let refused = check_removable(&view, 1).unwrap_err();
         assert!(matches!(refused, RemovalRisk::Majority { living: 1, staying: 2, .. }), "{refused}");
         assert!(refused.to_string().contains("Restart n3"), "{refused}");
-        assert_eq!(may_go(&view, 2), Ok(()), "the dead one may go");
+        assert_eq!(check_removable(&view, 2), Ok(()), "the dead one may go");
         fourth(&mut view);
-        let refused = may_go(&view, 1).unwrap_err().to_string();
+        let refused = check_removable(&view, 1).unwrap_err().to_string();
         assert!(refused.contains("cluster drain n2"), "another node can take its copies: {refused}");
     }
 
@@ -117,7 +117,7 @@ mod tests {
     fn a_node_that_says_that_it_serves_no_group_counts_as_dead() {
         let mut view = healthy();
         view.heartbeats[2].0.groups.clear();
-        assert!(matches!(may_go(&view, 1), Err(RemovalRisk::Majority { .. })));
+        assert!(matches!(check_removable(&view, 1), Err(RemovalRisk::Majority { .. })));
     }
 
     #[test]
@@ -125,18 +125,18 @@ mod tests {
         let mut view = healthy();
         (view.heartbeats[1].1, view.heartbeats[2].1) = (9000, 9000);
         for node in [0, 1, 2] {
-            assert!(matches!(may_go(&view, node), Err(RemovalRisk::Majority { .. })), "{node}");
+            assert!(matches!(check_removable(&view, node), Err(RemovalRisk::Majority { .. })), "{node}");
         }
-        assert!(may_go(&view, 2).unwrap_err().to_string().contains("holdfast salvage"));
+        assert!(check_removable(&view, 2).unwrap_err().to_string().contains("holdfast salvage"));
     }
 
     #[test]
     fn losing_fault_tolerance_needs_confirmation_or_a_replacement() {
         let mut view = healthy();
-        assert!(matches!(may_go(&view, 2), Err(RemovalRisk::LastSpare { .. })));
+        assert!(matches!(check_removable(&view, 2), Err(RemovalRisk::LastSpare { .. })));
         fourth(&mut view);
-        assert_eq!(may_go(&view, 2), Ok(()), "the fourth takes its place");
-        assert_eq!(may_go(&view, 3), Ok(()), "it holds nothing");
+        assert_eq!(check_removable(&view, 2), Ok(()), "the fourth takes its place");
+        assert_eq!(check_removable(&view, 3), Ok(()), "it holds nothing");
         // Two nodes become one.
         let mut view = healthy();
         view.layout.nodes.pop();
@@ -144,6 +144,6 @@ mod tests {
         view.heartbeats.iter_mut().for_each(|(heartbeat, _)| {
             heartbeat.groups.iter_mut().for_each(|group| group.voters.truncate(2));
         });
-        assert!(matches!(may_go(&view, 1), Err(RemovalRisk::LastSpare { .. })));
+        assert!(matches!(check_removable(&view, 1), Err(RemovalRisk::LastSpare { .. })));
     }
 }

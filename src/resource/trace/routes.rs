@@ -30,7 +30,7 @@ async fn trace(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<Http
     let no_gateway = || AdminError::not_found("this process has no gateway: connect to the admin API of one that has");
     let counters = admin.gateway.as_ref().ok_or_else(no_gateway)?;
     let (operation, failed) = (request.query("operation"), request.query("failed").as_deref() == Some("true"));
-    let lines = futures::stream::unfold(counters.tap().look_on(), |mut requests| async move {
+    let lines = futures::stream::unfold(counters.tap().subscribe_to_requests(), |mut requests| async move {
         loop {
             match requests.recv().await {
                 Ok(ended) => return Some((TraceLine::of(&ended), requests)),

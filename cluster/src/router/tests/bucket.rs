@@ -75,7 +75,7 @@ async fn a_bucket_that_was_never_asked_for_is_what_a_replica_knows_while_root_do
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => unavailable(),
-        _ => ScriptedReply::Now(fleet.node(node.0).soundly(request)),
+        _ => ScriptedReply::Now(fleet.node(node.0).healthy_response(request)),
     });
     let (known, took) = timed(bench.router.bucket(&name("bucket"))).await;
     assert_eq!(known.unwrap().id, bench.bucket.id);
@@ -108,7 +108,7 @@ async fn a_deleted_bucket_is_forgotten_even_by_an_answer_under_way() {
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => {
-            ScriptedReply::After(Duration::from_millis(15), fleet.node(node.0).soundly(request))
+            ScriptedReply::After(Duration::from_millis(15), fleet.node(node.0).healthy_response(request))
         }
         _ => ScriptedReply::Soundly,
     });
@@ -158,7 +158,7 @@ async fn an_old_record_is_looked_up_anew_as_long_as_root_answers_soon() {
     sleep(Duration::from_secs(6)).await;
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| {
-        ScriptedReply::After(Duration::from_millis(100), fleet.node(node.0).soundly(request))
+        ScriptedReply::After(Duration::from_millis(100), fleet.node(node.0).healthy_response(request))
     });
     assert_eq!(bench.router.bucket(&name("bucket")).await.unwrap().tags, tagged("new"));
 }
@@ -182,7 +182,7 @@ async fn a_bucket_that_is_only_being_created_is_none_that_a_replica_knows() {
     let fleet = bench.fleet.clone();
     bench.fleet.script(move |node, request| match request {
         Request::Root(RootRequest::Bucket { .. }) => unavailable(),
-        _ => ScriptedReply::Now(fleet.node(node.0).soundly(request)),
+        _ => ScriptedReply::Now(fleet.node(node.0).healthy_response(request)),
     });
     let unborn = bench.router.bucket(&name("unborn")).await;
     assert!(matches!(unborn, Err(RouteError::SlowDown(_))), "{unborn:?}");

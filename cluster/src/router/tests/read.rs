@@ -136,7 +136,7 @@ async fn replicas_that_all_fail_are_asked_again_until_time_is_up() {
 async fn a_slow_first_byte_is_hedged_once_and_the_first_answer_wins() {
     let bench = bench(1).await;
     let slow = |node: NodeId, request: &Request, fleet: &FakeCluster| {
-        ScriptedReply::After(Duration::from_millis(600), fleet.node(node.0).soundly(request))
+        ScriptedReply::After(Duration::from_millis(600), fleet.node(node.0).healthy_response(request))
     };
     let fleet = bench.fleet.clone();
     let mut first = None;
@@ -166,7 +166,7 @@ async fn a_hedge_that_fails_does_not_spoil_the_read() {
     let fleet = bench.fleet.clone();
     let mut first = true;
     bench.fleet.script(move |node, request| {
-        let sound = fleet.node(node.0).soundly(request);
+        let sound = fleet.node(node.0).healthy_response(request);
         if std::mem::take(&mut first) {
             ScriptedReply::After(Duration::from_millis(300), sound)
         } else {
@@ -182,7 +182,9 @@ async fn a_hedge_that_fails_does_not_spoil_the_read() {
 async fn what_is_slow_for_everybody_is_not_hedged_for_long() {
     let bench = bench(1).await;
     let fleet = bench.fleet.clone();
-    bench.fleet.script(move |node, request| ScriptedReply::After(DELAY_MIN * 2, fleet.node(node.0).soundly(request)));
+    bench
+        .fleet
+        .script(move |node, request| ScriptedReply::After(DELAY_MIN * 2, fleet.node(node.0).healthy_response(request)));
     let hedges = async |reads: u64| {
         let before = bench.router.metrics().hedges.load(Ordering::Relaxed);
         for _ in 0..reads {
@@ -199,7 +201,7 @@ async fn chances_are_even() {
     let bench = bench(1).await;
     let mut ones = [0; 64];
     for _ in 0..4096 {
-        let chance = bench.router.core.chance();
+        let chance = bench.router.core.next_random();
         ones.iter_mut().enumerate().for_each(|(bit, ones)| *ones += chance >> bit & 1);
     }
     assert!(ones.iter().all(|ones| (1800..2300).contains(ones)), "{ones:?}");
@@ -213,7 +215,7 @@ async fn hedges_stay_within_their_budget() {
     let mut count = 0;
     bench.fleet.script(move |node, request| {
         count += 1;
-        let sound = fleet.node(node.0).soundly(request);
+        let sound = fleet.node(node.0).healthy_response(request);
         if count % 3 == 0 {
             ScriptedReply::After(Duration::from_millis(1500), sound)
         } else {
@@ -232,7 +234,7 @@ async fn a_replica_that_falls_silent_is_replaced_whatever_the_budget() {
     let bench = bench(1).await;
     while bench.router.core.budget.lock().spend() {}
     bench.fleet.node(1).script(|_| ScriptedReply::Never);
-    bench.fleet.node(1).fall_silent();
+    bench.fleet.node(1).stop_heartbeats();
     // Not yet suspected: some reads go there.
     for _ in 0..60 {
         let (got, took) = timed(bench.get()).await;
@@ -256,7 +258,7 @@ async fn eventual_reads_need_no_leader_and_no_majority() {
     bench.fleet.node(1).die();
     bench.fleet.node(2).die();
     bench.fleet.node(3).script(move |request| match read_of(request).freshness {
-        Freshness::Mode(ReadMode::Eventual) => ScriptedReply::Now(sound.soundly(request)),
+        Freshness::Mode(ReadMode::Eventual) => ScriptedReply::Now(sound.healthy_response(request)),
         _ => err(CallError::NotFresh),
     });
     tokio::time::sleep(Duration::from_secs(2)).await;

@@ -260,7 +260,7 @@ async fn a_leader_that_stops_taking_bytes_ends_the_upload() {
                 .boxed()
             }))
         });
-        silent.iter().for_each(|node| bench.fleet.node(*node).fall_silent());
+        silent.iter().for_each(|node| bench.fleet.node(*node).stop_heartbeats());
         let (result, took) = timed(bench.upload(chunks(1000).0)).await;
         assert!(matches!(result, Err(RouteError::SlowDown(_))), "{result:?}");
         assert!(seconds.contains(&took.as_secs()), "silent: {silent:?}, {took:?}");

@@ -45,10 +45,9 @@ async fn whom_a_hint_names_has_time_to_answer() {
     let bench = bench(1).await;
     let sound = bench.fleet.clone();
     bench.fleet.node(1).script(|_| err(CallError::NotLeader { leader: Some(NodeId(2)) }));
-    bench
-        .fleet
-        .node(2)
-        .script(move |request| ScriptedReply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
+    bench.fleet.node(2).script(move |request| {
+        ScriptedReply::After(Duration::from_millis(900), sound.node(1).healthy_response(request))
+    });
     let (written, took) = timed(bench.write()).await;
     written.unwrap();
     assert_eq!((took, bench.fleet.calls()), (Duration::from_millis(900), 2));
@@ -58,10 +57,9 @@ async fn whom_a_hint_names_has_time_to_answer() {
 async fn a_leader_that_was_elected_anew_is_not_left() {
     let bench = bench(1).await;
     let sound = bench.fleet.clone();
-    bench
-        .fleet
-        .node(1)
-        .script(move |request| ScriptedReply::After(Duration::from_millis(900), sound.node(1).soundly(request)));
+    bench.fleet.node(1).script(move |request| {
+        ScriptedReply::After(Duration::from_millis(900), sound.node(1).healthy_response(request))
+    });
     let again = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         bench.fleet.lead(SHARD, 1, 2);
@@ -140,7 +138,7 @@ async fn a_write_whose_leader_died_goes_on_as_soon_as_the_next_one_appears() {
 async fn a_leader_that_hangs_is_left_for_its_successor() {
     let bench = bench(1).await;
     bench.fleet.node(1).script(|_| ScriptedReply::Never);
-    bench.fleet.node(1).fall_silent();
+    bench.fleet.node(1).stop_heartbeats();
     let lead = async {
         tokio::time::sleep(Duration::from_millis(900)).await;
         bench.fleet.lead(SHARD, 2, 2);
@@ -154,7 +152,7 @@ async fn a_leader_that_hangs_is_left_for_its_successor() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_is_under_way_beats_the_news_of_a_successor() {
     let bench = bench(1).await;
-    let answer = bench.fleet.node(1).soundly(&Request::Write(WriteRequest {
+    let answer = bench.fleet.node(1).healthy_response(&Request::Write(WriteRequest {
         group: SHARD,
         request: RequestId(1),
         ack: None,

@@ -181,7 +181,7 @@ impl FanoutState {
     }
 
     fn next_while_open(&mut self, now: Instant) -> FanoutStep {
-        if let Some(late) = self.find(|f| f.going() && f.behind > 0 && now >= f.moved + STALL_TIMEOUT) {
+        if let Some(late) = self.find(|f| f.is_in_progress() && f.behind > 0 && now >= f.moved + STALL_TIMEOUT) {
             return self
                 .leave_out(late, CallError::Unavailable { reason: format!("accepted no data for {STALL_TIMEOUT:?}") });
         }
@@ -189,8 +189,9 @@ impl FanoutState {
             self.holding = None;
             return FanoutStep::Take(self.stall_at());
         }
-        let can_do_without =
-            1 + self.count_voters(|f| f.state == TransferState::Holds || f.going() && !f.lags()) >= self.majority;
+        let can_do_without = 1 + self
+            .count_voters(|f| f.state == TransferState::Holds || f.is_in_progress() && !f.lags())
+            >= self.majority;
         let patience = FOLLOWER_WAIT_MAX.max(now.saturating_duration_since(self.began) / 2);
         let patient_until = |f: &Follower| match f.part.awaited {
             true => f.moved + IDLE,
@@ -208,7 +209,7 @@ impl FanoutState {
 
     fn next_after(&mut self, ended: Instant, now: Instant) -> FanoutStep {
         let late = |f: &Follower| {
-            f.going()
+            f.is_in_progress()
                 && now >= if f.behind > 0 { f.moved + STALL_TIMEOUT } else { f.moved.max(ended) + RESPONSE_TIMEOUT }
         };
         if let Some(late) = self.find(late) {
@@ -216,14 +217,14 @@ impl FanoutState {
         }
         let holders = self.followers.iter().enumerate().filter(|(_, f)| f.state == TransferState::Holds);
         let holders: Vec<usize> = holders.map(|(index, _)| index).collect();
-        let going = self.find(Follower::going).is_some();
+        let going = self.find(Follower::is_in_progress).is_some();
         let deadline = now + STALL_TIMEOUT;
         if !self.own || 1 + self.count_voters(|f| f.state == TransferState::Holds) < self.majority {
             return FanoutStep::Hold(self.answer_at(ended).unwrap_or(deadline).min(deadline));
         }
         let enough = *self.enough.get_or_insert(now);
         let (syncs, all) = (enough.saturating_duration_since(ended), enough.saturating_duration_since(self.began));
-        let least = if self.find(|f| f.going() && f.part.awaited).is_some() { IDLE } else { GRACE_MIN };
+        let least = if self.find(|f| f.is_in_progress() && f.part.awaited).is_some() { IDLE } else { GRACE_MIN };
         let grace = enough + syncs.max(all / 2).clamp(least, GRACE_MAX);
         if going && now < grace { FanoutStep::Hold(grace) } else { FanoutStep::Done(holders) }
     }
@@ -239,13 +240,13 @@ impl FanoutState {
     }
 
     fn stall_at(&self) -> Option<Instant> {
-        self.followers.iter().filter(|f| f.going() && f.behind > 0).map(|f| f.moved + STALL_TIMEOUT).min()
+        self.followers.iter().filter(|f| f.is_in_progress() && f.behind > 0).map(|f| f.moved + STALL_TIMEOUT).min()
     }
 
     fn answer_at(&self, ended: Instant) -> Option<Instant> {
         let at =
             |f: &Follower| if f.behind > 0 { f.moved + STALL_TIMEOUT } else { f.moved.max(ended) + RESPONSE_TIMEOUT };
-        self.followers.iter().filter(|f| f.going()).map(at).min()
+        self.followers.iter().filter(|f| f.is_in_progress()).map(at).min()
     }
 
     fn count_voters(&self, which: impl Fn(&Follower) -> bool) -> usize {
@@ -272,12 +273,12 @@ impl FanoutState {
 }
 
 impl Follower {
-    fn going(&self) -> bool {
+    fn is_in_progress(&self) -> bool {
         self.state == TransferState::Going
     }
 
     fn lags(&self) -> bool {
-        self.going() && self.behind > WINDOW
+        self.is_in_progress() && self.behind > WINDOW
     }
 
     fn idle(&self) -> Duration {

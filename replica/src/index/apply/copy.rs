@@ -73,12 +73,12 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
     held(draft, bucket, &rename.key)?;
     held(draft, bucket, &rename.from_key)?;
     let source = draft.object(bucket.id, &rename.from_key)?.ok_or(Refusal::NoSuchKey)?;
-    judge(&rename.from_condition, Some(&source.summary))?;
+    check_rename_condition(&rename.from_condition, Some(&source.summary))?;
     if rename.key == rename.from_key {
         return Err(Refusal::SameKey.into());
     }
     let current = draft.object(bucket.id, &rename.key)?;
-    judge(&rename.condition, current.as_ref().map(|object| &object.summary))?;
+    check_rename_condition(&rename.condition, current.as_ref().map(|object| &object.summary))?;
     let lock = lock::of_new(bucket, ObjectLock::default(), draft.place.now_ms)?;
     let pieces = share(draft, &source.detail.pieces)?;
     let object = Object {
@@ -99,7 +99,7 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
 }
 
 /// Checks a RenameObject condition. It is evaluated as for a read, but an unmet one is always a failed precondition.
-fn judge(condition: &ReadCondition, object: Option<&Summary>) -> Result<(), Refusal> {
+fn check_rename_condition(condition: &ReadCondition, object: Option<&Summary>) -> Result<(), Refusal> {
     let met = match object {
         Some(object) => condition.judge(object).is_ok(),
         None => condition.if_match.is_none(),

@@ -41,7 +41,11 @@ pub enum Touch {
     Current,
 }
 
-pub fn bring(draft: &mut Draft<'_>, bucket: &Bucket, bring: IngestVersion) -> Result<WriteOutcome, ApplyError> {
+pub fn ingest_version(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    bring: IngestVersion,
+) -> Result<WriteOutcome, ApplyError> {
     let IngestVersion { key, id, history, rank, version, .. } = bring;
     held(draft, bucket, &key)?;
     if ShardBucketState::of(bucket) != ShardBucketState::Moving(id) {

@@ -173,7 +173,7 @@ fn expire_version(
             Some(_) => {
                 done.objects += 1;
                 if home.versioning() == Versioning::Off {
-                    version::let_go(draft, home.id, &key, object, DeletionCause::Expired);
+                    version::delete_and_retain(draft, home.id, &key, object, DeletionCause::Expired);
                 } else {
                     version::cover(draft, home, &key, current, DeletionCause::Expired)?;
                 }
@@ -216,7 +216,7 @@ fn expire_version(
             goes |= newer >= keep;
         }
     }
-    if goes && lock::may_go(&object, now_ms, false).is_err() {
+    if goes && lock::check_deletable(&object, now_ms, false).is_err() {
         let until_ms = object.detail.lock.retention.map_or(0, |retention| retention.until_ms);
         next_ms = Some(until_ms.max(now_ms + if object.detail.lock.is_held() { DAY_MS } else { 1 }));
     } else if goes {

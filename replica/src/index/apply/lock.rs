@@ -20,7 +20,7 @@ pub fn of_new(bucket: &Bucket, asked: ObjectLock, now_ms: u64) -> Result<ObjectL
 }
 
 /// Checks that a version may be deleted permanently.
-pub fn may_go(object: &Object, now_ms: u64, bypass: bool) -> Result<(), Refusal> {
+pub fn check_deletable(object: &Object, now_ms: u64, bypass: bool) -> Result<(), Refusal> {
     if object.detail.lock.holds(now_ms, bypass) { Err(Refusal::Locked) } else { Ok(()) }
 }
 

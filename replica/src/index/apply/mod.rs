@@ -133,10 +133,10 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
-        Write::Bring(version) => ingest::bring(draft, &bucket, *version),
+        Write::Bring(version) => ingest::ingest_version(draft, &bucket, *version),
     }?;
     if !removes {
-        quota::judge(draft, &bucket, before)??;
+        quota::check_quota(draft, &bucket, before)??;
     }
     ingest::note(draft, &bucket, touched, &outcome)?;
     Ok(outcome)

@@ -72,7 +72,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         condition.judge(object).map_err(Refusal::Condition)?;
         let marker = found.as_ref().is_some_and(|found| found.object.summary.marker);
         if let Some(found) = found {
-            lock::may_go(&found.object, draft.place.now_ms, bypass)?;
+            lock::check_deletable(&found.object, draft.place.now_ms, bypass)?;
             version::remove(draft, bucket.id, key, &found)?;
         }
         return Ok(Deleted { version: Some(id), marker });
@@ -81,7 +81,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     condition.judge(current.as_ref().map(|object| &object.summary)).map_err(Refusal::Condition)?;
     if bucket.versioning() == Versioning::Off {
         if let Some(object) = current {
-            version::let_go(draft, bucket.id, key, &object, DeletionCause::Deleted);
+            version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
         }
         return Ok(Deleted::default());
     }

@@ -17,7 +17,7 @@ use crate::index::key::{self, Table};
 use crate::index::record::QuotaAllowance;
 
 /// Checks that the drafted changes do not grow the bucket beyond its share. `before` is its weight without them.
-pub fn judge(draft: &Draft<'_>, bucket: &Bucket, before: QuotaShare) -> Result<Result<(), Refusal>, IndexError> {
+pub fn check_quota(draft: &Draft<'_>, bucket: &Bucket, before: QuotaShare) -> Result<Result<(), Refusal>, IndexError> {
     if bucket.configuration.quota.is_none() {
         return Ok(Ok(()));
     }

@@ -43,7 +43,7 @@ pub fn change(
 }
 
 /// Checks that a remote bucket refers to a known remote.
-pub fn judge(draft: &Draft<'_>, bucket: &Bucket) -> Result<(), RootRefusal> {
+pub fn check_remote_exists(draft: &Draft<'_>, bucket: &Bucket) -> Result<(), RootRefusal> {
     match RemoteBucket::of(bucket) {
         Some(at) if !draft.remotes().stores.contains_key(&at.remote) => {
             Err(RootRefusal::Remote(RemoteRefusal::NoSuch(at.remote)))

@@ -118,7 +118,7 @@ fn create(
         tags,
         configuration,
     };
-    remote::judge(draft, &bucket)?;
+    remote::check_remote_exists(draft, &bucket)?;
     root.next_bucket = BucketId(id.0 + 1);
     draft.put_root(root);
     draft.put_bucket(bucket.clone());

@@ -99,7 +99,13 @@ pub fn cover(
 }
 
 /// Deletes the current object in an unversioned bucket, and retains it for undelete.
-pub fn let_go(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: DeletionCause) {
+pub fn delete_and_retain(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    object: &Object,
+    why: DeletionCause,
+) {
     take(draft, bucket, key, object, true);
     undelete::keep(draft, bucket, key, object, why);
 }

@@ -103,7 +103,7 @@ pub trait Engine: EngineView + 'static {
     /// Signals that the process is shutting down, so that calls to an unresponsive engine stop retrying soon.
     fn leave(&self) {}
     /// The failure that currently makes the engine unavailable, if any.
-    fn trouble(&self) -> Option<EngineOutage> {
+    fn current_outage(&self) -> Option<EngineOutage> {
         None
     }
 }

@@ -309,7 +309,7 @@ impl Index {
     }
 
     /// Performs one step of the preparation that an entry needs before it is applied. Returns whether more is needed.
-    pub fn get_ready_for(&self, entry: &super::CommittedEntry<'_>) -> Result<bool, IndexError> {
+    pub fn prepare_for(&self, entry: &super::CommittedEntry<'_>) -> Result<bool, IndexError> {
         let super::CommittedEntry::Command(bytes) = entry else { return Ok(false) };
         if !super::command::Envelope::splits(bytes) {
             return Ok(false);
@@ -333,7 +333,7 @@ impl Index {
 
     /// Durably activates both halves. `changes` are those of the entry, and `round` is the last quota round that
     /// assigned shares to the unsplit shard.
-    pub(super) fn fall_in_two(
+    pub(super) fn split_shard_state(
         &self,
         writer: &mut IndexWriter,
         (split, round): (Split, u64),

@@ -154,7 +154,7 @@ impl CompactorShared {
         let failed = match catch_unwind(AssertUnwindSafe(|| work(self))) {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(panic) => format!("a background thread panicked: {}", said(&*panic)),
+            Err(panic) => format!("a background thread panicked: {}", panic_message(&*panic)),
         };
         tracing::error!(error = failed, "the index engine has failed");
         self.state.lock().failed = Some(failed);
@@ -314,7 +314,7 @@ fn table_bytes(tree: &AnyTree) -> u64 {
 }
 
 /// Extracts the message from a panic payload.
-fn said(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

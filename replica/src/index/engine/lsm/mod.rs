@@ -272,7 +272,7 @@ impl Engine for Lsm {
         stored::files(&self.shared.tree)
     }
 
-    fn trouble(&self) -> Option<EngineOutage> {
+    fn current_outage(&self) -> Option<EngineOutage> {
         self.upkeep.failed().map(|reason| EngineOutage::Lost(format!("the index engine has failed: {reason}")))
     }
 }

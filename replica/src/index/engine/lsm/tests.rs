@@ -330,18 +330,18 @@ fn a_version_that_may_be_in_force_unsynced_ends_the_engine() {
     std::fs::rename(next, &current).unwrap();
     let refused = engine.write(vec![put(KeySpace::Records, 1, vec![1])], Durability::Synced).unwrap_err();
     assert!(refused.to_string().contains("may not be on disk"), "{refused}");
-    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))), "the node has to end");
+    assert!(matches!(engine.current_outage(), Some(EngineOutage::Lost(_))), "the node has to end");
 }
 
 #[test]
 fn a_panic_of_a_thread_is_every_writers_error_and_ends_the_node() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
-    assert_eq!(engine.trouble(), None);
+    assert_eq!(engine.current_outage(), None);
     engine.upkeep.common.run(|_| panic!("planted"));
     let refused = engine.write(vec![put(KeySpace::Records, 1, vec![1])], Durability::Synced).unwrap_err();
     assert!(refused.to_string().contains("panicked: planted"), "{refused}");
-    let Some(EngineOutage::Lost(reason)) = engine.trouble() else { panic!("nobody would notice") };
+    let Some(EngineOutage::Lost(reason)) = engine.current_outage() else { panic!("nobody would notice") };
     assert!(reason.contains("planted"), "{reason}");
 }
 

@@ -15,8 +15,8 @@ impl RedisShared {
     /// Keeps the rows if they match the stamp and are not older than the dump. Otherwise rebuilds them from the dump.
     pub(super) fn find_or_fill(&self, head: DumpHeader) -> Result<(), EngineError> {
         let mut writer = self.writer.lock();
-        let found = self.found(&mut writer)?;
-        match self.believe(&mut writer, head, &found)? {
+        let found = self.read_stamps(&mut writer)?;
+        match self.verify_stored_index(&mut writer, head, &found)? {
             Ok(stamp) => writer.stamp = stamp,
             Err(reason) => {
                 if reason != EMPTY || head.number > 0 {
@@ -37,7 +37,7 @@ impl RedisShared {
     }
 
     /// Reads the stamps in the set and the number of members.
-    fn found(&self, writer: &mut RedisWriter) -> Result<(SetMembers, i64), EngineError> {
+    fn read_stamps(&self, writer: &mut RedisWriter) -> Result<(SetMembers, i64), EngineError> {
         let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, i64)> {
             let mut both = pipe();
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
@@ -48,7 +48,7 @@ impl RedisShared {
     }
 
     /// Checks that the set is this data directory's complete index. Returns its stamp, or the reason why it is not.
-    fn believe(
+    fn verify_stored_index(
         &self,
         writer: &mut RedisWriter,
         head: DumpHeader,

@@ -171,7 +171,7 @@ impl RedisPool {
         let result = result.and_then(|mut connection| {
             let answer = ask(&mut connection);
             // After an error response from Redis itself, the connection is still usable.
-            if answer.as_ref().map_or_else(|error| said(error).is_some(), |_| true) {
+            if answer.as_ref().map_or_else(|error| error_code_and_detail(error).is_some(), |_| true) {
                 *slot = Some(connection);
             }
             answer
@@ -258,7 +258,7 @@ pub fn unexpected(answer: &Value) -> RedisError {
 }
 
 /// The code and detail of an error response from Redis. For a pipeline, it is the first error.
-fn said(error: &RedisError) -> Option<(String, String)> {
+fn error_code_and_detail(error: &RedisError) -> Option<(String, String)> {
     let errors = error.clone().into_server_errors()?;
     let (_, first) = errors.first()?;
     Some((first.code().to_owned(), first.details().unwrap_or_default().to_owned()))
@@ -271,7 +271,7 @@ fn describe(error: &RedisError) -> String {
     if error.is_connection_refusal() {
         return "cannot be reached: connection refused".to_owned();
     }
-    let said = said(error);
+    let said = error_code_and_detail(error);
     match said.as_ref().map(|(code, _)| &code[..]) {
         Some("OOM") => "is out of memory (maxmemory)".to_owned(),
         Some("LOADING") => "is still loading its data".to_owned(),
@@ -284,5 +284,5 @@ fn describe(error: &RedisError) -> String {
 /// Whether the error is permanent, so that retrying cannot help.
 fn is_refusal(error: &RedisError) -> bool {
     matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
-        || said(error).is_some_and(|(code, _)| matches!(&code[..], "NOAUTH" | "WRONGPASS" | "NOPERM"))
+        || error_code_and_detail(error).is_some_and(|(code, _)| matches!(&code[..], "NOAUTH" | "WRONGPASS" | "NOPERM"))
 }

@@ -10,7 +10,7 @@
 //! dump.
 //!
 //! Writers wait for an unresponsive Redis for up to [`RedisTimeouts::give_up`]. Meanwhile reads fail, and
-//! [`Engine::trouble`] tells the node to stop serving.
+//! [`Engine::current_outage`] tells the node to stop serving.
 
 mod batch;
 mod counted;
@@ -403,7 +403,7 @@ impl Engine for RedisEngine {
         vec![EngineFile { name, len, verify: Box::new(verify) }]
     }
 
-    fn trouble(&self) -> Option<EngineOutage> {
+    fn current_outage(&self) -> Option<EngineOutage> {
         if let Some(lost) = self.shared.lost() {
             return Some(EngineOutage::Lost(lost.to_string()));
         }

@@ -193,7 +193,7 @@ fn a_redis_that_lost_something_while_it_was_used_is_believed_no_more() {
         let error = engine.write(vec![put("d", "1")], Durability::Buffered).unwrap_err().to_string();
         assert!(error.contains(expected) && error.contains("rebuilt at the next start"), "{how}: {error}");
         assert!(engine.snapshot().get(KeySpace::Records, b"a").is_err(), "{how}: reads are refused");
-        assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))), "{how}");
+        assert!(matches!(engine.current_outage(), Some(EngineOutage::Lost(_))), "{how}");
         assert!(engine.write(Vec::new(), Durability::Synced).is_err(), "{how}: nothing of it is dumped");
         drop(engine);
         let again = open(&server, data.path(), 2).unwrap();
@@ -216,7 +216,7 @@ fn reads_alone_notice_a_flush_and_so_does_nobody_at_all() {
 
     let engine = open(&server, data.path(), 2).unwrap();
     server.command(&[b"FLUSHALL"]);
-    until("a look at an idle Redis", || matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
+    until("a look at an idle Redis", || matches!(engine.current_outage(), Some(EngineOutage::Lost(_))));
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn an_older_entry_never_gets_into_a_dump() {
     engine.write(vec![put("c", "1")], Durability::Buffered).unwrap();
     let error = engine.write(Vec::new(), Durability::Synced).unwrap_err().to_string();
     assert!(error.contains("have been replaced"), "{error}");
-    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
+    assert!(matches!(engine.current_outage(), Some(EngineOutage::Lost(_))));
     drop(engine);
     let engine = open(&server, data.path(), 2).unwrap();
     assert_eq!(get(&engine, "a").as_deref(), Some("new"));
@@ -277,7 +277,7 @@ fn a_silent_redis_turns_readers_away_makes_writers_wait_and_is_forgiven() {
             let writing = scope.spawn(|| engine.write(vec![put("d", "1")], Durability::Buffered));
             until(
                 "trouble",
-                || matches!(engine.trouble(), Some(EngineOutage::Silent { since, .. }) if since > PATIENCE.turn_away),
+                || matches!(engine.current_outage(), Some(EngineOutage::Silent { since, .. }) if since > PATIENCE.turn_away),
             );
             let began = tokio::time::Instant::now();
             let error = view.get(KeySpace::Records, b"a").unwrap_err().to_string();
@@ -291,7 +291,7 @@ fn a_silent_redis_turns_readers_away_makes_writers_wait_and_is_forgiven() {
             }
             writing.join().unwrap().unwrap();
         });
-        assert_eq!(engine.trouble(), None);
+        assert_eq!(engine.current_outage(), None);
         assert_eq!(get(&*view, "a").as_deref(), Some("1"));
         assert_eq!(keys(&engine), ["a", "b", "c", "d"]);
     }
@@ -309,7 +309,7 @@ fn a_full_redis_refuses_batches_whole_until_there_is_room() {
             scope.spawn(|| engine.write(vec![put("a", "2"), put("z", &"x".repeat(1 << 20))], Durability::Buffered));
         until(
             "trouble",
-            || matches!(engine.trouble(), Some(EngineOutage::Silent { reason, .. }) if reason.contains("maxmemory")),
+            || matches!(engine.current_outage(), Some(EngineOutage::Silent { reason, .. }) if reason.contains("maxmemory")),
         );
         assert_eq!(get(&engine, "a").as_deref(), Some("1"));
         server.command(&[b"CONFIG", b"SET", b"maxmemory", b"0"]);
@@ -347,7 +347,7 @@ fn patience_ends_and_the_error_says_why() {
     server.kill();
     let error = engine.write(vec![put("a", "1")], Durability::Buffered).unwrap_err().to_string();
     assert!(error.contains("connection refused") && error.contains(&server.url()), "{error}");
-    assert!(matches!(engine.trouble(), Some(EngineOutage::Lost(_))));
+    assert!(matches!(engine.current_outage(), Some(EngineOutage::Lost(_))));
     let error = open_with(server.url(), data.path(), 2, patience).err().unwrap().to_string();
     assert!(error.contains("connection refused"), "{error}");
 }
@@ -415,7 +415,7 @@ fn an_answer_that_was_lost_is_found_out_about() {
     server.pause();
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| engine.write(vec![put("a", "2")], Durability::Buffered));
-        until("trouble", || engine.trouble().is_some());
+        until("trouble", || engine.current_outage().is_some());
         server.resume();
         writing.join().unwrap().unwrap();
     });
