@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// The nodes in the command's JSON output.
 async fn nodes(cluster: &Cluster) -> Vec<Value> {
-    let (code, printed) = cluster.holdfast(0, &["cluster", "workers", "--json"]).await.expect("the command starts");
+    let (code, printed) = cluster.holdfast(0, &["cluster", "workers", "-o", "json"]).await.expect("the command starts");
     assert_eq!(code, Some(0), "{printed}");
     let all: Value = serde_json::from_str(&printed).expect("the output is JSON");
     all["nodes"].as_array().expect("it lists nodes").clone()
