@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::seam::{Connection, Listener};
+use holdfast_wire::transport::{Seat, SeatInUse, WaitingRoom};
 use http::{Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -22,7 +23,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::Serialize;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,8 +33,8 @@ const BODY_MAX: usize = 64 << 10;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request's body must have arrived after this long.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections served at once; more wait in the listener's queue.
-const CONNECTIONS_MAX: usize = 128;
+/// Connections served at once. A further one replaces the idlest, or waits if all have a request in flight.
+const CONNECTIONS_MAX: usize = 64;
 /// How long requests under way may take to end after the order to stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -103,24 +103,15 @@ async fn accept(
     stop: CancellationToken,
     tasks: TaskTracker,
 ) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => return,
-            accepted = async {
-                let permit = room.clone().acquire_owned().await.expect("the semaphore is never closed");
-                (permit, listener.accept().await)
-            } => accepted,
-        };
+    let room = WaitingRoom::new(CONNECTIONS_MAX);
+    while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         match accepted {
-            (permit, Ok((stream, peer))) => {
-                let (handler, stop) = (handler.clone(), stop.clone());
-                tasks.spawn(async move {
-                    serve(stream, HttpPeer(peer), handler, stop).await;
-                    drop(permit);
-                });
+            Ok((stream, peer)) => {
+                let Some(seat) = stop.run_until_cancelled(room.enter()).await.map(Arc::new) else { return };
+                let serving = serve(stream, HttpPeer(peer), seat.clone(), handler.clone(), stop.clone());
+                tasks.spawn(async move { seat.unless_evicted(serving).await });
             }
-            (_, Err(error)) => {
+            Err(error) => {
                 tracing::warn!(%error, "accepting an admin or ops connection failed");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -128,11 +119,17 @@ async fn accept(
     }
 }
 
-async fn serve(stream: Box<dyn Connection>, peer: HttpPeer, handler: Arc<dyn HttpHandler>, stop: CancellationToken) {
+async fn serve(
+    stream: Box<dyn Connection>,
+    peer: HttpPeer,
+    seat: Arc<Seat>,
+    handler: Arc<dyn HttpHandler>,
+    stop: CancellationToken,
+) {
     let stopped = stop.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer);
-        answer(handler.clone(), stopped.clone(), request)
+        answer(handler.clone(), stopped.clone(), seat.in_use(), request)
     });
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -154,6 +151,7 @@ async fn serve(stream: Box<dyn Connection>, peer: HttpPeer, handler: Arc<dyn Htt
 async fn answer(
     handler: Arc<dyn HttpHandler>,
     stop: CancellationToken,
+    in_use: SeatInUse,
     request: Request<Incoming>,
 ) -> Result<Response<UnsyncBoxBody<Bytes, io::Error>>, Infallible> {
     let (parts, body) = request.into_parts();
@@ -166,7 +164,12 @@ async fn answer(
             Err(_) => error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"),
         }
     };
-    Ok(response.map(|content| content.body(stop)))
+    // The closure owns the guard, so that a streamed response keeps its connection.
+    let guarded = move |error| {
+        let _ = &in_use;
+        error
+    };
+    Ok(response.map(|content| content.body(stop).map_err(guarded).boxed_unsync()))
 }
 
 /// An answer with a JSON body.
@@ -256,6 +259,18 @@ mod tests {
         let answer =
             say(address, "POST / HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 9999999\r\n\r\n").await;
         assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+        server.stop().await;
+    }
+
+    #[tokio::test]
+    async fn silent_connections_do_not_lock_out_a_health_check() {
+        let (server, address) = start().await;
+        let mut silent = Vec::new();
+        for _ in 0..CONNECTIONS_MAX + 10 {
+            silent.push(TcpNet.connect(&address.to_string()).await.unwrap());
+        }
+        let check = say(address, "GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
+        assert!(timeout(HEAD_TIMEOUT / 3, check).await.unwrap().starts_with("HTTP/1.1 200"));
         server.stop().await;
     }
 

@@ -33,7 +33,8 @@ pub struct Limits {
     pub remote_timeout: Duration,
     /// How long a client may pause a download.
     pub download_timeout: Duration,
-    /// A client that has transferred nothing for this long may be disconnected when connections or memory run short.
+    /// A client that is idle for this long, or this far behind a rate of 32 KB/s, may be disconnected when connections or
+    /// memory run short.
     pub shed_after: Duration,
     /// The minimum rate at which a body must be sent or read, in bytes per second of waiting for the client.
     pub min_body_rate: u64,
@@ -77,7 +78,7 @@ impl Limits {
         Self { max_connections: connections as usize, max_in_flight, ..self }
     }
 
-    /// How many paused downloads are kept. Each holds about a window of memory.
+    /// How many slow or paused downloads are kept. Each holds about a window of memory.
     pub fn max_paused(&self) -> usize {
         (self.max_in_flight_bytes / self.body_window).min(self.max_in_flight / 2) as usize
     }

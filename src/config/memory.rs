@@ -18,6 +18,9 @@ const DEFAULT_BUDGET: u64 = 1 << 30;
 const FIXED: u64 = 128 << 20;
 /// The minimum budget, excluding caches whose size is set.
 const BUDGET_MIN: u64 = 256 << 20;
+/// One request may be in flight for this many bytes of the budget for bodies, which is a quarter of the whole. Any request
+/// can turn out to be a download, which holds about 350 KiB.
+const BODIES_PER_REQUEST: u64 = 128 << 10;
 /// A larger write buffer would take long to flush, and a split waits for that.
 const BUFFER_MAX: u64 = 32 << 20;
 
@@ -68,6 +71,7 @@ impl MemoryBudget {
     pub(super) fn limits(&self, from: &ConfigReader<'_>) -> Result<Limits, ConfigError> {
         let seconds = |key| from.number(key, 1, 86_400).map(Duration::from_secs);
         Ok(Limits {
+            max_in_flight: (self.bodies / BODIES_PER_REQUEST).min(Limits::default().max_connections as u64),
             max_in_flight_bytes: self.bodies,
             header_timeout: seconds("header-timeout-seconds")?,
             idle_timeout: seconds("idle-timeout-seconds")?,

@@ -18,6 +18,10 @@ use crate::limits::Limits;
 /// disconnected now cannot know whether the request was received.
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
 
+/// A client that transfers less than this, in bytes per millisecond, falls behind. The one that is furthest behind is the
+/// first to be shed, so that a trickle of bytes cannot hold resources that others need.
+const BRISK_RATE: u64 = 32;
+
 /// The activity of a connection.
 pub struct ConnectionActivity {
     pub peer: SocketAddr,
@@ -33,11 +37,14 @@ pub struct ConnectionActivity {
     head_since: AtomicU64,
     written: AtomicU64,
     write_blocked: AtomicBool,
-    /// Responses whose last chunk has not been taken yet. On HTTP/2, flow control holds those back while the socket stays writable.
+    /// Responses whose last chunk has not been taken yet. On HTTP/2, flow control holds those back while the socket
+    /// stays writable.
     held_back: AtomicUsize,
     unread: AtomicBool,
     /// When a byte last moved in either direction, in milliseconds after `opened`.
     moved: AtomicU64,
+    /// How far the client was behind [`BRISK_RATE`] at that time, in milliseconds of waiting for it.
+    behind: AtomicU64,
     /// Whether an upload is waiting for bytes.
     awaits_body: AtomicBool,
     /// Notified when the connection has to make room for others.
@@ -70,6 +77,7 @@ impl ConnectionActivity {
             held_back: AtomicUsize::new(0),
             unread: AtomicBool::new(false),
             moved: AtomicU64::new(0),
+            behind: AtomicU64::new(0),
             awaits_body: AtomicBool::new(false),
             shed: Notify::new(),
         }
@@ -85,9 +93,18 @@ impl ConnectionActivity {
         self.opened.elapsed().as_millis() as u64
     }
 
+    fn transferred(&self, bytes: usize) {
+        let now = self.now();
+        let pause = now.saturating_sub(self.moved.swap(now, Ordering::Relaxed));
+        let waited = if self.awaits_reader() || self.awaits_body.load(Ordering::Relaxed) { pause } else { 0 };
+        let behind = (self.behind.load(Ordering::Relaxed) + waited).saturating_sub(bytes as u64 / BRISK_RATE);
+        self.behind.store(behind, Ordering::Relaxed);
+    }
+
     /// Records the start of a request, which ends when the guard is dropped.
     pub fn begin(self: &Arc<Self>) -> ActiveRequest {
         self.used.store(true, Ordering::Relaxed);
+        self.behind.store(0, Ordering::Relaxed);
         self.active.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
         ActiveRequest { pulse: self.clone(), held_back: false }
@@ -114,14 +131,14 @@ impl ConnectionActivity {
 
     /// Records a write to the socket; `None` if it would block.
     pub fn wrote(&self, bytes: Option<usize>) {
-        self.write_blocked.store(bytes.is_none(), Ordering::Relaxed);
         if let Some(bytes) = bytes {
             self.written.fetch_add(bytes as u64, Ordering::Relaxed);
-            self.moved.store(self.now(), Ordering::Relaxed);
+            self.transferred(bytes);
         }
+        self.write_blocked.store(bytes.is_none(), Ordering::Relaxed);
     }
 
-    /// What the connection is waiting for from its client, and since when. `None` while the gateway is working.
+    /// What the connection is waiting for from its client, and since when it is idle or behind. `None` while the gateway is working.
     pub fn waiting(&self) -> Option<(ClientWait, Instant)> {
         let wait = if self.awaits_reader() {
             ClientWait::Download
@@ -130,12 +147,13 @@ impl ConnectionActivity {
         } else {
             self.awaits_body.load(Ordering::Relaxed).then_some(ClientWait::Upload)?
         };
-        Some((wait, self.opened + Duration::from_millis(self.moved.load(Ordering::Relaxed))))
+        let since = self.moved.load(Ordering::Relaxed).saturating_sub(self.behind.load(Ordering::Relaxed));
+        Some((wait, self.opened + Duration::from_millis(since)))
     }
 
     /// Records received bytes, and returns whether they start a new head.
-    pub fn bytes_came(&self) -> bool {
-        self.moved.store(self.now(), Ordering::Relaxed);
+    pub fn bytes_came(&self, bytes: usize) -> bool {
+        self.transferred(bytes);
         let begins = self.active.load(Ordering::Relaxed) == 0 && !self.head_is_coming();
         if begins {
             self.head_since.store(self.now() + 1, Ordering::Relaxed);
@@ -163,6 +181,10 @@ pub struct ActiveRequest {
 impl ActiveRequest {
     /// Records the result of a poll of the response body: after a chunk, the next poll shows that the client is reading.
     pub fn polled(&mut self, gave_chunk: bool) {
+        if gave_chunk && !self.pulse.awaits_reader() {
+            // The time that the gateway took for this chunk does not count against the client.
+            self.pulse.moved.store(self.pulse.now(), Ordering::Relaxed);
+        }
         match (std::mem::replace(&mut self.held_back, gave_chunk), gave_chunk) {
             (false, true) => self.pulse.held_back.fetch_add(1, Ordering::Relaxed),
             (true, false) => self.pulse.held_back.fetch_sub(1, Ordering::Relaxed),
@@ -183,7 +205,7 @@ impl Drop for ActiveRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionAction {
     Keep,
-    /// The client has paused a download, which is kept if there is room.
+    /// The client has paused a download or reads it slowly, and it is kept if there is room.
     Paused,
     /// The connection is idle.
     Close,
@@ -220,7 +242,10 @@ impl ConnectionWatchdog {
         if self.slow_for >= limits.download_timeout {
             return ConnectionAction::Cut(RefusalCause::SlowRead);
         }
-        if self.slow_for >= limits.shed_after {
+        if pulse
+            .waiting()
+            .is_some_and(|(wait, since)| wait == ClientWait::Download && since.elapsed() >= limits.shed_after)
+        {
             return ConnectionAction::Paused;
         }
         if pulse.active.load(Ordering::Relaxed) > 0 {

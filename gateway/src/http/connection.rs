@@ -174,8 +174,9 @@ impl MonitoredSocket {
 
 impl AsyncRead for MonitoredSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
-        if self.pulse.bytes_came() {
+        if self.pulse.bytes_came(buffer.filled().len() - before) {
             self.alone = self.flushed;
         }
         Poll::Ready(Ok(()))

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use holdfast_wire::context;
 use holdfast_wire::seam::scheduler;
@@ -25,6 +26,7 @@ use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::guard::{self, cors, document, error_xml, head};
+use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
 use crate::s3::{ResponseDocument, ResponseStatus};
 use crate::s3s::{reads, rules};
@@ -63,7 +65,7 @@ pub async fn answer(
         Box::pin(preflight(&shared, &parts, &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
-        let admitted = admit(&shared, &mut parts, &mut completion).and_then(|(operation, lifted)| {
+        let admitted = admit(&shared, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {
             let claim = match empty {
                 true => document::nothing(operation, &parts.headers).map(|()| None)?,
                 false => document::claim(operation, &parts.headers)?,
@@ -130,7 +132,7 @@ fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
 }
 
 /// Performs all checks that precede s3s.
-fn admit(
+async fn admit(
     shared: &GatewayShared,
     parts: &mut Parts,
     completion: &mut Completion,
@@ -152,16 +154,28 @@ fn admit(
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();
     head::hide_form(parts, inspected.operation);
-    let admitted = shared.gate.admit(head::length(&parts.headers)).inspect_err(|refusal| {
-        // The client's retry then finds room.
-        shared.crowd.shed_one(if refusal.cause == RefusalCause::InFlight {
-            Shortage::Requests
-        } else {
-            Shortage::UploadMemory
-        });
-    });
-    completion.permit = Some(admitted?);
+    completion.permit = Some(make_room(shared, head::length(&parts.headers)).await?);
     Ok((inspected.operation, lifted))
+}
+
+/// Admits a request, and sheds slow clients for it if necessary.
+async fn make_room(shared: &GatewayShared, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
+    const ATTEMPTS: usize = 32;
+    /// The time that a connection gets to close.
+    const PAUSE: Duration = Duration::from_millis(5);
+    for _ in 0..ATTEMPTS {
+        let refusal = match shared.gate.admit(length) {
+            Ok(permit) => return Ok(permit),
+            Err(refusal) => refusal,
+        };
+        let shortage =
+            if refusal.cause == RefusalCause::InFlight { Shortage::Requests } else { Shortage::UploadMemory };
+        if !shared.crowd.shed_one(shortage) {
+            return Err(refusal);
+        }
+        Box::pin(tokio::time::sleep(PAUSE)).await;
+    }
+    shared.gate.admit(length)
 }
 
 async fn dispatch(

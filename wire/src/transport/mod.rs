@@ -10,6 +10,7 @@ mod log_throttle;
 mod remote;
 mod server;
 mod shared;
+mod waiting_room;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::StreamExt;
@@ -24,6 +25,7 @@ pub use heartbeats::{HEARTBEATS, serve_heartbeats};
 pub use log_throttle::LogThrottle;
 pub use remote::{CALL, RemoteReplica, read_call, serve_call};
 pub use server::{IdentityProvider, PeerHandler, serve};
+pub use waiting_room::{Seat, SeatInUse, WaitingRoom};
 
 /// Exposes the wire format to fuzz targets.
 #[cfg(feature = "fuzzing")]

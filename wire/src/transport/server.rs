@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::shared::serve_shared;
-use super::{DEDICATED, SHARED, encode, is_urgent, join, split};
+use super::{DEDICATED, SHARED, Seat, WaitingRoom, encode, is_urgent, join, split};
 use crate::error::CallError;
 use crate::handshake::{self, ClusterSecret, PeerIdentity};
 use crate::id::ClusterId;
@@ -31,6 +31,8 @@ use crate::service::Body;
 
 /// The timeout for a client to complete the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Connections that have not authenticated yet. Without a limit, they could take the descriptors that storage needs.
+const HANDSHAKES_MAX: usize = 128;
 /// How long requests in flight may take to finish at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -62,7 +64,7 @@ pub async fn serve(
     handler: Arc<dyn PeerHandler>,
     stop: CancellationToken,
 ) {
-    let tasks = TaskTracker::new();
+    let (tasks, handshakes) = (TaskTracker::new(), WaitingRoom::new(HANDSHAKES_MAX));
     loop {
         let accepted = tokio::select! {
             () = stop.cancelled() => break,
@@ -70,10 +72,11 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, from)) => {
+                let Some(seat) = stop.run_until_cancelled(handshakes.enter()).await else { break };
                 let (seams, secret, own) = (seams.clone(), secret.clone(), own.clone());
                 let (handler, stop) = (handler.clone(), stop.clone());
                 tasks.spawn(async move {
-                    if let Err(error) = connection(stream, seams, secret, own, handler, stop).await {
+                    if let Err(error) = connection(stream, seat, seams, secret, own, handler, stop).await {
                         tracing::debug!(%from, error, "a peer connection was rejected or failed");
                     }
                 });
@@ -94,6 +97,7 @@ pub async fn serve(
 
 async fn connection(
     mut stream: Box<dyn Connection>,
+    seat: Seat,
     seams: Seams,
     secret: ClusterSecret,
     own: Arc<dyn IdentityProvider>,
@@ -108,8 +112,9 @@ async fn connection(
         }
         Ok::<_, String>((accepted, stream.read_u8().await.map_err(|error| error.to_string())?))
     };
-    let (_accepted, purpose) =
-        timeout(HANDSHAKE_TIMEOUT, shaking).await.map_err(|_| "the handshake timed out".to_owned())??;
+    let shaken = timeout(HANDSHAKE_TIMEOUT, seat.unless_evicted(shaking)).await;
+    let (_accepted, purpose) = shaken.ok().flatten().ok_or("the handshake timed out")??;
+    drop(seat);
     match purpose {
         SHARED => return serve_shared(stream, handler, stop).await.map_err(|error| error.to_string()),
         DEDICATED => {}

@@ -156,16 +156,18 @@ async fn the_idlest_connection_makes_room_for_a_new_one() {
 }
 
 #[tokio::test]
-async fn a_stalled_upload_makes_room_for_a_retried_request() {
+async fn an_upload_that_trickles_makes_room_for_another_request() {
     let harness = Harness::start(Limits { max_in_flight: 1, ..crowded() }).await;
-    let mut stalled = harness.connect().await;
-    stalled.write(&harness.request("PUT", "/bucket/key").body("hello world").sign().head()).await;
+    let mut slow = harness.connect().await;
+    slow.write(&harness.request("PUT", "/bucket/key").body(&"x".repeat(100)).sign().head()).await;
     until("it has begun", || harness.fake.calls() == 1).await;
-    tokio::time::sleep(Duration::from_millis(400)).await;
-    assert_eq!(harness.signed("PUT", "/bucket/other", "x").await.status, 503);
-    until("it has given way", || harness.metrics.refusals(RefusalCause::Shed) == 1 && harness.metrics.in_flight() == 0)
-        .await;
+    for _ in 0..20 {
+        tokio::time::sleep(Duration::from_millis(30)).await;
+        slow.write(b"x").await;
+    }
+    tokio::time::sleep(Duration::from_millis(30)).await;
     assert_eq!(harness.signed("PUT", "/bucket/other", "x").await.status, 200);
+    assert_eq!(harness.metrics.refusals(RefusalCause::Shed), 1);
     assert_eq!(harness.fake.object("key"), None);
 }
 
