@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::configuration::Document;
-use crate::moving::MigrationOrigin;
 
 /// Maximum number of remotes in a cluster.
 pub const REMOTES_MAX: usize = 64;
@@ -94,13 +93,6 @@ impl RemoteBucket {
         // Text without a slash yields an invalid location, so the bucket is never mistaken for a local one.
         let (remote, bucket) = text.split_once('/').unwrap_or((text, ""));
         Some(Self { remote: remote.to_owned(), bucket: bucket.to_owned() })
-    }
-
-    /// Returns the remote location that a bucket depends on, as a remote bucket or as the source of a running
-    /// migration.
-    pub fn needed_by(bucket: &Bucket) -> Option<Self> {
-        Self::of(bucket)
-            .or_else(|| MigrationOrigin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
     }
 }
 

@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::jwt::TokenIdentity;
-use super::trust::{ASSUME_WITH_TOKEN, RoleAssumption, role_arn};
-use crate::auth::facts::CallerContext;
 use crate::call::Federation;
 use crate::policy::condition::{Condition, ConditionCheck, ValueTest, fold};
 use crate::policy::document::Scope;
 use crate::policy::principal::Principals;
-use crate::policy::{Caller, Effect, Policy, Statement};
+use crate::policy::{Caller, Statement};
 
+/// The action of a request with an identity token.
+pub const ASSUME_WITH_TOKEN: &str = "sts:AssumeRoleWithWebIdentity";
 /// The name that policies use for the proxy in front of the console.
 pub const PROXY: &str = "oauth-proxy";
 
@@ -47,16 +47,6 @@ impl FederatedUser {
         Self { identity, name, groups }
     }
 
-    /// Whether they may sign in to the console with a role that has this trust policy.
-    pub fn fits(&self, role: &str, trust: &Policy, context: &CallerContext<'_>) -> bool {
-        let (session_name, resource) = (self.session_name(), role_arn(role));
-        let assumption = RoleAssumption { context, person: Some(self), session_name: &session_name, external_id: None };
-        let question = assumption.question(&resource);
-        let meant = |statement: &Statement| statement.effect == Effect::Allow && self.is_meant_by(statement);
-        assumption.decide(role, trust).is_allowed()
-            && trust.statements.iter().any(|statement| meant(statement) && statement.applies(&question))
-    }
-
     /// The session name: the display name, and a hash that distinguishes users with the same name.
     pub fn session_name(&self) -> String {
         let legal = |c: char| if c.is_ascii_alphanumeric() || "_+=,.@-".contains(c) { c } else { '-' };
@@ -79,7 +69,7 @@ impl FederatedUser {
         }] })
     }
 
-    fn is_meant_by(&self, statement: &Statement) -> bool {
+    pub(super) fn is_meant_by(&self, statement: &Statement) -> bool {
         if self.identity.audience.is_none() {
             let proxy = Principals::Federated(PROXY.to_owned());
             return matches!(&statement.principals, Some(Scope::Only(listed)) if listed.contains(&proxy));

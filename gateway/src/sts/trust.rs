@@ -2,18 +2,16 @@
 
 use std::borrow::Cow;
 
-use super::federated_user::FederatedUser;
+use super::federated_user::{ASSUME_WITH_TOKEN, FederatedUser};
 use crate::auth::facts::{CallerContext, claim_of};
 use crate::call::named;
 use crate::policy::condition::fold;
 use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{AccessQuery, Caller, ConditionFacts, Decision, Policy, PolicySet, evaluate};
+use crate::policy::{AccessQuery, Caller, ConditionFacts, Decision, Effect, Policy, PolicySet, Statement, evaluate};
 
 /// The action of a signed request.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
-/// The action of a request with an identity token.
-pub const ASSUME_WITH_TOKEN: &str = "sts:AssumeRoleWithWebIdentity";
 
 /// A request to assume a role.
 pub struct RoleAssumption<'a> {
@@ -59,6 +57,18 @@ impl RoleAssumption<'_> {
             (own, Decision::NotAllowed) if delegated() => own,
             (_, trusted) => trusted,
         }
+    }
+}
+
+impl FederatedUser {
+    /// Whether they may sign in to the console with a role that has this trust policy.
+    pub fn fits(&self, role: &str, trust: &Policy, context: &CallerContext<'_>) -> bool {
+        let (session_name, resource) = (self.session_name(), role_arn(role));
+        let assumption = RoleAssumption { context, person: Some(self), session_name: &session_name, external_id: None };
+        let question = assumption.question(&resource);
+        let meant = |statement: &Statement| statement.effect == Effect::Allow && self.is_meant_by(statement);
+        assumption.decide(role, trust).is_allowed()
+            && trust.statements.iter().any(|statement| meant(statement) && statement.applies(&question))
     }
 }
 

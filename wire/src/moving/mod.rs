@@ -112,6 +112,15 @@ pub struct MigrationOrigin {
     pub at: RemoteBucket,
 }
 
+impl RemoteBucket {
+    /// Returns the remote location that a bucket depends on, as a remote bucket or as the source of a running
+    /// migration.
+    pub fn needed_by(bucket: &Bucket) -> Option<Self> {
+        Self::of(bucket)
+            .or_else(|| MigrationOrigin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
+    }
+}
+
 impl MigrationOrigin {
     /// Reads it from a bucket; `None` if the bucket was never migrated or the migration was aborted.
     pub fn of(bucket: &Bucket) -> Option<Self> {
