@@ -5,6 +5,7 @@
 # make search            run CI's extra checks: Compose, and seeds, suites or fuzz targets that vary by commit (5-10 min)
 # make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
+# make interop           test remote buckets, migration and mc against real MinIO, SeaweedFS and Garage (requires micromamba)
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
@@ -140,6 +141,12 @@ package: toolchain
 image: toolchain
 	packaging/image
 	@echo "$$(($$(docker save holdfast:dev | gzip | wc -c) / 1000000)) MB to pull"
+
+.PHONY: interop
+interop: toolchain tools build-tests
+	[ -x "$(TOOLS)/interop/bin/garage" ] || micromamba create --yes --quiet --prefix "$(TOOLS)/interop" \
+	  --override-channels --channel conda-forge minio-server minio-client seaweedfs garage
+	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 300 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)

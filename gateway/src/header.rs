@@ -13,6 +13,10 @@ pub const SEQ: &str = "x-holdfast-seq";
 /// Request header of CreateBucket that selects which part of a key is hashed for placement.
 pub const PLACEMENT: &str = "x-holdfast-placement";
 
+/// Response header with the time, in Unix milliseconds, at which a version became noncurrent. A migration needs it,
+/// because the version that replaced it may have an older timestamp after a rename.
+pub const NONCURRENT_SINCE: &str = "x-holdfast-noncurrent-since";
+
 /// RFC 9110 §5.6.7.
 const HTTP_DATE: &[BorrowedFormatItem<'_>] =
     format_description!("[weekday repr:short], [day] [month repr:short] [year] [hour]:[minute]:[second] GMT");

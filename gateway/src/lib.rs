@@ -9,18 +9,22 @@ pub mod cache;
 pub mod call;
 pub mod checksum;
 pub mod error;
-pub mod fetch;
+
 pub mod form;
 pub mod guard;
 pub mod header;
 pub mod http;
+mod jobs;
 pub mod limits;
 pub mod metrics;
+pub mod migrate;
 pub mod operation;
+pub mod outbound;
 pub mod ownership;
 pub mod policy;
 pub mod public_access;
-pub mod remote;
+pub mod store;
+
 pub mod s3;
 pub mod s3s;
 pub mod sampling;

@@ -6,15 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_gateway::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
-use http_body_util::{BodyDataStream, BodyExt, Full, Limited};
+use http_body_util::{BodyDataStream, BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::cluster::status::ClusterStatus;
@@ -137,7 +135,7 @@ impl AdminClient {
         path: &str,
     ) -> Result<(HeaderMap, BoxStream<'static, Result<Bytes, ClientError>>), ClientError> {
         let sent = timeout(TIMEOUT, self.send(Method::GET, path, Bytes::new()));
-        let (response, driver) = sent.await.map_err(|_| self.unreachable("the request timed out"))??;
+        let (response, client) = sent.await.map_err(|_| self.unreachable("the request timed out"))??;
         if response.status() != StatusCode::OK {
             return Err(self.refused(Limited::new(response.into_body(), RESPONSE_MAX)).await);
         }
@@ -145,7 +143,7 @@ impl AdminClient {
         let url = self.config.admin.clone();
         let bytes = BodyDataStream::new(body).map(move |bytes| {
             // The connection lives as long as its stream.
-            let _driver = &driver;
+            let _client = &client;
             bytes.map_err(|error| ClientError::Unreachable { url: url.clone(), reason: error.to_string() })
         });
         Ok((parts.headers, bytes.boxed()))
@@ -161,7 +159,7 @@ impl AdminClient {
     }
 
     async fn exchange(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), ClientError> {
-        let (response, _driver) = self.send(method, path, body).await?;
+        let (response, _client) = self.send(method, path, body).await?;
         let status = response.status();
         let body = Limited::new(response.into_body(), RESPONSE_MAX)
             .collect()
@@ -170,29 +168,25 @@ impl AdminClient {
         Ok((status, body.to_bytes()))
     }
 
-    /// Sends a request. Dropping the returned set closes the connection.
+    /// Sends a request. Dropping the returned client closes the connection.
     async fn send(
         &self,
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<(Response<Incoming>, JoinSet<Result<(), hyper::Error>>), ClientError> {
+    ) -> Result<(Response<Incoming>, HttpClient), ClientError> {
         let mut request = Request::builder()
             .method(method)
-            .uri(path)
+            .uri(format!("http://{}{path}", self.authority))
             .header(header::HOST, &self.authority)
             .header(header::CONTENT_TYPE, "application/json");
         if let Some(token) = &self.config.token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.reveal()));
         }
-        let request = request.body(Full::new(body)).map_err(|_| ClientError::Url(self.config.admin.clone()))?;
-        let stream = self.net.connect(&self.authority).await.map_err(|error| self.unreachable(error))?;
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.unreachable(error))?;
-        let mut driver = JoinSet::new();
-        driver.spawn(connection);
-        let response = sender.send_request(request).await.map_err(|error| self.unreachable(error))?;
-        Ok((response, driver))
+        let request = request.body(buffered(body)).map_err(|_| ClientError::Url(self.config.admin.clone()))?;
+        let client = HttpClient::new(self.net.clone());
+        let response = client.send(request).await.map_err(|error| self.unreachable(error))?;
+        Ok((response, client))
     }
 }
 

@@ -6,7 +6,7 @@ use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::auth::records;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::remote::RemoteShared;
+use holdfast_gateway::store::remote::RemoteShared;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::handshake::ClusterSecret;

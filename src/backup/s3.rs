@@ -1,33 +1,34 @@
-//! Backups in an S3 bucket, any S3: keys from `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, the region from
-//! `AWS_REGION`, the endpoint from `--endpoint` or `AWS_ENDPOINT_URL`.
+//! Backups in a bucket of any S3 store, which is configured by `--endpoint` and the standard `AWS_*` variables.
 
 use async_trait::async_trait;
-use aws_sdk_s3::Client;
-use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
-use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
-use futures::stream::BoxStream;
-use std::time::Duration;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use holdfast_gateway::body::Intake;
+use holdfast_gateway::checksum::claim::ChecksumClaim;
+use holdfast_gateway::store::{ObjectHead, ObjectSink, PartPlan, StoredPart};
+use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind};
+use tokio::sync::OnceCell;
 
 use super::store::{BackupStore, BackupWriter, StoreError};
-use crate::sdk::{S3Endpoint, causes, told};
+use crate::sdk::{S3Endpoint, SdkBucket, SdkSink};
 
-/// A file longer than this is sent in parts of this length: 10,000 of them are 160 GiB.
+/// A larger file is uploaded in parts of this size, which allows for 160 GiB.
 const PART: usize = 16 << 20;
-/// One attempt to send a part or to get an answer's head.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A bucket and a prefix.
+/// The checksum that most stores support.
+const CHECKSUM: (ChecksumAlgorithm, ChecksumKind) = (ChecksumAlgorithm::Crc32, ChecksumKind::Composite);
+
 pub struct S3BackupStore {
     url: String,
-    client: Client,
-    bucket: String,
+    endpoint: S3Endpoint,
+    name: String,
     prefix: String,
+    bucket: OnceCell<SdkBucket>,
 }
 
 impl S3BackupStore {
-    /// `rest` is what stands behind `s3://`.
+    /// `rest` is the part of the URL after `s3://`.
     pub fn new(
         url: &str,
         rest: &str,
@@ -40,8 +41,12 @@ impl S3BackupStore {
         }
         let prefix = prefix.trim_matches('/');
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        let place = S3Endpoint { attempt_within: Some(ATTEMPT_TIMEOUT), ..S3Endpoint::of(endpoint, variable)? };
-        Ok(Self { url: url.to_owned(), client: place.client(), bucket: bucket.to_owned(), prefix })
+        let endpoint = S3Endpoint::of(endpoint, variable)?;
+        Ok(Self { url: url.to_owned(), endpoint, name: bucket.to_owned(), prefix, bucket: OnceCell::new() })
+    }
+
+    async fn bucket(&self) -> &SdkBucket {
+        self.bucket.get_or_init(|| SdkBucket::new(&self.endpoint, &self.name).follow_region()).await
     }
 
     fn key(&self, name: &str) -> String {
@@ -49,11 +54,8 @@ impl S3BackupStore {
     }
 }
 
-fn failed<E>(bucket: &str, key: &str, error: SdkError<E>) -> StoreError
-where
-    SdkError<E>: std::error::Error + ProvideErrorMetadata,
-{
-    StoreError::S3 { bucket: bucket.to_owned(), key: key.to_owned(), reason: told(&error) }
+fn failed(bucket: &str, key: &str, error: impl ToString) -> StoreError {
+    StoreError::S3 { bucket: bucket.to_owned(), key: key.to_owned(), reason: error.to_string() }
 }
 
 #[async_trait]
@@ -63,76 +65,67 @@ impl BackupStore for S3BackupStore {
     }
 
     async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError> {
-        let prefix = self.key(directory);
-        let mut pages = self.client.list_objects_v2().bucket(&self.bucket).prefix(&prefix).into_paginator().send();
-        let mut found = Vec::new();
-        while let Some(page) = pages.next().await {
-            let page = page.map_err(|error| failed(&self.bucket, &prefix, error))?;
-            for object in page.contents() {
-                if let Some(name) = object.key().and_then(|key| key.strip_prefix(&self.prefix)) {
-                    found.push((name.to_owned(), object.size().unwrap_or_default().max(0) as u64));
-                }
+        let (prefix, mut token, mut found) = (self.key(directory), None, Vec::new());
+        loop {
+            let page = self.bucket().await.list(&prefix, token).await;
+            let (objects, next) = page.map_err(|error| failed(&self.name, &prefix, error))?;
+            found.extend(
+                objects
+                    .iter()
+                    .filter_map(|(key, listed)| Some((key.strip_prefix(&self.prefix)?.to_owned(), listed.size))),
+            );
+            if next.is_none() {
+                return Ok(found);
             }
+            token = next;
         }
-        Ok(found)
     }
 
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError> {
-        let (client, bucket, key) = (self.client.clone(), self.bucket.clone(), self.key(name));
-        Ok(Box::new(S3BackupUpload { client, bucket, key, buffer: BytesMut::new(), parts: None }))
+        let sink = SdkSink { buffer: PART as u64, ..SdkSink::new(self.bucket().await.clone(), self.key(name)) };
+        Ok(Box::new(S3BackupUpload { sink, buffer: BytesMut::new(), upload: None, parts: Vec::new() }))
     }
 
     async fn remove(&self, name: &str) -> Result<(), StoreError> {
         let key = self.key(name);
-        let removed = self.client.delete_object().bucket(&self.bucket).key(&key).send().await;
-        removed.map(drop).map_err(|error| failed(&self.bucket, &key, error))
+        self.bucket().await.delete(&key).await.map_err(|error| failed(&self.name, &key, error))
     }
 
     async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError> {
-        let (bucket, key) = (self.bucket.clone(), self.key(name));
-        let object = match self.client.get_object().bucket(&bucket).key(&key).send().await {
-            Err(error) if error.as_service_error().is_some_and(|error| error.is_no_such_key()) => return Ok(None),
-            object => object.map_err(|error| failed(&bucket, &key, error))?,
-        };
-        let stream = futures::stream::unfold(object.body, move |mut body| {
-            let (bucket, key) = (bucket.clone(), key.clone());
-            async move {
-                let chunk = body.next().await?;
-                Some((chunk.map_err(|error| StoreError::S3 { bucket, key, reason: causes(&error) }), body))
-            }
-        });
-        Ok(Some(stream.boxed()))
+        let (bucket, key) = (self.name.clone(), self.key(name));
+        let bytes = self.bucket().await.read(&key).await.map_err(|error| failed(&bucket, &key, error))?;
+        Ok(bytes.map(|bytes| bytes.map_err(move |error| failed(&bucket, &key, error)).boxed()))
     }
 }
 
-/// An object being written: in one request if it is short, in parts otherwise. A multipart upload whose writer is
-/// dropped stays open; the bucket's lifecycle rules are there for that.
+/// A file that is being written. If it is dropped, its multipart upload stays open until a lifecycle rule aborts it.
 struct S3BackupUpload {
-    client: Client,
-    bucket: String,
-    key: String,
+    sink: SdkSink,
     buffer: BytesMut,
-    parts: Option<(String, Vec<CompletedPart>)>,
+    upload: Option<<SdkSink as ObjectSink>::Upload>,
+    parts: Vec<StoredPart>,
+}
+
+fn body(bytes: Bytes) -> Intake {
+    let len = bytes.len() as u64;
+    Intake::of_source(stream::iter([Ok(bytes)]).boxed(), len, ChecksumClaim::NONE.or(CHECKSUM.0))
 }
 
 impl S3BackupUpload {
+    fn failed(&self, error: impl ToString) -> StoreError {
+        failed(&self.sink.bucket.name, &self.sink.key, error)
+    }
+
     async fn send_part(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        let (client, bucket, key) = (&self.client, &self.bucket, &self.key);
-        if self.parts.is_none() {
-            let begun = client.create_multipart_upload().bucket(bucket).key(key).send().await;
-            let begun = begun.map_err(|error| failed(bucket, key, error))?;
-            self.parts = Some((begun.upload_id().unwrap_or_default().to_owned(), Vec::new()));
-        }
-        let Some((upload, parts)) = &mut self.parts else { unreachable!("it was begun just now") };
-        let number = parts.len() as i32 + 1;
-        let sent = client.upload_part().bucket(bucket).key(key).upload_id(&*upload).part_number(number);
-        let sent = sent.body(bytes.into()).send().await.map_err(|error| failed(bucket, key, error))?;
-        let part = CompletedPart::builder()
-            .part_number(number)
-            .set_e_tag(sent.e_tag)
-            .set_checksum_crc32(sent.checksum_crc32)
-            .build();
-        parts.push(part);
+        let upload = match self.upload.take() {
+            Some(upload) => upload,
+            None => {
+                let plan = PartPlan { parts: Vec::new(), original: false, checksum: CHECKSUM };
+                self.sink.create_upload(&ObjectHead::default(), &plan).await.map_err(|error| self.failed(error))?.0
+            }
+        };
+        let sent = self.sink.put_part(self.upload.insert(upload), self.parts.len() as u16 + 1, body(bytes)).await;
+        self.parts.push(sent.map_err(|error| self.failed(error))?);
         Ok(())
     }
 }
@@ -149,18 +142,14 @@ impl BackupWriter for S3BackupUpload {
     }
 
     async fn finish(mut self: Box<Self>) -> Result<(), StoreError> {
-        let rest = self.buffer.split().freeze();
-        if self.parts.is_none() {
-            let put = self.client.put_object().bucket(&self.bucket).key(&self.key).body(rest.into()).send().await;
-            return put.map(drop).map_err(|error| failed(&self.bucket, &self.key, error));
+        let (mut rest, head) = (self.buffer.split().freeze(), ObjectHead::default());
+        if self.upload.is_some() && !rest.is_empty() {
+            self.send_part(std::mem::take(&mut rest)).await?;
         }
-        if !rest.is_empty() {
-            self.send_part(rest).await?;
-        }
-        let Some((upload, parts)) = self.parts.take() else { return Ok(()) };
-        let parts = CompletedMultipartUpload::builder().set_parts(Some(parts)).build();
-        let done = self.client.complete_multipart_upload().bucket(&self.bucket).key(&self.key);
-        let done = done.upload_id(upload).multipart_upload(parts).send().await;
-        done.map(drop).map_err(|error| failed(&self.bucket, &self.key, error))
+        let stored = match &self.upload {
+            None => self.sink.put(&head, body(rest)).await,
+            Some(upload) => self.sink.complete_upload(upload, &head, self.parts.clone(), None).await,
+        };
+        stored.map_err(|error| self.failed(error))
     }
 }

@@ -42,8 +42,11 @@ impl RedisTier {
                 None => connect(&client)?,
             };
             let answer = ask(&mut connection, format!("holdfast:cache:{name}"));
-            // An error reply from Redis leaves the connection usable.
-            if answer.as_ref().map_or_else(|error| error.clone().into_server_errors().is_some(), |_| true) {
+            // An error reply leaves the connection usable, unless a failover has made the server a replica.
+            let usable = |error: &redis::RedisError| {
+                error.clone().into_server_errors().is_some() && !matches!(error.code(), Some("READONLY" | "MASTERDOWN"))
+            };
+            if answer.as_ref().map_or_else(usable, |_| true) {
                 *slot = Some(connection);
             }
             answer

@@ -112,7 +112,7 @@ const PAGES: [&str; 23] = [
     include_str!("../../docs/install-kubernetes.md"),
     include_str!("../../docs/install-linux.md"),
     include_str!("../../docs/install-openshift.md"),
-    include_str!("../../docs/migrating-from-minio.md"),
+    include_str!("../../docs/moving-in.md"),
     include_str!("../../docs/operations.md"),
     include_str!("../../docs/other-clusters.md"),
     include_str!("../../docs/performance.md"),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
-use holdfast_gateway::remote::RemoteRegistry;
+use holdfast_gateway::store::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
@@ -73,7 +73,7 @@ impl Cluster {
     pub fn status(&self) -> Option<ClusterStatus> {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
-        for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.troubles()) {
+        for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
             status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
         }
         Some(status)

@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use super::{Import, Imported, RESPONSE_TIMEOUT};
+use super::{Import, ImportOptions, Imported};
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
 use crate::command::{AnyError, CommandResult, Program, Run, examples, failed, flags, on_two_threads, usage_error};
@@ -44,6 +44,9 @@ pub struct ImportCommand {
     /// Also replace objects that other clients wrote to the target; by default they are skipped
     #[arg(long)]
     overwrite: bool,
+    /// Store objects that are encrypted in the source without encryption
+    #[arg(long)]
+    allow_unencrypted: bool,
     /// Show what would be copied, without copying anything
     #[arg(long)]
     dry_run: bool,
@@ -77,26 +80,18 @@ impl Run for ImportCommand {
                 () = stopping => return Err(failed("exited immediately: incomplete uploads may remain in the target")),
             };
             output.print(&imported, Imported::text)?;
-            if imported.whole() {
-                return Ok(ExitCode::SUCCESS);
-            }
-            if imported.interrupted {
-                return Err(failed("interrupted: run the same command again to resume"));
-            }
-            let missing: u64 = imported.buckets.values().map(|counts| counts.failed).sum();
-            Err(failed(format!("{missing} objects were not copied; run the same command again to retry them")))
+            imported.shortfall().map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
         })
     }
 }
 
 fn prepare(command: ImportCommand) -> Result<Import, AnyError> {
-    let ImportCommand { buckets, from, to, prefix, jobs, overwrite, dry_run, flags, .. } = command;
+    let ImportCommand { buckets, from, to, prefix, jobs, overwrite, allow_unencrypted, dry_run, flags, .. } = command;
     let ImportConfig { key, region, ca } = ImportConfig::new(&flags.load()?, &host::read)?;
-    let attempt_within = Some(RESPONSE_TIMEOUT);
-    let from = sdk::S3Endpoint { ca: ca.clone(), attempt_within, ..sdk::S3Endpoint::of(Some(from), &host::variable)? };
+    let from = sdk::S3Endpoint { ca, ..sdk::S3Endpoint::of(Some(from), &host::variable)? };
     let keys = Credentials::new(key.access, key.secret.reveal(), None, None, "configuration");
-    let to = sdk::S3Endpoint { endpoint: Some(to), region: Some(region), keys, ca, attempt_within };
-
-    let stop = CancellationToken::new();
-    Ok(Import { from: from.client(), to: to.client(), buckets, prefix, jobs: jobs.into(), overwrite, dry_run, stop })
+    let (endpoint, region) = (Some(to), Some(region));
+    let to = sdk::S3Endpoint { endpoint, region, keys, sends_checksums: true, reads_checksums: true, ..from.clone() };
+    let options = ImportOptions { buckets, prefix, jobs: jobs.into(), overwrite, allow_unencrypted, dry_run };
+    Ok(Import { from, to, options, stop: CancellationToken::new() })
 }

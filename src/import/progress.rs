@@ -1,4 +1,4 @@
-//! What an import is at, from its first second: a line that changes on a terminal, a line now and then elsewhere.
+//! Shows the progress of an import: as a live line on a terminal, and as a periodic line elsewhere.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -7,63 +7,57 @@ use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-/// Between lines where there is no terminal.
+/// The interval between lines if there is no terminal.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Counts what was done, and tells it.
 pub struct ImportProgress {
     bar: ProgressBar,
-    /// What it is at.
+    /// The current phase.
     at: Mutex<String>,
-    looked_at: AtomicU64,
+    checked: AtomicU64,
     copied: AtomicU64,
     bytes: AtomicU64,
 }
 
 impl ImportProgress {
-    /// Tells at once that it begins.
+    /// Shows the first phase immediately.
     pub fn new(first: &str) -> Self {
         let bar = ProgressBar::no_length();
         let form = "import {spinner} {elapsed} {msg}";
         bar.set_style(ProgressStyle::with_template(form).expect("the template is constant"));
         bar.enable_steady_tick(Duration::from_millis(250));
-        let (looked_at, copied, bytes) = Default::default();
-        let progress = Self { bar, at: Mutex::default(), looked_at, copied, bytes };
+        let (checked, copied, bytes) = Default::default();
+        let progress = Self { bar, at: Mutex::default(), checked, copied, bytes };
         progress.turn_to(first);
         progress
     }
 
-    /// It is at something else now.
+    /// Enters a new phase.
     pub fn turn_to(&self, what: &str) {
         what.clone_into(&mut self.at.lock());
         self.show();
         self.tell();
     }
 
-    /// So many objects there have been compared with those here.
-    pub fn looked_at(&self, objects: u64) {
-        self.looked_at.fetch_add(objects, Ordering::Relaxed);
+    /// Counts an object that was compared.
+    pub fn checked(&self) {
+        self.checked.fetch_add(1, Ordering::Relaxed);
         self.show();
     }
 
-    /// An object is here.
-    pub fn copied(&self) {
+    /// Counts an object that was copied.
+    pub fn copied(&self, bytes: u64) {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.copied.fetch_add(1, Ordering::Relaxed);
         self.show();
     }
 
-    /// So many bytes came here.
-    pub fn moved(&self, bytes: u64) {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.show();
-    }
-
     fn text(&self) -> String {
-        let [looked_at, copied, bytes] =
-            [&self.looked_at, &self.copied, &self.bytes].map(|count| count.load(Ordering::Relaxed));
-        let counts = match looked_at {
+        let [checked, copied, bytes] =
+            [&self.checked, &self.copied, &self.bytes].map(|count| count.load(Ordering::Relaxed));
+        let counts = match checked {
             0 => String::new(),
-            _ => format!(": {looked_at} objects compared, {copied} copied, {} moved", HumanBytes(bytes)),
+            _ => format!(": {checked} objects compared, {copied} copied, {} transferred", HumanBytes(bytes)),
         };
         format!("{}{counts}", self.at.lock())
     }
@@ -78,7 +72,7 @@ impl ImportProgress {
         }
     }
 
-    /// Does the work, and tells meanwhile how far it is.
+    /// Runs `work` and reports the progress meanwhile.
     pub async fn during<T>(&self, work: impl Future<Output = T>) -> T {
         let telling = async {
             loop {

@@ -10,8 +10,10 @@ use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
+use holdfast_gateway::migrate::MigrationJob;
+use holdfast_gateway::outbound::proxy::ProxySettings;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::remote::{RemoteRegistry, RemoteShared};
+use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
@@ -140,8 +142,9 @@ impl Process {
     pub async fn start(plan: ProcessPlan, seams: Seams, files: Arc<dyn Files>) -> Result<Process, StartError> {
         let ProcessPlan { config, nodes: planned, sockets, tls: certificates } = plan;
         let reading = tls::Sources { files: files.clone(), clock: seams.clock.clone() };
-        let providers = gateway::provider_nets(&config, seams.net.clone(), reading.clone())?;
-        let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), sources: reading });
+        let proxy = ProxySettings::of(&host::variable);
+        let providers = gateway::provider_nets(&config, seams.net.clone(), &proxy, reading.clone())?;
+        let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), proxy, sources: reading });
         let common = RemoteShared::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
         let common = Arc::new(common);
         let seams = Seams { net: sockets.clone(), ..seams };
@@ -184,6 +187,8 @@ impl Process {
             let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
             let elsewhere = RemoteRegistry::new(Arc::new(router.clone()), &config.shared_secret(), common.clone());
             let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
+            let used = elsewhere.clone();
+            registry.register(move |page| metrics::remote::remotes(page, &used.request_counts(), &used.errors()));
             let counters = Arc::new(GatewayMetrics::default());
             let kept = config.shared_secret();
             let kept = (!config.cluster_secret.reveal().is_empty()).then_some(&kept);
@@ -203,7 +208,9 @@ impl Process {
             )
             .await?;
             let tasks = service.tasks().clone();
-            tasks.spawn(stop.clone().run_until_cancelled_owned(service.clone().move_buckets(seams.clone())));
+            let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
+            registry.register(move |page| metrics::remote::migrations(page, &migrations.active()));
             (watched, keys) = (Some(counters.clone()), Some((keyring, service)));
             registry.register(move |page| gateway_metrics::collect(page, &counters));
             let counters = router.metrics().clone();

@@ -8,8 +8,9 @@ use holdfast_gateway::auth::{BucketSource, Keyring, RootKey, SigningSecret};
 use holdfast_gateway::cache::BodyCache;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::remote::RemoteRegistry;
+use holdfast_gateway::outbound::proxy::ProxySettings;
 use holdfast_gateway::s3::{S3Config, S3Service};
+use holdfast_gateway::store::remote::RemoteRegistry;
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_gateway::sts::oidc::{KeyFiles, OidcNets};
 use holdfast_replica::file::{self, Files};
@@ -23,7 +24,12 @@ use crate::config::{Config, oidc};
 use crate::tls::{self, Port, TlsError};
 
 /// The networks for connecting to identity providers, which do not use the peer TLS settings.
-pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources) -> Result<OidcNets, TlsError> {
+pub fn provider_nets(
+    config: &Config,
+    plain: Arc<dyn Net>,
+    proxy: &ProxySettings,
+    sources: tls::Sources,
+) -> Result<OidcNets, TlsError> {
     let roots = match (config.oidc.first(), &config.oidc_ca) {
         (None, _) => None,
         (Some(_), Some(path)) => Some(tls::authorities(&sources, path)?),
@@ -31,7 +37,7 @@ pub fn provider_nets(config: &Config, plain: Arc<dyn Net>, sources: tls::Sources
     };
     let https = roots.map(|roots| -> Arc<dyn Net> {
         let dialer = Arc::new(tls::Dialer::new(&sources.clock, roots, None));
-        Arc::new(tls::TlsNet { inner: plain.clone(), dialer })
+        Arc::new(tls::TlsNet { inner: proxy.tunnel(plain.clone()), dialer })
     });
     let key_files: KeyFiles = Arc::new(move |path| {
         oidc::key_file(path, &|path| file::read(&*sources.files, path)).map_err(|error| error.to_string())
@@ -90,7 +96,7 @@ pub async fn start(
     s3.lifecycle_day_ms = config.lifecycle_day_ms;
     s3.default_ownership = config.default_ownership;
     s3.region = config.region.clone();
-    s3.keys.clone_from(&config.encryption_keys);
+    s3.keys = config.encryption_keys.clone().map(|keys| keys as _);
     s3.customer_keys_over_http = config.customer_keys_over_http;
     let service = S3Service::new(router.clone(), seams.random.clone(), s3);
     let service = service.with_remotes(remotes).with_cache(cache);

@@ -5,6 +5,7 @@ pub mod cluster;
 mod documented;
 pub mod node;
 pub mod process;
+pub mod remote;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

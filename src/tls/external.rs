@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_gateway::remote::RemoteNets;
+use holdfast_gateway::outbound::proxy::ProxySettings;
+use holdfast_gateway::store::remote::RemoteNets;
 use holdfast_wire::seam::Net;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
@@ -15,6 +16,7 @@ pub struct ExternalNets {
     pub net: Arc<dyn Net>,
     /// Used to load the system's trust store.
     pub sources: Sources,
+    pub proxy: ProxySettings,
 }
 
 impl RemoteNets for ExternalNets {
@@ -40,6 +42,6 @@ impl RemoteNets for ExternalNets {
             }
         };
         let dialer = Arc::new(Dialer::new(&self.sources.clock, roots, None));
-        Ok(Arc::new(TlsNet { inner: self.net.clone(), dialer }))
+        Ok(Arc::new(TlsNet { inner: self.proxy.tunnel(self.net.clone()), dialer }))
     }
 }

@@ -149,6 +149,13 @@ impl AccessChecker {
         }
     }
 
+    /// Whether the caller may perform an action on an object that the request does not name.
+    pub async fn may_also(&self, call: &Call, action: &'static str, object: &ObjectName) -> bool {
+        let Ok(context) = self.context(call) else { return false };
+        let required = RequiredAction::new(action, ResourceRef::from(object));
+        context.who.is_root() || self.may(&context, &required, &Params::default()).await.unwrap_or(false)
+    }
+
     /// Whether the caller may learn that the object which the request reads or changes does not exist.
     pub async fn may_learn_absence(&self, call: &Call) -> S3Result<bool> {
         let (Ok(context), Ok(AccessPermit { intent, .. })) = (self.context(call), call.permit()) else {

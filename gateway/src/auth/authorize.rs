@@ -44,6 +44,16 @@ pub trait BucketSource: Send + Sync + 'static {
         version: Option<&str>,
     ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable>;
 
+    /// The metadata and tags of an object, in whichever store it is; `None` if it does not exist.
+    async fn describe(
+        &self,
+        _bucket: &str,
+        _key: &str,
+        _version: Option<&str>,
+    ) -> Result<Option<Object>, RecordUnavailable> {
+        Err(RecordUnavailable)
+    }
+
     /// An open multipart upload that is stored in this cluster.
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable>;
 }

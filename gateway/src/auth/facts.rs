@@ -240,7 +240,11 @@ impl ConditionFacts for RequestFacts<'_> {
     }
 
     fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
-        let is_migrated = || self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned);
+        let is_migrated = || {
+            // The IDs that an aborted migration has issued stay valid in the remote bucket.
+            self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned)
+                || self.required.place.version.and_then(moving::ingested_seq).is_some()
+        };
         let names_a_value = matches!(condition.demand, ConditionCheck::Match { negated: false, .. });
         match ConditionKey::parse(&condition.key)? {
             ConditionKey::Action(key, _) if !key.applies_to(self.required.action) => None,

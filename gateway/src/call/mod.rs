@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 use futures::future::BoxFuture;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::Seq;
-use http::{Extensions, Response};
+use http::Extensions;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
@@ -68,7 +68,7 @@ pub struct Call {
     pub lifted: HoistedHeaders,
     form: OnceLock<FormFields>,
     document: OnceLock<String>,
-    answer: Mutex<Option<Response<s3s::Body>>>,
+
     who: OnceLock<CallerIdentity>,
     admitted: OnceLock<()>,
     shows: OnceLock<Box<ListPermission>>,
@@ -87,7 +87,7 @@ impl Call {
             lifted: HoistedHeaders::default(),
             form: OnceLock::new(),
             document: OnceLock::new(),
-            answer: Mutex::default(),
+
             who: OnceLock::new(),
             admitted: OnceLock::new(),
             shows: OnceLock::new(),
@@ -120,16 +120,6 @@ impl Call {
     /// Stores the normalized XML body.
     pub fn read_document(&self, document: String) -> &str {
         self.document.get_or_init(|| document)
-    }
-
-    /// Takes the response of a remote store, which s3s cannot serialize.
-    pub fn take_answer(&self) -> Option<Response<s3s::Body>> {
-        self.answer.lock().take()
-    }
-
-    /// Stores the response of a remote store.
-    pub fn answer(&self, answer: Response<s3s::Body>) {
-        *self.answer.lock() = Some(answer);
     }
 
     /// The caller; `None` if the signature is invalid or has not been checked.

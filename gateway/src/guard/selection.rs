@@ -25,7 +25,11 @@ fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool
     if is_extension(name) {
         return false;
     }
-    if ELSEWHERE.contains(&name) || Op::ALL.iter().any(|operation| operation.row().selector == Some(name)) {
+    // MinIO has several subresources for replication, and they have values.
+    if ELSEWHERE.contains(&name)
+        || name.starts_with("replication-")
+        || Op::ALL.iter().any(|operation| operation.row().selector == Some(name))
+    {
         return true;
     }
     let reads = matches!(*method, Method::GET | Method::HEAD);

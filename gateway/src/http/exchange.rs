@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use holdfast_wire::context;
 use holdfast_wire::seam::scheduler;
 use http::request::Parts;
@@ -20,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH};
+use super::{GatewayShared, READY_PATH, listing_metadata};
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
@@ -28,8 +29,8 @@ use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::guard::{self, cors, document, error_xml, head};
 use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
-use crate::s3::{ResponseDocument, ResponseStatus};
-use crate::s3s::{reads, rules};
+use crate::s3::{ProxiedResponse, ResponseDocument, ResponseStatus};
+use crate::s3s::{reads, route, rules};
 use crate::xml;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
@@ -205,12 +206,13 @@ async fn dispatch(
     let mut called = {
         // The future is kilobytes in size, and each wrapper would copy it.
         let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
-        context::within(whose, rules::within(call.lifted.clone(), called)).await
+        context::within(whose, rules::within(call.lifted.clone(), route::has_utf8_header(call), called)).await
     };
     // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.
-    let legible = match call.is_admitted() {
-        true => legible(call, meant, held.zip(report)).await,
-        false => Ok(None),
+    let legible = match called.as_mut().ok().and_then(|response| route::second_pass(call, response)) {
+        Some(request) => Ok(Some(request)),
+        None if call.is_admitted() => legible(call, meant, held.zip(report)).await,
+        None => Ok(None),
     };
     match legible {
         Ok(Some(mut again)) => {
@@ -219,10 +221,6 @@ async fn dispatch(
         }
         Ok(None) => {}
         Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
-    }
-    if let Some(mut answer) = call.take_answer() {
-        shared.access.redact(call, answer.headers_mut()).await;
-        return answer.map(ResponseContent::Streamed);
     }
     let mut response = match called {
         Ok(response) => response,
@@ -236,6 +234,13 @@ async fn dispatch(
             );
         }
     };
+    if let Some(mut proxied) = response.extensions_mut().remove::<ProxiedResponse>().and_then(ProxiedResponse::take) {
+        shared.access.redact(call, proxied.headers_mut()).await;
+        return match proxied.body().bytes().filter(|_| listing_metadata::is_requested(call)) {
+            Some(listing) => Box::pin(with_metadata(shared, call, proxied, listing, completion)).await,
+            None => proxied.map(ResponseContent::Streamed),
+        };
+    }
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
         shared.access.redact(call, response.headers_mut()).await;
@@ -248,6 +253,9 @@ async fn dispatch(
         };
         let document = document.map(|ResponseDocument(document)| document);
         let document = document.or_else(|| written().map(|text| xml::writing::finished(&text)));
+        if let Some(listing) = document.as_ref().filter(|_| listing_metadata::is_requested(call)) {
+            return Box::pin(with_metadata(shared, call, response, listing.clone(), completion)).await;
+        }
         let mut response = response.map(ResponseContent::Streamed);
         if let Some(document) = document {
             response.headers_mut().remove(header::CONTENT_LENGTH);
@@ -263,6 +271,24 @@ async fn dispatch(
         None => RequestFailure::Error(Box::new(response)),
     };
     explained(failure, call, completion, report)
+}
+
+/// Responds with a listing whose entries include their metadata.
+async fn with_metadata(
+    shared: &GatewayShared,
+    call: &Call,
+    mut response: Response<s3s::Body>,
+    listing: Bytes,
+    completion: &Completion,
+) -> Response<ResponseContent> {
+    let Some(buckets) = &shared.buckets else {
+        return refuse(&GuardRefusal::not_implemented(RefusalCause::Query), completion);
+    };
+    response.headers_mut().remove(header::CONTENT_LENGTH);
+    match listing_metadata::add(&shared.access, &**buckets, call, listing).await {
+        Ok(listing) => response.map(|_| ResponseContent::Whole(listing)),
+        Err(_) => refuse(&GuardRefusal::slow_down(RefusalCause::Query), completion),
+    }
 }
 
 /// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.

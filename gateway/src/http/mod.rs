@@ -22,6 +22,7 @@ mod exchange;
 mod failure;
 mod frontend;
 mod last_chunk;
+mod listing_metadata;
 mod overload;
 mod registry;
 

@@ -33,6 +33,12 @@ pub fn version_id(bucket: &Bucket, summary: &Summary) -> Option<String> {
     shown.then(|| summary.version().to_string())
 }
 
+/// Returns the storage class for a response; `None` means `STANDARD`. The archive classes are not shown, because clients
+/// would skip such an object although it can be read at once.
+pub fn storage_class(summary: &Summary) -> Option<String> {
+    summary.storage_class.clone().filter(|class| !matches!(class.as_str(), "GLACIER" | "DEEP_ARCHIVE"))
+}
+
 /// Converts a count or size to the integer type that s3s uses; `None` if it does not fit.
 pub fn int<N: TryFrom<u64>>(number: u64) -> Option<N> {
     N::try_from(number).ok()
@@ -106,6 +112,11 @@ pub(super) use {claimed_checksums, set_checksum, set_checksum_and_kind};
 /// Serializes a listing, which contains names that the client did not send. s3s would fail the whole response if one
 /// name contained a control character.
 pub fn listing<T: Serialize + Default>(output: T) -> S3Result<S3Response<T>> {
+    listing_with(&output)
+}
+
+/// Like [`listing`], with a document that replaces the one that s3s would write.
+pub fn listing_with<T: Default>(output: &impl Serialize) -> S3Result<S3Response<T>> {
     let mut xml = Vec::with_capacity(4 << 10);
     let mut writer = Serializer::new(&mut xml);
     writer.decl().and_then(|()| output.serialize(&mut writer)).map_err(S3Error::internal_error)?;

@@ -9,7 +9,7 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::answer::{etag, int, read, set_checksum, set_checksum_and_kind, timestamp, version_id};
+use super::answer::{etag, int, read, set_checksum, set_checksum_and_kind, storage_class, timestamp, version_id};
 use super::encryption::customer;
 use super::list::page_size;
 use super::request::{key, modes, version};
@@ -89,17 +89,14 @@ pub async fn object(
         seq: None,
     };
     let got = s3.router.get(&bucket, modes, get).await.map_err(of_route)?;
-    s3.key_of(&got.object, customer.as_ref())?;
+    s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
     let object = &got.object;
     let checksum = object.checksum().filter(|_| wanted.checksum).map(|checksum| {
         let mut shown = Checksum::default();
         set_checksum_and_kind!(shown, Some(&checksum));
         shown
     });
-    let class = object
-        .summary
-        .storage_class
-        .clone()
+    let class = storage_class(&object.summary)
         .map_or_else(|| StorageClass::from_static(StorageClass::STANDARD), StorageClass::from);
     let output = GetObjectAttributesOutput {
         checksum,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use holdfast_cluster::router::{RequestModes, RouteError, Router, WriteResult};
+use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
@@ -19,12 +19,12 @@ use super::encryption::aes256;
 use super::lifecycle::ExpiryInputs;
 use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
-use super::put::unexpected;
 use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
 use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
+use crate::store::local::{LocalStore, unexpected};
 
 /// Maximum number of parts in one upload.
 const PARTS_MAX: usize = 10_000;
@@ -135,36 +135,17 @@ fn plan(upload: &Upload, stored: &[Part], asked: &CompleteRequest) -> S3Result<(
     Ok((etag, computed))
 }
 
-/// Lists all parts of an upload in ascending order.
-pub(super) async fn all_parts(
-    router: &Router,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    id: UploadId,
-) -> Result<(Upload, Vec<Part>), RouteError> {
-    let mut all: Vec<Part> = Vec::new();
-    loop {
-        let after = all.last().map_or(0, |part| part.number);
-        let (upload, parts, more) = router.list_parts(bucket, key, id, after, PARTS_MAX as u32).await?;
-        let progress = !parts.is_empty();
-        all.extend(parts);
-        if !more || !progress {
-            return Ok((upload, all));
-        }
-    }
-}
-
 /// Validates and commits the upload. The write is sent even if the upload no longer exists: the shard remembers which
 /// uploads it completed, so a retry gets the original response.
 async fn finish(
-    router: Router,
+    store: LocalStore,
     bucket: Arc<Bucket>,
     key: ObjectKey,
     modes: RequestModes,
     asked: CompleteRequest,
 ) -> S3Result<(WriteResult, Option<Encryption>, Option<ExpiryInputs>)> {
     let (mut seal, mut expires) = (None, None);
-    let (etag, checksum) = match all_parts(&router, &bucket, &key, asked.upload).await {
+    let (etag, checksum) = match store.all_parts(&bucket, &key, asked.upload).await {
         Ok((upload, stored)) => {
             let planned = plan(&upload, &stored, &asked)?;
             // `asked_parts` has verified that the parts are in ascending order.
@@ -189,7 +170,11 @@ async fn finish(
         etag,
         checksum,
     };
-    Ok((router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await.map_err(of_route)?, seal, expires))
+    Ok((
+        store.router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await.map_err(of_route)?,
+        seal,
+        expires,
+    ))
 }
 
 pub async fn upload(
@@ -214,8 +199,8 @@ pub async fn upload(
     };
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     // Run in a separate task, so that a client disconnect cannot cancel the work halfway.
-    let work = finish(s3.router.clone(), bucket.clone(), key.clone(), modes, asked);
-    let work = s3.tasks.spawn(context::within(context::current(), work));
+    let work = finish(s3.stores.local.clone(), bucket.clone(), key.clone(), modes, asked);
+    let work = s3.tasks().spawn(context::within(context::current(), work));
     let (answer, seal, expires) = work
         .await
         .map_err(|_| RouteError::Unknown("CompleteMultipartUpload was interrupted".to_owned()))

@@ -9,12 +9,12 @@ use s3s::dto::{
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::written;
-use super::moving::MigratingBucket;
-use super::put::unexpected;
 use super::request::{RequestedVersion, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
 use crate::call::{Call, ObjectName};
 use crate::error::of_route;
+use crate::store::ObjectIndex;
+use crate::store::local::unexpected;
 
 /// Maximum number of keys in one DeleteObjects request.
 const KEYS_MAX: usize = 1000;
@@ -102,12 +102,9 @@ pub async fn objects(
     }
     let mut results: Vec<Option<S3Result<Deleted>>> = Vec::with_capacity(named.len());
     let mut asked = Vec::with_capacity(named.len());
-    let moving = MigratingBucket::of(s3, &bucket);
+    let index = s3.stores.index(bucket.clone())?;
     for object in &named {
-        let planned = match &moving {
-            Some(moving) => Box::pin(plan_moving(moving, object)).await,
-            None => plan(object),
-        };
+        let planned = plan_with(&*index, object).await;
         results.push(match planned {
             Ok(Some(one)) => {
                 asked.push(one);
@@ -165,15 +162,14 @@ fn plan(object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
     })
 }
 
-/// Like [`plan`], for a bucket that is being migrated: first ingests the versions that the delete depends on.
-async fn plan_moving(moving: &MigratingBucket, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
-    let Some(mut one) = plan(&ObjectIdentifier { version_id: None, ..object.clone() })? else { return Ok(None) };
-    one.version = match object.version_id.as_deref().filter(|id| !id.is_empty()) {
-        Some(id) => moving.need_all(&one.key, id).await?,
-        None if one.condition.is_none() => None,
-        None => moving.need(&one.key, None).await?,
-    };
-    Ok(Some(one))
+/// Like [`plan`], but first lets the bucket's store prepare the delete and translate its version ID.
+async fn plan_with(index: &dyn ObjectIndex, object: &ObjectIdentifier) -> S3Result<Option<DeleteKey>> {
+    let id = object.version_id.as_deref().filter(|id| !id.is_empty());
+    let conditional = object.e_tag.is_some() || object.last_modified_time.is_some() || object.size.is_some();
+    match index.prepare_delete(&key(object.key.clone())?, id, conditional).await? {
+        Some(version) => plan(&ObjectIdentifier { version_id: Some(version.to_string()), ..object.clone() }),
+        None => plan(object),
+    }
 }
 
 fn outcome(answer: Option<Result<Deleted, RouteError>>) -> S3Result<Deleted> {

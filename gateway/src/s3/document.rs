@@ -11,35 +11,21 @@ use s3s::dto::{
     PutBucketEncryptionOutput, PutBucketWebsiteInput, PutBucketWebsiteOutput, ServerSideEncryptionConfiguration,
     WebsiteConfiguration,
 };
-use s3s::xml::{Deserialize, Deserializer, Serialize, Serializer};
+use s3s::xml::Deserialize;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::encryption;
+
 use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
 use crate::error::of_route;
+use crate::store::local::no_keys;
+use crate::xml::stored::{read, write};
 
 /// Maximum number of rules in a CORS configuration.
 const CORS_RULES_MAX: usize = 100;
 /// Maximum number of routing rules in a website configuration.
 const ROUTING_RULES_MAX: usize = 50;
-
-/// Serializes a configuration to the XML that is stored.
-pub fn write(configuration: &impl Serialize) -> S3Result<String> {
-    let mut xml = Vec::new();
-    let written = configuration.serialize(&mut Serializer::new(&mut xml));
-    let text = String::from_utf8(xml).ok().filter(|_| written.is_ok());
-    text.ok_or_else(|| s3_error!(MalformedXML))
-}
-
-/// The inverse of [`write`].
-pub fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
-    T::deserialize(&mut Deserializer::new(text.as_bytes())).map_err(|error| {
-        tracing::error!(%error, "failed to parse a stored bucket configuration; the request fails");
-        s3_error!(InternalError)
-    })
-}
 
 impl S3Service {
     async fn set_document(
@@ -84,7 +70,7 @@ pub async fn put_cors(s3: &S3Service, req: S3Request<PutBucketCorsInput>) -> S3R
 }
 
 /// Validates the rules as S3 does ("CORSRule" in the API reference).
-fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
+pub(crate) fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
     let rules = &configuration.cors_rules;
     if rules.is_empty() || rules.len() > CORS_RULES_MAX {
         return Err(s3_error!(MalformedXML));
@@ -152,7 +138,7 @@ pub async fn put_encryption(
                     "a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse"
                 ));
             }
-            "AES256" if s3.config.keys.is_none() => return Err(encryption::no_keys()),
+            "AES256" if s3.config.keys.is_none() => return Err(no_keys()),
             "AES256" => {}
             "aws:kms" | "aws:kms:dsse" => return Err(not_implemented("Encryption with KMS keys")),
             _ => return Err(s3_error!(MalformedXML)),

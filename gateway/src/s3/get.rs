@@ -11,13 +11,13 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::answer::{etag, int, kind, read, set_checksum, set_checksum_and_kind, timestamp, version_id};
+use super::answer::{etag, int, kind, read, set_checksum, set_checksum_and_kind, storage_class, timestamp, version_id};
 use super::encryption::{customer, encryption_headers};
 use super::read::{ObjectBody, as_authorized};
 use super::request::{key, modes, part_number, version};
 use super::{ResponseStatus, S3Service, condition, lifecycle, lock};
 use crate::call::{Call, CallerIdentity};
-use crate::header::http_date;
+use crate::header::{NONCURRENT_SINCE, http_date};
 use crate::seal;
 
 /// The content type that S3 returns if the uploader did not set one.
@@ -68,7 +68,7 @@ macro_rules! object_output {
                 RangeSpec::Part(_) if !object.detail.parts.is_empty() => int(object.detail.parts.len() as u64),
                 _ => None,
             },
-            storage_class: object.summary.storage_class.clone().map(StorageClass::from),
+            storage_class: storage_class(&object.summary).map(StorageClass::from),
             tag_count: match object.detail.tags.len() {
                 0 => None,
                 tags => int(tags as u64),
@@ -159,6 +159,13 @@ fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>);
     }
 }
 
+fn with_noncurrent_time<T>(mut response: S3Response<T>, noncurrent_ms: Option<u64>) -> S3Response<T> {
+    if let Some(since) = noncurrent_ms {
+        response.headers.insert(NONCURRENT_SINCE, since.into());
+    }
+    response
+}
+
 pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
     no_encryption_asked(&req.headers)?;
     let customer = customer!(s3, req)?;
@@ -177,13 +184,13 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let name = key.clone();
     let get = GetObject { bucket: bucket.id, key, head: false, range, condition, version, seq: None };
-    let got = s3.read_cached(&req.headers, &bucket, modes, get).await;
+    let got = s3.read(&req.headers, &bucket, modes, get).await;
     let (range, got) = got.map_err(|error| error.told(&overrides))?;
     if got.range.1 > s3.config.inline_max {
         scheduler::heavy();
     }
     as_authorized(&req.extensions, &got.object)?;
-    let opened = s3.key_of(&got.object, customer.as_ref())?;
+    let opened = s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
     let mut output = object_output!(GetObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
@@ -193,7 +200,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     };
     let body = ObjectBody { bytes, left: got.range.1 };
     output.body = Some(StreamingBlob::from(s3s::Body::http_body_unsync(body)));
-    Ok(read(output, got.seen))
+    Ok(with_noncurrent_time(read(output, got.seen), got.object.detail.noncurrent_ms))
 }
 
 pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
@@ -216,12 +223,12 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let get = GetObject { bucket: bucket.id, key, head: true, range, condition, version, seq: None };
     let (range, got) = s3.read(&req.headers, &bucket, modes, get).await.map_err(|error| error.told(&overrides))?;
     as_authorized(&req.extensions, &got.object)?;
-    s3.key_of(&got.object, customer.as_ref())?;
+    s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
     let mut output = object_output!(HeadObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
     let partial = output.content_range.is_some();
-    let mut response = read(output, got.seen);
+    let mut response = with_noncurrent_time(read(output, got.seen), got.object.detail.noncurrent_ms);
     if partial {
         response.extensions.insert(ResponseStatus(StatusCode::PARTIAL_CONTENT));
     }

@@ -14,11 +14,9 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::answer::{etag, int, kind, listing, owner, timestamp};
-use super::moving::MigratingBucket;
+use super::answer::{etag, int, kind, listing, owner, storage_class, timestamp};
 use super::request::modes;
 use crate::checksum;
-use crate::error::of_route;
 
 /// Maximum number of keys and common prefixes in one page.
 pub const PAGE_MAX: i32 = 1000;
@@ -147,9 +145,7 @@ pub fn untoken(token: &str) -> Option<ListFrom> {
 }
 
 fn object(encoding: Encoding, key: &str, summary: &Summary, with_owner: bool) -> dto::Object {
-    let class = summary
-        .storage_class
-        .clone()
+    let class = storage_class(summary)
         .map_or_else(|| ObjectStorageClass::from_static(ObjectStorageClass::STANDARD), ObjectStorageClass::from);
     dto::Object {
         checksum_algorithm: summary
@@ -196,10 +192,7 @@ impl S3Service {
             after: query.after,
             limit,
         };
-        match MigratingBucket::of(self, &bucket) {
-            Some(moving) => Ok(Box::pin(moving.list(modes, list)).await?),
-            None => self.router.list(&bucket, modes, list).await.map_err(of_route),
-        }
+        Ok(self.stores.index(bucket)?.list(modes, list).await?)
     }
 }
 
@@ -247,9 +240,8 @@ pub async fn v2(s3: &S3Service, req: S3Request<ListObjectsV2Input>) -> S3Result<
             let mut after = untoken(token);
             if after.is_none()
                 && let Ok(bucket) = s3.bucket(&input.bucket, None).await
-                && let Some(moving) = MigratingBucket::of(s3, &bucket)
             {
-                after = Box::pin(moving.continued(prefix, delimiter, token)).await?;
+                after = s3.stores.index(bucket)?.foreign_token(prefix, delimiter, token).await?;
             }
             after.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token provided is incorrect"))?
         }

@@ -19,9 +19,9 @@ use time::OffsetDateTime;
 
 use super::S3Service;
 use super::answer::written;
-use super::put::unexpected;
 use super::request::{key, modes, version};
 use crate::error::{custom, of_route};
+use crate::store::local::unexpected;
 
 /// The longest default retention that S3 allows, in days.
 const DAYS_MAX: i32 = 36_500;
@@ -110,7 +110,7 @@ fn hold_status(on: bool) -> ObjectLockLegalHoldStatus {
     })
 }
 
-pub(super) fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3Result<BucketLock> {
+pub(crate) fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3Result<BucketLock> {
     let malformed = || s3_error!(MalformedXML);
     let configuration = configuration.ok_or_else(malformed)?;
     if configuration.object_lock_enabled.as_ref().is_some_and(|enabled| enabled.as_str() != ObjectLockEnabled::ENABLED)

@@ -3,28 +3,29 @@
 //!
 //! Requests arrive authenticated, authorized and parsed. They are executed, or rejected with the error that S3 returns.
 
+mod access_record;
 pub(crate) mod acl;
 mod answer;
 pub(crate) mod attributes;
 pub(crate) mod bucket;
-mod cached;
 pub(crate) mod complete;
 mod condition;
 pub(crate) mod copy;
 pub(crate) mod delete;
+mod dispatch;
 pub(crate) mod document;
-mod elsewhere;
 mod encryption;
-pub(crate) mod fork;
 pub(crate) mod get;
 pub(crate) mod grants;
+pub(crate) mod input;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod lock;
-mod moving;
+mod migrating;
 pub(crate) mod multipart;
 pub(crate) mod policy;
 pub(crate) mod post;
+mod proxy;
 pub(crate) mod put;
 mod read;
 pub(crate) mod rename;
@@ -47,17 +48,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_cluster::router::Router;
 use holdfast_wire::seam::Random;
-use http::StatusCode;
+use http::{Response, StatusCode};
+use parking_lot::Mutex;
+use s3s::S3Response;
 use tokio_util::task::TaskTracker;
 
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
 
-pub(crate) use self::moving::request::ParsedRequest;
 use crate::cache::BodyCache;
 use crate::ownership::Ownership;
-use crate::remote::RemoteRegistry;
-use crate::seal::KeyRing;
+use crate::seal::KeyProvider;
+use crate::store::Stores;
+use crate::store::local::LocalStore;
+use crate::store::remote::RemoteRegistry;
 
 /// The settings that S3 operations need.
 #[derive(Clone, Debug)]
@@ -69,7 +73,7 @@ pub struct S3Config {
     /// The root user, who sees every bucket.
     pub root_access_key: String,
     /// The cluster's encryption keys. SSE-S3 is unavailable without them.
-    pub keys: Option<Arc<KeyRing>>,
+    pub keys: Option<Arc<dyn KeyProvider>>,
     /// Whether SSE-C keys are accepted over plain HTTP.
     pub customer_keys_over_http: bool,
     /// The Object Ownership of a new bucket if CreateBucket does not specify one.
@@ -101,47 +105,57 @@ pub struct ResponseStatus(pub StatusCode);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResponseDocument(pub Bytes);
 
-/// S3 on top of a [`Router`].
+/// A response extension that replaces the whole response with a remote's, which may have more than s3s can represent.
+#[derive(Clone)]
+pub struct ProxiedResponse(Arc<Mutex<Option<Response<s3s::Body>>>>);
+
+impl ProxiedResponse {
+    pub fn wrap<T: Default>(response: Response<s3s::Body>) -> S3Response<T> {
+        let mut wrapped = S3Response::new(T::default());
+        wrapped.extensions.insert(Self(Arc::new(Mutex::new(Some(response)))));
+        wrapped
+    }
+
+    pub fn take(self) -> Option<Response<s3s::Body>> {
+        self.0.lock().take()
+    }
+}
+
+/// S3 on top of the [object layer](crate::store). Bucket configuration goes directly to the [`Router`].
 #[derive(Clone)]
 pub struct S3Service {
     router: Router,
-    random: Arc<dyn Random>,
     config: Arc<S3Config>,
-    /// The remote stores that can back a bucket.
-    remotes: Option<Arc<RemoteRegistry>>,
-    /// Caches large bodies.
-    cache: Option<Arc<BodyCache>>,
-    /// Tasks that continue after the client disconnects.
-    tasks: TaskTracker,
-    moves: Arc<moving::MigrationCache>,
+    stores: Stores,
 }
 
 impl S3Service {
     /// Creates the service. `random` generates upload IDs, data keys and salts.
     pub fn new(router: Router, random: Arc<dyn Random>, config: S3Config) -> Self {
-        Self {
-            router,
-            random,
-            config: Arc::new(config),
-            moves: Arc::default(),
-            remotes: None,
-            cache: None,
-            tasks: TaskTracker::new(),
-        }
+        let (keys, inline_max) = (config.keys.clone(), config.inline_max);
+        let local =
+            LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
+        Self { router, config: Arc::new(config), stores: Stores::new(local) }
     }
 
     /// Adds the remote stores. Remote buckets cannot be used without them.
-    pub fn with_remotes(self, remotes: Arc<RemoteRegistry>) -> Self {
-        Self { remotes: Some(remotes), ..self }
+    pub fn with_remotes(mut self, remotes: Arc<RemoteRegistry>) -> Self {
+        self.stores.remotes = Some(remotes);
+        self
     }
 
     /// Adds a cache for large bodies, including those from remote stores.
-    pub fn with_cache(self, cache: Option<Arc<BodyCache>>) -> Self {
-        Self { cache, ..self }
+    pub fn with_cache(mut self, cache: Option<Arc<BodyCache>>) -> Self {
+        self.stores.local.cache = cache;
+        self
+    }
+
+    pub fn stores(&self) -> &Stores {
+        &self.stores
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.
     pub fn tasks(&self) -> &TaskTracker {
-        &self.tasks
+        &self.stores.local.tasks
     }
 }

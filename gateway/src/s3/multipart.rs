@@ -1,27 +1,26 @@
 //! Multipart uploads: create, upload a part, abort.
 
-use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::{ObjectKey, UploadId};
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::id::UploadId;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
-use holdfast_wire::request::{PutPart, Write, WriteOutcome};
+use holdfast_wire::request::{Write, WriteOutcome};
 use s3s::dto::{
     self, AbortMultipartUploadInput, AbortMultipartUploadOutput, ChecksumType, CreateMultipartUploadInput,
     CreateMultipartUploadOutput, UploadPartInput, UploadPartOutput,
 };
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
-use tokio::time::Instant;
 
 use super::S3Service;
 use super::answer::{claimed_checksums, etag, kind, set_checksum, writable, written};
-use super::encryption::{PartKey, customer, encryption_headers, new_object};
+use super::encryption::{customer, encryption_headers, new_object};
 use super::grants::acl_request;
-use super::put::{IngestedBody, client_body, unexpected};
+use super::put::client_body;
 use super::request::{key, modes, not_implemented, part_number, raw_attributes, requester, upload_id};
 use crate::checksum::claim::ChecksumClaim;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 use crate::ownership::Ownership;
+use crate::store::local::unexpected;
 
 /// Validates the checksum algorithm and type of a CreateMultipartUpload request.
 fn named_checksum(
@@ -77,9 +76,9 @@ pub async fn create(
     // With ACLs disabled, the owner field records who initiated the upload.
     let owner = if Ownership::of(&bucket).lists_count() { owner } else { requester.unwrap_or(owner) };
     attributes.acl = acl;
-    let seal = s3.new_key(&bucket, &wanted)?.map(|new| new.seal);
+    let seal = s3.stores.local.new_key(&bucket, wanted.borrowed()).await?.map(|new| new.seal);
     attributes.seal.clone_from(&seal);
-    let id = UploadId(s3.random.next_u128());
+    let id = UploadId(s3.stores.local.random.next_u128());
     let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum };
     let answer = s3
         .router
@@ -120,27 +119,6 @@ pub fn type_mismatch(expected: ChecksumAlgorithm, actual: ChecksumAlgorithm) -> 
     )
 }
 
-impl S3Service {
-    /// Looks up an upload in progress. Call it before reading a part's body, so that no data is transferred for an
-    /// upload that no longer exists.
-    pub(super) async fn open_upload(&self, bucket: &Bucket, key: &ObjectKey, id: UploadId) -> S3Result<Upload> {
-        let (upload, _, _) = self.router.list_parts(bucket, key, id, u16::MAX, 1).await.map_err(of_route)?;
-        Ok(upload)
-    }
-
-    pub(super) async fn put_part(
-        &self,
-        bucket: &Bucket,
-        key: &ObjectKey,
-        modes: RequestModes,
-        part: PutPart,
-        name_by: Option<Instant>,
-    ) -> S3Result<WriteResult> {
-        let body = part.body.clone();
-        self.commit(bucket, key, modes, Write::PutPart(part), (&body, name_by)).await
-    }
-}
-
 pub async fn upload_part(
     s3: &S3Service,
     mut req: S3Request<UploadPartInput>,
@@ -154,24 +132,11 @@ pub async fn upload_part(
     let input = &mut req.input;
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let upload = s3.open_upload(&bucket, &key, id).await?;
+    let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
     let claim = claim_of_part(claim, &upload)?;
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
     let seal = upload.attributes.seal.as_ref();
-    let part_key = s3.part_key(seal, customer.as_ref())?;
-    let segment = part_key.as_ref().map(PartKey::segment);
-    let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
-    let part = PutPart {
-        bucket: bucket.id,
-        key: key.clone(),
-        upload: id,
-        number,
-        etag: PartKey::etag(part_key.as_ref(), received.etag),
-        checksum: Some(received.checksum),
-        body,
-        salt: part_key.map(|key| key.salt),
-    };
-    let answer = s3.put_part(&bucket, &key, modes, part, name_by).await?;
+    let answer = s3.stores.local.put_part(&bucket, modes, &upload, number, customer.as_ref(), intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, checksum, .. } = &answer.outcome else {
         return Err(unexpected(&answer));
     };

@@ -83,7 +83,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Re
     let redirects = req.input.success_action_redirect.is_some();
     let created = asks_for_document(&req) && !redirects;
     let names = created.then(|| (req.input.bucket.clone(), req.input.key.clone()));
-    let put = match s3.put_elsewhere(&mut req).await? {
+    let put = match s3.post_remote(&mut req).await? {
         Some(put) => put,
         None => put::object(s3, req.map_input(put_input)).await?,
     };

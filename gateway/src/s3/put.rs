@@ -1,31 +1,20 @@
-//! PutObject, and receiving the body of any write that carries data.
+//! PutObject.
 
-use futures::future::BoxFuture;
-use holdfast_cluster::router::{RouteError, UploadedBlob, WriteResult};
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::{BlobId, ObjectKey};
-use holdfast_wire::object::NewBody;
-use holdfast_wire::request::{PutObject, Write, WriteOutcome};
-use holdfast_wire::sealed::stored_len;
-use holdfast_wire::seam::scheduler;
+use holdfast_wire::request::WriteOutcome;
 use s3s::dto::{PutObjectInput, PutObjectOutput, StreamingBlob};
 use s3s::stream::ByteStream;
 use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
-use tokio::time::Instant;
 
 use super::answer::{claimed_checksums, etag, set_checksum_and_kind, written};
-use super::encryption::{NewObjectKey, encryption_headers, new_object};
+use super::encryption::{encryption_headers, new_object};
 use super::grants::acl_request;
 use super::lifecycle::ExpiryInputs;
 use super::request::{key, modes, not_implemented, raw_attributes, requester};
 use super::{S3Service, condition};
-use crate::body::{Intake, IntakeError, ReceivedBody};
+use crate::body::{Intake, IntakeError};
 use crate::checksum::claim::ChecksumClaim;
-use crate::error::of_route;
-use crate::seal::{self, SegmentKey};
-
-/// The largest object of one request, and the largest part: 5 GiB.
-pub const BYTES_MAX: u64 = 5 << 30;
+use crate::store::BYTES_MAX;
+use crate::store::local::{NewObject, unexpected};
 
 pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
@@ -44,26 +33,9 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
 
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
-    let new = s3.new_key(&bucket, &wanted)?;
-    let segment = new.as_ref().map(NewObjectKey::segment);
-    let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
-    let (etag_of_bytes, seal) = match new {
-        Some(new) => (new.etag(received.etag), Some(new.seal)),
-        None => (received.etag, None),
-    };
-    attributes.seal.clone_from(&seal);
-    let expires = ExpiryInputs::of(&bucket, received.len, &attributes.tags);
-    let put = PutObject {
-        bucket: bucket.id,
-        key: key.clone(),
-        condition,
-        owner,
-        attributes,
-        etag: etag_of_bytes,
-        checksum: Some(received.checksum),
-        body: body.clone(),
-    };
-    let answer = s3.commit(&bucket, &key, modes, Write::Put(put), (&body, name_by)).await?;
+    let expires = ExpiryInputs::of(&bucket, intake.len, &attributes.tags);
+    let new = NewObject { key: &key, condition, owner, attributes };
+    let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, modified_ms, checksum, version } = answer.outcome else {
         return Err(unexpected(&answer));
     };
@@ -97,94 +69,4 @@ pub fn client_body(
         return Err(IntakeError::TooLarge.into());
     }
     Ok(Intake::of_client(body, len, claim, trailers))
-}
-
-/// The error for a write outcome of the wrong kind, which a replica of this version never returns.
-pub fn unexpected(answer: &WriteResult) -> s3s::S3Error {
-    of_route(RouteError::Unknown(format!("unexpected write outcome: {:?}", answer.outcome)))
-}
-
-/// A body that was received and verified.
-pub(super) struct IngestedBody {
-    pub body: NewBody,
-    pub received: ReceivedBody,
-    /// For a blob, the deadline for the write that references it.
-    pub name_by: Option<Instant>,
-}
-
-impl S3Service {
-    /// Receives a body: a small one into memory, a large one onto the disks of a quorum. On success, its length and
-    /// checksums match what the client declared. The body is encrypted if a key is given.
-    pub(super) async fn take_in(
-        &self,
-        bucket: &Bucket,
-        key: &ObjectKey,
-        intake: Intake,
-        key_of_bytes: Option<SegmentKey>,
-    ) -> S3Result<IngestedBody> {
-        if intake.len <= self.config.inline_max {
-            let (bytes, received) = intake.collect().await?;
-            let bytes = match &key_of_bytes {
-                Some(key) => seal::seal(key, &bytes),
-                None => bytes,
-            };
-            return Ok(IngestedBody { body: NewBody::Inline(bytes), received, name_by: None });
-        }
-        scheduler::heavy();
-        let plain = intake.len;
-        let (mut stream, verification) = intake.stream();
-        let sealed = key_of_bytes.is_some();
-        if let Some(key) = key_of_bytes {
-            stream = seal::seal_stream(key, plain, stream);
-        }
-        let uploaded = self.router.upload(bucket, key, stream).await;
-        match (uploaded, verification.take()) {
-            (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => {
-                let len = if sealed { stored_len(received.len) } else { received.len };
-                Ok(IngestedBody { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
-            }
-            (Ok(UploadedBlob { id, .. }), Some(Err(error))) => {
-                self.reclaim(bucket, key, id);
-                Err(error.into())
-            }
-            // The response came before the end of the body, so the blob cannot be complete.
-            (Ok(UploadedBlob { id, .. }), None) => {
-                self.reclaim(bucket, key, id);
-                Err(of_route(RouteError::SlowDown("a node responded before the upload was complete".to_owned())))
-            }
-            (Err(_), Some(Err(error))) => Err(error.into()),
-            (Err(error), _) => Err(of_route(error)),
-        }
-    }
-
-    /// Deletes an uploaded blob that no object will reference. Runs in the background, so the response is not delayed.
-    pub(super) fn reclaim(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) {
-        self.tasks.spawn(self.router.drop_blob(bucket, key, blob));
-    }
-
-    /// Commits a write that carries `body`. If the write was definitely not applied, its uploaded blob is reclaimed.
-    pub(super) fn commit<'a>(
-        &'a self,
-        bucket: &'a Bucket,
-        key: &'a ObjectKey,
-        modes: holdfast_cluster::router::RequestModes,
-        write: Write,
-        (body, name_by): (&'a NewBody, Option<Instant>),
-    ) -> BoxFuture<'a, S3Result<WriteResult>> {
-        Box::pin(async move {
-            let written = match name_by {
-                Some(by) => self.router.write_by(by, bucket, key, modes, write).await,
-                None => self.router.write(bucket, key, modes, write).await,
-            };
-            match written {
-                Ok(answer) => Ok(answer),
-                Err(error) => {
-                    if let (NewBody::Blob { id, .. }, false) = (body, matches!(error, RouteError::Unknown(_))) {
-                        self.reclaim(bucket, key, *id);
-                    }
-                    Err(of_route(error))
-                }
-            }
-        })
-    }
 }

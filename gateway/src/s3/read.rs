@@ -79,7 +79,7 @@ impl S3Service {
     pub(super) async fn read(
         &self,
         headers: &HeaderMap,
-        bucket: &Bucket,
+        bucket: &Arc<Bucket>,
         modes: RequestModes,
         get: GetObject,
     ) -> Result<(RangeSpec, FetchedObject), ObjectReadError> {
@@ -88,20 +88,20 @@ impl S3Service {
         let ranged = matches!(get.range, RangeSpec::FromTo { .. } | RangeSpec::From(_) | RangeSpec::Suffix(_));
         let part_of = IfRange::of(headers).filter(|_| ranged);
         let (range, got) = match part_of {
-            None => (get.range, self.router.get(bucket, modes, get).await),
+            None => (get.range, self.stores.local.get(bucket, modes, get).await),
             Some(part_of) => {
                 let object = self.router.get(bucket, modes, record.clone()).await?.object;
                 let whole = GetObject { range: RangeSpec::All, ..get.clone() };
                 let this = GetObject { seq: Some(object.summary.seq), ..get };
                 match part_of.is(&object.summary) {
-                    true => match self.router.get(bucket, modes, this.clone()).await {
+                    true => match self.stores.local.get(bucket, modes, this.clone()).await {
                         // The object was replaced between the two reads.
                         Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => {
-                            (whole.range, self.router.get(bucket, modes, whole).await)
+                            (whole.range, self.stores.local.get(bucket, modes, whole).await)
                         }
                         got => (this.range, got),
                     },
-                    false => (whole.range, self.router.get(bucket, modes, whole).await),
+                    false => (whole.range, self.stores.local.get(bucket, modes, whole).await),
                 }
             }
         };

@@ -9,11 +9,11 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use sha2::{Digest, Sha256};
 
 use super::answer::written;
-use super::put::unexpected;
 use super::request::{key, modes, requester};
 use super::{S3Service, condition};
 use crate::error::{custom, of_route};
 use crate::guard::copied;
+use crate::store::local::unexpected;
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
     let source = copied::renamed(text, bucket.name.as_str());

@@ -17,22 +17,10 @@ use crate::call::{BadArgument, Call, CallerIdentity};
 use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
+use crate::store::{IMPORT_MARKS, STORAGE_CLASSES};
 
 /// Maximum size of user metadata in bytes, counting names and values.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-/// The storage classes that S3 accepts.
-const STORAGE_CLASSES: [&str; 10] = [
-    "STANDARD",
-    "REDUCED_REDUNDANCY",
-    "STANDARD_IA",
-    "ONEZONE_IA",
-    "INTELLIGENT_TIERING",
-    "GLACIER",
-    "DEEP_ARCHIVE",
-    "GLACIER_IR",
-    "OUTPOSTS",
-    "EXPRESS_ONEZONE",
-];
 
 /// Parses the acknowledgement mode, read mode and sequence number from the request headers.
 pub fn modes(headers: &HeaderMap) -> S3Result<RequestModes> {
@@ -155,7 +143,9 @@ impl S3Service {
 pub fn metadata(metadata: Option<dto::Metadata>) -> S3Result<Vec<(String, String)>> {
     let mut metadata: Vec<_> = metadata.unwrap_or_default().into_iter().collect();
     metadata.sort_unstable();
-    let size: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
+    // The marks of an import do not count, so that an object with the maximum of metadata can be imported.
+    let is_mark = |(name, value): &&(String, String)| IMPORT_MARKS.contains(&name.as_str()) && value.len() <= 128;
+    let size: usize = metadata.iter().filter(|pair| !is_mark(pair)).map(|(name, value)| name.len() + value.len()).sum();
     if size > METADATA_BYTES_MAX { Err(s3_error!(MetadataTooLarge)) } else { Ok(metadata) }
 }
 

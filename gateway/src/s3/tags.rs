@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 
 use holdfast_wire::bucket::{AckMode, ReadMode};
 use http::StatusCode;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use s3s::dto::{Tag, TagSet};
 use s3s::{S3Result, s3_error};
 
 use crate::error::custom;
 
-/// RFC 3986, section 2.3.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// Maximum number of tags on an object, and the subject of S3's error message.
 const OBJECT_TAGS: (usize, &str) = (10, "Object tags");
 /// Maximum number of tags on a bucket, and the subject of S3's error message.
@@ -27,12 +25,6 @@ pub fn of_header(text: &str) -> S3Result<Vec<(String, String)>> {
     check(&tags, OBJECT_TAGS)?;
     tags.sort();
     Ok(tags)
-}
-
-/// The value of `x-amz-tagging` for these tags, in a form that every store decodes alike.
-pub fn encode_header(tags: &[(String, String)]) -> String {
-    let encoded = |text| utf8_percent_encode(text, RESERVED);
-    tags.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect::<Vec<_>>().join("&")
 }
 
 /// The pairs of `x-amz-tagging`: `name=value&…`, percent-encoded.

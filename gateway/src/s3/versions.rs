@@ -6,18 +6,17 @@ use s3s::dto::{
     ChecksumAlgorithm, ChecksumType, DeleteMarkerEntry, ListObjectVersionsInput, ListObjectVersionsOutput,
     ObjectVersion, ObjectVersionStorageClass,
 };
+use s3s::xml::{SerResult, Serialize, SerializeContent, Serializer};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::answer::{etag, int, kind, listing, owner, timestamp};
+use super::answer::{etag, int, kind, listing_with, owner, storage_class, timestamp};
 use super::list::{Encoding, from_marker, page_size};
-use super::moving::MigratingBucket;
 use super::request::{RequestedVersion, modes, named_version};
 use crate::checksum;
-use crate::error::of_route;
 
 /// Older than any possible version. A marker that Holdfast did not issue therefore skips all versions of its key.
-pub(super) const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
+const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });
 
 /// Parses the version after which the listing continues.
 fn version_marker(text: Option<&str>, key_marker: Option<&str>) -> S3Result<Option<VersionId>> {
@@ -45,7 +44,7 @@ fn version(encoding: Encoding, listed: &ListedVersion) -> ObjectVersion {
         owner: Some(owner(&summary.owner)),
         restore_status: None,
         size: int(summary.size),
-        storage_class: Some(summary.storage_class.clone().map_or_else(
+        storage_class: Some(storage_class(summary).map_or_else(
             || ObjectVersionStorageClass::from_static(ObjectVersionStorageClass::STANDARD),
             ObjectVersionStorageClass::from,
         )),
@@ -85,13 +84,14 @@ pub async fn list(
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let delimiter = input.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await;
-    let moving = bucket.as_ref().ok().and_then(|bucket| MigratingBucket::of(s3, bucket));
-    let after_version = match (&moving, input.version_id_marker.as_deref(), input.key_marker.as_deref()) {
-        (Some(moving), Some(id), Some(key)) if !id.is_empty() && !key.is_empty() => {
-            Box::pin(moving.version_marker(key, id)).await?
+    let (id, key) = (input.version_id_marker.as_deref(), input.key_marker.as_deref());
+    let translated = match (&bucket, id, key) {
+        (Ok(bucket), Some(id), Some(key)) if !id.is_empty() && !key.is_empty() => {
+            s3.stores.index(bucket.clone())?.version_marker(key, id).await?
         }
-        (_, id, key) => version_marker(id, key)?,
+        _ => None,
     };
+    let after_version = if translated.is_some() { translated } else { version_marker(id, key)? };
     let bucket = bucket?;
     let after = from_marker(prefix, delimiter, input.key_marker.as_deref());
     let page = match u32::try_from(limit) {
@@ -104,19 +104,14 @@ pub async fn list(
                 after,
                 limit,
             };
-            match moving {
-                Some(moving) => Box::pin(moving.list_versions(modes, list)).await?,
-                None => s3.router.list_versions(&bucket, modes, list).await.map_err(of_route)?,
-            }
+            s3.stores.index(bucket)?.list_versions(modes, list).await?
         }
         _ => VersionPage::default(),
     };
-    let versions = page.versions.iter().filter(|listed| !listed.summary.marker);
-    let markers = page.versions.iter().filter(|listed| listed.summary.marker);
     let next = last(&page).filter(|_| page.more);
-    listing(ListObjectVersionsOutput {
-        versions: Some(versions.map(|listed| version(encoding, listed)).collect()),
-        delete_markers: Some(markers.map(|listed| marker(encoding, listed)).collect()),
+    let output = ListObjectVersionsOutput {
+        versions: None,
+        delete_markers: None,
         common_prefixes: Some(encoding.prefixes(&page.prefixes)),
         delimiter: encoding.opt(delimiter),
         encoding_type: encoding.answer(),
@@ -129,7 +124,28 @@ pub async fn list(
         prefix: Some(encoding.name(prefix)),
         request_charged: None,
         version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
-    })
+    };
+    listing_with(&Interleaved { output, entries: &page.versions, encoding })
+}
+
+/// A listing whose versions and delete markers are in one sequence, as in S3. s3s would write them as two lists, and
+/// clients that rely on the order, such as `mc undo`, would delete the wrong versions.
+struct Interleaved<'a> {
+    output: ListObjectVersionsOutput,
+    entries: &'a [ListedVersion],
+    encoding: Encoding,
+}
+
+impl Serialize for Interleaved<'_> {
+    fn serialize<W: std::io::Write>(&self, xml: &mut Serializer<W>) -> SerResult {
+        xml.element_with_ns("ListVersionsResult", "http://s3.amazonaws.com/doc/2006-03-01/", |xml| {
+            self.output.serialize_content(xml)?;
+            self.entries.iter().try_for_each(|listed| match listed.summary.marker {
+                true => xml.content("DeleteMarker", &marker(self.encoding, listed)),
+                false => xml.content("Version", &version(self.encoding, listed)),
+            })
+        })
+    }
 }
 
 #[cfg(test)]

@@ -9,4 +9,5 @@ pub mod operations;
 pub mod protocol;
 mod range;
 pub mod reads;
+pub mod route;
 pub mod rules;

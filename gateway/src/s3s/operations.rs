@@ -7,18 +7,20 @@ use s3s::{S3, S3Request, S3Response, S3Result};
 use super::access;
 use crate::auth::AccessChecker;
 use crate::call::Call;
+use crate::s3::input::{RoutedInput, RoutedRequest};
 use crate::s3::unconfigured::{MissingConfiguration, absent, removed};
 use crate::s3::{
-    ParsedRequest, S3Service, acl, attributes, bucket, complete, copy, delete, document, fork, get, lifecycle, list,
-    lock, multipart, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
+    ProxiedResponse, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
+    multipart, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
 };
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
 ///
 /// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, `! WHAT` reports a configuration
-/// that never exists, and `- removed` removes one. Operations without a line answer 501 `NotImplemented`.
+/// that never exists, and `- removed` removes one. Operations without a line answer 501 `NotImplemented`. A trailing
+/// name selects the [`RoutedInput`] that dispatching gets.
 macro_rules! operations {
-    ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path ; )*) => {
+    ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path $(, $routed:ident)? ; )*) => {
         #[async_trait::async_trait]
         impl S3Access for AccessChecker {
             async fn check(&self, cx: &mut S3AccessContext<'_>) -> S3Result<()> {
@@ -37,11 +39,13 @@ macro_rules! operations {
             $(
                 async fn $name(&self, mut req: S3Request<$input>) -> S3Result<S3Response<$output>> {
                     let call = Call::of(&req.extensions).cloned();
-                    if let Some(call) = &call
-                        && let Some(there) = self.elsewhere(call, ParsedRequest { input: &mut req.input, headers: &mut req.headers }).await?
-                    {
-                        let arriving = fork::arriving(&mut req);
-                        return Err(Box::pin(self.pass_on(call, there, arriving)).await);
+                    if let Some(call) = &call {
+                        let input = operations!(@ input req $($routed)?);
+                        let (headers, trailers) = (&mut req.headers, &mut req.trailing_headers);
+                        let request = RoutedRequest::new(input, headers, trailers, &req.extensions);
+                        if let Some(response) = self.dispatch(call, request).await? {
+                            return Ok(ProxiedResponse::wrap(response));
+                        }
                     }
                     let answer = operations!(@ $how self req $what);
                     answer.inspect_err(|error| call.iter().for_each(|call| call.note_argument(error)))
@@ -54,6 +58,9 @@ macro_rules! operations {
         pub(crate) const OPERATIONS: &[(&str, &str, &str)] =
             &[$((stringify!($name), stringify!($how), stringify!($what))),*];
     };
+    (@ input $req:ident) => { RoutedInput::Other };
+    (@ input $req:ident Version) => { RoutedInput::Version(&mut $req.input.version_id) };
+    (@ input $req:ident $routed:ident) => { RoutedInput::$routed(&mut $req.input) };
     (@ = $s3:ident $req:ident $what:path) => { $what($s3, $req).await };
     (@ - $s3:ident $req:ident $what:path) => {
         $what($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref()).await
@@ -73,34 +80,34 @@ operations! {
     put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput = bucket::put_tagging;
     delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput = bucket::delete_tagging;
 
-    put_object(PutObjectInput) -> PutObjectOutput = put::object;
+    put_object(PutObjectInput) -> PutObjectOutput = put::object, Put;
     post_object(PostObjectInput) -> PostObjectOutput = post::object;
-    get_object(GetObjectInput) -> GetObjectOutput = get::object;
-    head_object(HeadObjectInput) -> HeadObjectOutput = get::head;
-    get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput = tagging::get;
-    put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput = tagging::put;
-    delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput = tagging::delete;
-    get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput = attributes::object;
-    rename_object(RenameObjectInput) -> RenameObjectOutput = rename::object;
-    copy_object(CopyObjectInput) -> CopyObjectOutput = copy::object;
-    delete_object(DeleteObjectInput) -> DeleteObjectOutput = delete::object;
-    delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput = delete::objects;
+    get_object(GetObjectInput) -> GetObjectOutput = get::object, Version;
+    head_object(HeadObjectInput) -> HeadObjectOutput = get::head, Version;
+    get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput = tagging::get, Version;
+    put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput = tagging::put, Version;
+    delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput = tagging::delete, Version;
+    get_object_attributes(GetObjectAttributesInput) -> GetObjectAttributesOutput = attributes::object, Version;
+    rename_object(RenameObjectInput) -> RenameObjectOutput = rename::object, Rename;
+    copy_object(CopyObjectInput) -> CopyObjectOutput = copy::object, Copy;
+    delete_object(DeleteObjectInput) -> DeleteObjectOutput = delete::object, Version;
+    delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput = delete::objects, DeleteMany;
     list_objects(ListObjectsInput) -> ListObjectsOutput = list::v1;
     list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = list::v2;
     list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput = versions::list;
 
-    create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput = multipart::create;
-    upload_part(UploadPartInput) -> UploadPartOutput = multipart::upload_part;
-    upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput = copy::part::object;
-    complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput = complete::upload;
+    create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput = multipart::create, CreateUpload;
+    upload_part(UploadPartInput) -> UploadPartOutput = multipart::upload_part, Part;
+    upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput = copy::part::object, CopyPart;
+    complete_multipart_upload(CompleteMultipartUploadInput) -> CompleteMultipartUploadOutput = complete::upload, Complete;
     abort_multipart_upload(AbortMultipartUploadInput) -> AbortMultipartUploadOutput = multipart::abort;
     list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput = uploads::list;
     list_parts(ListPartsInput) -> ListPartsOutput = uploads::parts;
 
     get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput = acl::bucket;
     put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput = acl::put_bucket;
-    get_object_acl(GetObjectAclInput) -> GetObjectAclOutput = acl::object;
-    put_object_acl(PutObjectAclInput) -> PutObjectAclOutput = acl::put_object;
+    get_object_acl(GetObjectAclInput) -> GetObjectAclOutput = acl::object, Version;
+    put_object_acl(PutObjectAclInput) -> PutObjectAclOutput = acl::put_object, Version;
 
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput = policy::get;
     put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput = policy::put;
@@ -134,10 +141,10 @@ operations! {
     delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput = lifecycle::delete;
     get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput = lock::configuration;
     put_object_lock_configuration(PutObjectLockConfigurationInput) -> PutObjectLockConfigurationOutput = lock::put_configuration;
-    get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput = lock::retention;
-    put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput = lock::put_retention;
-    get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput = lock::legal_hold;
-    put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput = lock::put_legal_hold;
+    get_object_retention(GetObjectRetentionInput) -> GetObjectRetentionOutput = lock::retention, Version;
+    put_object_retention(PutObjectRetentionInput) -> PutObjectRetentionOutput = lock::put_retention, Version;
+    get_object_legal_hold(GetObjectLegalHoldInput) -> GetObjectLegalHoldOutput = lock::legal_hold, Version;
+    put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput = lock::put_legal_hold, Version;
 
     get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput = unconfigured::logging;
     get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput = unconfigured::notification;

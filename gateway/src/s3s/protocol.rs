@@ -6,6 +6,7 @@ use s3s::config::S3Config;
 use s3s::region::Region;
 use s3s::service::{S3Service, S3ServiceBuilder};
 
+use super::route::Routes;
 use super::rules::Rules;
 use crate::auth::{AccessChecker, Keyring, SecretProvider};
 use crate::form::fields::{FIELD_MAX, FIELDS_MAX, PARTS_MAX};
@@ -49,8 +50,8 @@ impl ProtocolConfig {
         rules.operation_id_routing = false;
         let mut builder = S3ServiceBuilder::new(s3);
         builder.set_config(Arc::new(Rules(Arc::new(rules))));
-        builder.set_host(self.domains);
-        builder.set_route(self.sts);
+        builder.set_host(self.domains.clone());
+        builder.set_route(Routes { sts: self.sts, access: self.access.clone(), domains: self.domains });
         builder.set_auth(SecretProvider(self.keyring));
         builder.set_access(self.access);
         Some(builder.build())

@@ -8,12 +8,13 @@ use s3s::config::{S3Config, S3ConfigProvider};
 use crate::guard::hoisted::HoistedHeaders;
 
 tokio::task_local! {
-    static HOISTED: HoistedHeaders;
+    static EXCEPTIONS: (HoistedHeaders, bool);
 }
 
-/// Runs `work` so that s3s accepts the `lifted` headers although they are not listed as signed.
-pub fn within<F: Future>(lifted: HoistedHeaders, work: F) -> impl Future<Output = F::Output> {
-    HOISTED.scope(lifted, work)
+/// Runs `work` so that s3s accepts the `lifted` headers although they are not listed as signed. With `streams`, a
+/// [route](super::route) may receive a body of any size.
+pub fn within<F: Future>(lifted: HoistedHeaders, streams: bool, work: F) -> impl Future<Output = F::Output> {
+    EXCEPTIONS.scope((lifted, streams), work)
 }
 
 /// The s3s configuration for the current request.
@@ -21,12 +22,15 @@ pub struct Rules(pub Arc<S3Config>);
 
 impl S3ConfigProvider for Rules {
     fn snapshot(&self) -> Arc<S3Config> {
-        let lifted = HOISTED.try_with(HoistedHeaders::clone).unwrap_or_default();
-        if lifted.0.is_empty() {
+        let (lifted, streams) = EXCEPTIONS.try_with(Clone::clone).unwrap_or_default();
+        if lifted.0.is_empty() && !streams {
             return self.0.clone();
         }
         let mut rules = S3Config::clone(&self.0);
         rules.unsigned_amz_header_allowlist.extend(lifted.0.iter().map(ToString::to_string));
+        if streams {
+            rules.custom_route_max_body_size = None;
+        }
         Arc::new(rules)
     }
 }

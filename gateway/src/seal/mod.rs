@@ -15,9 +15,11 @@
 mod customer;
 mod key;
 mod keyring;
+mod provider;
 mod stream;
 
 pub use customer::{CustomerKey, CustomerKeyError};
 pub use key::{DataKey, DecryptError, SegmentKey};
 pub use keyring::{KeyRing, KeyRingError};
+pub use provider::{KeyProvider, KeyProviderError};
 pub use stream::{open, seal, seal_stream};

@@ -15,7 +15,7 @@ use super::federated_user::FederatedUser;
 use super::oidc::{OidcConfig, OidcNets, OidcProvider};
 use crate::auth::SigningSecret;
 use crate::auth::sign::parameters;
-use crate::fetch::PostedForm;
+use crate::outbound::fetch::PostedForm;
 
 /// How long discovered endpoints are cached.
 const CACHE_TTL: Duration = Duration::from_secs(600);

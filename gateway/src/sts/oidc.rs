@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::StsError;
 use super::jwt::{self, KeySet, TokenError, TokenIdentity};
-use crate::fetch;
+use crate::outbound::fetch;
 
 /// How long keys are cached before they are refreshed.
 const CACHE_TTL: Duration = Duration::from_secs(600);

@@ -10,6 +10,7 @@
 pub mod encoding;
 pub mod reading;
 pub mod schema;
+pub mod stored;
 pub mod writing;
 
 use std::borrow::Cow;

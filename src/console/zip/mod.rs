@@ -38,6 +38,8 @@ struct Zip {
     page: FolderPage,
     archive: Archive,
     reading: Option<OpenZipEntry>,
+    /// The keys of the files sent so far that are a prefix of the current key.
+    files: Vec<String>,
     renamed: usize,
     problems: String,
 }
@@ -45,7 +47,6 @@ struct Zip {
 struct OpenZipEntry {
     entry: ZipEntry,
     body: FrontendBody,
-    size: Option<u64>,
 }
 
 /// Streams all objects under `prefix`. A user who may not list it gets an error before the first byte.
@@ -62,7 +63,7 @@ pub async fn answer(
     let saved_as = attachment(&format!("{name}.zip"));
     let now = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(now_ms);
     let (archive, problems) = Default::default();
-    let zip = Zip { source, prefix, name, now, page, archive, reading: None, renamed: 0, problems };
+    let zip = Zip { source, prefix, name, now, page, archive, reading: None, files: Vec::new(), renamed: 0, problems };
     let frames = futures::stream::try_unfold(Some(zip), |zip| async move {
         let Some(mut zip) = zip else { return Ok::<_, ZipError>(None) };
         Ok(Some(match zip.next().await? {
@@ -82,14 +83,11 @@ impl Zip {
         let Some(mut reading) = self.reading.take() else { return Ok(self.open().await.map_err(|refused| refused.1)?) };
         match reading.body.frame().await {
             Some(frame) => {
-                let content = frame?.into_data().unwrap_or_default();
-                reading.entry.update(&content);
+                let content = reading.entry.encode(&frame?.into_data().unwrap_or_default());
                 self.reading = Some(reading);
-                Ok(Some(content))
+                Ok(Some(content.ok_or("an object is longer than declared")?))
             }
-            None if reading.size.is_some_and(|size| size != reading.entry.size()) => {
-                Err("an object ended before its declared length".into())
-            }
+            None if !reading.entry.is_complete() => Err("an object ended before its declared length".into()),
             None => Ok(Some(self.archive.end(reading.entry))),
         }
     }
@@ -108,27 +106,37 @@ impl Zip {
                 return Ok(None);
             }
             let (head, body) = self.source.read(&key).await?.into_parts();
-            if head.status != StatusCode::OK {
+            let size = head.headers.get(header::CONTENT_LENGTH).and_then(|size| size.to_str().ok()?.parse().ok());
+            let Some(size) = size.filter(|_| head.status == StatusCode::OK) else {
                 self.problems += &format!("{key:?} is missing: {}\n", head.status);
                 continue;
-            }
-            let size = head.headers.get(header::CONTENT_LENGTH).and_then(|size| size.to_str().ok()?.parse().ok());
+            };
             let path = self.path(&key, size);
-            let (entry, before) = self.archive.begin(path, modified);
-            self.reading = Some(OpenZipEntry { entry, body, size });
+            let (entry, before) = self.archive.begin(path, modified, size);
+            self.reading = Some(OpenZipEntry { entry, body });
             return Ok(Some(before));
         }
     }
 
-    fn path(&mut self, key: &str, size: Option<u64>) -> String {
+    fn path(&mut self, key: &str, size: u64) -> String {
         let path = format!("{}/{}", self.name, key.strip_prefix(&self.prefix).unwrap_or(key));
         // An empty object whose key ends with a slash is a folder.
-        if path.strip_suffix('/').filter(|_| size == Some(0)).unwrap_or(&path).split('/').all(is_safe) {
+        let safe = path.strip_suffix('/').filter(|_| size == 0).unwrap_or(&path).split('/').all(is_safe);
+        // A file system cannot have both `a` and `a/b`. The file is renamed, unless it was sent with an earlier page.
+        let folder = format!("{key}/");
+        let next = self.page.objects.partition_point(|(other, _)| *other < folder);
+        let is_folder =
+            !key.ends_with('/') && self.page.objects.get(next).is_some_and(|(other, _)| other.starts_with(&folder));
+        self.files.retain(|file| key.starts_with(file));
+        let is_below_file = self.files.iter().any(|file| key[file.len()..].starts_with('/'));
+        if safe && !is_folder && !is_below_file {
+            self.files.extend((!key.ends_with('/')).then(|| key.to_owned()));
             return path;
         }
+        let problem = if safe { "conflicts with a file or folder of the same name" } else { "is not a safe path" };
         self.renamed += 1;
         let path = format!("{}-renamed/{}-{}", self.name, self.renamed, file_name(key));
-        self.problems += &format!("{key:?} is not a safe path and was saved as {path}\n");
+        self.problems += &format!("{key:?} {problem} and was saved as {path}\n");
         path
     }
 
@@ -136,9 +144,10 @@ impl Zip {
         if self.problems.is_empty() {
             return self.archive.finish();
         }
-        let (mut entry, before) = self.archive.begin(format!("{}-PROBLEMS.txt", self.name), self.now);
-        entry.update(self.problems.as_bytes());
-        [before, self.problems.into(), self.archive.end(entry), self.archive.finish()].concat().into()
+        let (mut entry, before) =
+            self.archive.begin(format!("{}-PROBLEMS.txt", self.name), self.now, self.problems.len() as u64);
+        let content = entry.encode(self.problems.as_bytes()).unwrap_or_default();
+        [before, content, self.archive.end(entry), self.archive.finish()].concat().into()
     }
 }
 

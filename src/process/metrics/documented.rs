@@ -29,6 +29,8 @@ fn exported() -> BTreeMap<String, (String, String)> {
         node::collect(page, &[])?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
+        remote::remotes(page, &[], &[])?;
+        remote::migrations(page, &[])?;
         holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())
     });
     let pages = registry.render();

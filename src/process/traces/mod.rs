@@ -6,15 +6,14 @@ mod layer;
 mod protobuf;
 mod settings;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use holdfast_gateway::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use holdfast_wire::transport::LogThrottle;
 use http::{Request, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -35,14 +34,14 @@ pub struct Exporter {
 }
 
 /// Creates the layer that collects spans and the exporter that sends them.
-pub fn exporter(settings: OtlpSettings, clock: std::sync::Arc<dyn holdfast_wire::seam::Clock>) -> (Spans, Exporter) {
+pub fn exporter(settings: OtlpSettings, clock: Arc<dyn holdfast_wire::seam::Clock>) -> (Spans, Exporter) {
     let (sender, queue) = mpsc::channel(settings.queue);
     (Spans::new(sender, clock), Exporter { settings, queue, complaints: LogThrottle::default() })
 }
 
 impl Exporter {
     /// Exports spans until `stop`, then flushes the rest.
-    pub async fn run(mut self, net: std::sync::Arc<dyn Net>, stop: CancellationToken) {
+    pub async fn run(mut self, net: Arc<dyn Net>, stop: CancellationToken) {
         let mut batch = Vec::new();
         loop {
             let room = self.settings.batch - batch.len();
@@ -64,7 +63,7 @@ impl Exporter {
             }
             if !batch.is_empty() {
                 let limit = if stop.is_cancelled() { FLUSH_TIMEOUT } else { self.settings.timeout };
-                let sent = timeout(limit, self.send(&*net, &batch)).await;
+                let sent = timeout(limit, self.send(net.clone(), &batch)).await;
                 match sent.unwrap_or_else(|_| Err(format!("no response within {limit:?}"))) {
                     Ok(()) => self.complaints.settle("collector"),
                     Err(why) if self.complaints.is_news("collector", &why) => {
@@ -83,34 +82,21 @@ impl Exporter {
         }
     }
 
-    async fn send(&self, net: &dyn Net, batch: &[SpanRecord]) -> Result<(), String> {
+    async fn send(&self, net: Arc<dyn Net>, batch: &[SpanRecord]) -> Result<(), String> {
         let body = protobuf::request(&self.settings.resource, batch);
-        let stream = net.connect(&self.settings.address).await.map_err(|error| error.to_string())?;
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
-        let mut request = Request::post(self.settings.url.path())
+        let mut request = Request::post(format!("http://{}{}", self.settings.address, self.settings.url.path()))
             .header(header::HOST, &self.settings.host)
             .header(header::CONTENT_TYPE, "application/x-protobuf")
             .header(header::CONNECTION, "close");
         for (name, value) in &self.settings.headers {
             request = request.header(name, value);
         }
-        let request = request.body(Full::new(Bytes::from(body))).map_err(|error| error.to_string())?;
-        let exchange = async {
-            let answer = sender.send_request(request).await.map_err(|error| error.to_string())?;
-            let status = answer.status();
-            // Drain the body so that the collector does not see an aborted request. Its content is not needed.
-            Limited::new(answer.into_body(), RESPONSE_MAX).collect().await.ok();
-            if status.is_success() { Ok(()) } else { Err(format!("the collector responded with {status}")) }
-        };
-        tokio::pin!(exchange);
-        tokio::select! {
-            biased;
-            answer = &mut exchange => answer,
-            ended = connection => match ended {
-                Ok(()) => exchange.await,
-                Err(error) => Err(error.to_string()),
-            },
-        }
+        let request = request.body(buffered(body)).map_err(|error| error.to_string())?;
+        let client = HttpClient::new(net);
+        let response = client.send(request).await.map_err(|error| error.to_string())?;
+        let status = response.status();
+        // Drain the body so that the collector does not see an aborted request. Its content is not needed.
+        Limited::new(response.into_body(), RESPONSE_MAX).collect().await.ok();
+        if status.is_success() { Ok(()) } else { Err(format!("the collector responded with {status}")) }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_gateway::fetch;
+use holdfast_gateway::outbound::fetch;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteSetting};
 use tokio::time::{Instant, timeout};
@@ -64,8 +64,8 @@ async fn remote_utilization(admin: &Admin, remote: &Remote) -> Utilization {
         return Utilization::default();
     };
     let (url, ca) = (format!("{ops}/load"), remote.settings.get(&RemoteSetting::Ca).map(String::as_str));
-    let reach = access.common.reach();
-    let net = |secure| if secure { reach.secure(ca) } else { Ok(reach.plain()) };
+    let nets = access.common.nets();
+    let net = |secure| if secure { nets.secure(ca) } else { Ok(nets.plain()) };
     match timeout(TIMEOUT, fetch::get(&url, net)).await {
         Ok(Ok(document)) => serde_json::from_slice(&document).unwrap_or_default(),
         Ok(Err(_)) | Err(_) => Utilization::default(),

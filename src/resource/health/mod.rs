@@ -10,13 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_gateway::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use http::{Request, header};
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
 use serde::Deserialize;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::cluster::status::Health;
@@ -115,13 +113,10 @@ async fn exchange(net: Arc<dyn Net>, address: &str, probe: HealthProbe) -> Resul
         HealthProbe::Ready => "/health/ready",
         HealthProbe::Cluster => "/health/cluster",
     };
-    let request = Request::get(path).header(header::HOST, address).body(Empty::<Bytes>::new());
+    let request = Request::get(format!("http://{address}{path}")).header(header::HOST, address).body(buffered(""));
     let request = request.map_err(|error| error.to_string())?;
-    let stream = net.connect(address).await.map_err(|error| error.to_string())?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
-    let mut driver = JoinSet::new();
-    driver.spawn(connection);
-    let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+    let client = HttpClient::new(net);
+    let response = client.send(request).await.map_err(|error| error.to_string())?;
     let well = response.status().is_success();
     let body = Limited::new(response.into_body(), RESPONSE_MAX).collect().await.map_err(|error| error.to_string())?;
     Ok((well, body.to_bytes()))

@@ -3,24 +3,19 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use holdfast_wire::id::BucketName;
-use holdfast_wire::moving::MigrationStage;
 use tokio::time::{Instant, sleep};
 
+use super::all::StoreMigration;
+use super::report::{POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, progress, report};
 use super::{AbortMigrationRequest, FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::command::api::{ApiArgs, ApiConnection};
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed, usage_error};
 use crate::{host, text};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time between progress lines within one stage.
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// A migration takes hours, so the command must survive an election or a restart of the node that it polls.
-const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of the `--accept` file. The admin API accepts bodies of 64 KiB.
 const ACCEPT_MAX: usize = 32 << 10;
 
@@ -30,13 +25,23 @@ const ACCEPT_MAX: usize = 32 << 10;
     "holdfast migrate photos               # migrate a remote bucket that is already attached",
     "holdfast migrate photos --from old    # attach it first",
     "holdfast migrate finish photos",
+    "holdfast migrate --all --from old     # every bucket, with its settings",
 ]))]
 pub struct MigrateCommand {
     #[command(subcommand)]
     action: Option<MigrateAction>,
     /// Bucket name in this cluster
-    #[arg(required = true)]
+    #[arg(required_unless_present = "all")]
     bucket: Option<String>,
+    /// Migrate every bucket of the remote, with its policy, tags, CORS rules, lifecycle rules and quota
+    #[arg(long, requires = "from", conflicts_with_all = ["bucket", "existing"])]
+    all: bool,
+    /// With --all: show the buckets and settings, without changing anything
+    #[arg(long, requires = "all", conflicts_with = "bucket")]
+    dry_run: bool,
+    /// With --all: also finish the buckets that have no differences
+    #[arg(long, requires = "all", conflicts_with_all = ["bucket", "no_wait"])]
+    finish: bool,
     /// Source remote, if the bucket is not attached yet; clients must stop writing to the source directly
     #[arg(long, visible_alias = "source", value_name = "REMOTE")]
     from: Option<String>,
@@ -86,7 +91,15 @@ enum MigrateAction {
 
 impl Run for MigrateCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { action, bucket, from, existing, owner, no_wait, api } = self;
+        let Self { action, bucket, all, dry_run, finish, from, existing, owner, no_wait, api } = self;
+        if all {
+            let migration = StoreMigration { remote: from.unwrap_or_default(), owner, dry_run, finish, wait: !no_wait };
+            return api.run(async |ApiConnection { client, output }| {
+                let report = migration.run(client).await?;
+                output.print(&report, |report| report.text())?;
+                report.failure().map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+            });
+        }
         let (bucket, wait) = match &action {
             None => (bucket.unwrap_or_default(), !no_wait),
             Some(MigrateAction::Status { bucket }) => (bucket.clone(), false),
@@ -98,7 +111,9 @@ impl Run for MigrateCommand {
         api.run(async |ApiConnection { client, output }| {
             let path = format!("/v1/buckets/{}/move", bucket.parse::<BucketName>().map_err(usage_error)?);
             let mut view = match action {
-                None => client.request(&path, &StartMigrationRequest { from, existing, owner }).await?,
+                None => {
+                    client.request(&path, &StartMigrationRequest { from, existing, owner, settings: false }).await?
+                }
                 Some(MigrateAction::Status { .. }) => client.get(&path).await?,
                 Some(MigrateAction::Finish { accept: file, .. }) => {
                     let accept = file.as_deref().map(exceptions).transpose()?.unwrap_or_default();
@@ -150,53 +165,4 @@ async fn watch(
         }
     }
     Ok(view)
-}
-
-fn progress(view: &MigrationView) -> String {
-    let mut line = format!("{} from {}: {}", view.bucket, view.from, view.stage);
-    if view.keys > 0 {
-        line += &format!(
-            ", {} keys, {} versions, {:.1} MiB",
-            view.keys,
-            view.versions,
-            view.bytes as f64 / f64::from(1 << 20)
-        );
-    }
-    line + &view.waiting.as_ref().map(|why| format!(" (waiting: {why})")).unwrap_or_default()
-}
-
-fn report(view: &MigrationView) -> String {
-    let mut lines = vec![progress(view)];
-    for (keys, title) in [(&view.differences, "missing or different"), (&view.changes, "changed in this cluster")] {
-        lines.extend((keys.count > 0).then(|| format!("{title}: {}", keys.count)));
-        lines.extend(keys.named.iter().map(|(key, what)| format!("  {key:?}: {what}")));
-        lines.extend(
-            (keys.count > keys.named.len() as u64).then(|| "  … see the gateway logs for the full list".to_owned()),
-        );
-    }
-    lines.extend((view.accepted > 0).then(|| format!("differences accepted: {}", view.accepted)));
-    lines.extend(view.refusal.iter().map(|why| format!("refused: {why}")));
-    lines.extend(view.notes.iter().map(|note| format!("note: {note}")));
-    if view.stage == MigrationStage::Compared.as_str() && view.differences.count == 0 {
-        lines.push(format!(
-            "Everything is here. Run `holdfast migrate finish {}` to complete the migration.",
-            view.bucket
-        ));
-    }
-    lines.join("\n") + "\n"
-}
-
-/// The reason why the command has not achieved its goal, if any.
-fn failure(aborting: bool, view: &MigrationView) -> Option<String> {
-    let is = |stage: MigrationStage| view.stage == stage.as_str();
-    let refusal = || view.refusal.clone().unwrap_or_else(|| format!("the migration is {}", view.stage));
-    match (aborting, view.differences.count) {
-        (true, _) => (!is(MigrationStage::Aborted)).then(refusal),
-        _ if is(MigrationStage::Aborted) => Some(format!("the bucket stays in the remote: {}", refusal())),
-        (_, 0) => None,
-        (_, count) => Some(format!(
-            "{count} keys are missing or different: fix them and run this command again, or list them in \
-             `finish --accept FILE`"
-        )),
-    }
 }

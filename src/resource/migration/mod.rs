@@ -1,10 +1,14 @@
 //! Live migration of a bucket from a remote. Requests only change the record in the root group; gateways do the work.
 
+mod all;
 pub mod command;
+mod report;
 pub mod routes;
+mod settings;
 
 use std::collections::BTreeMap;
 
+use holdfast_gateway::migrate::settings::{WITH_SETTINGS, has_settings};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::moving::{Migration, MigrationChange, MigrationFindings, MigrationStage};
@@ -12,6 +16,7 @@ use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::settings::CopyTime;
 use crate::admin::{Admin, AdminError, InvalidInput, MAX_ATTEMPTS};
 use crate::cluster::OperationError;
 use crate::resource::remote;
@@ -42,6 +47,9 @@ pub struct StartMigrationRequest {
     pub existing: Option<String>,
     /// With `from`: the owner in this cluster. The default is the root key.
     pub owner: Option<String>,
+    /// With `from`: also copy the policy, tags and CORS rules, and at the finish the lifecycle rules and the quota.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub settings: bool,
 }
 
 /// A request to complete a migration.
@@ -91,6 +99,13 @@ pub struct MigrationView {
     pub notes: Vec<String>,
 }
 
+impl MigrationView {
+    /// Whether everything is copied, and the migration only needs to be finished.
+    fn is_complete(&self) -> bool {
+        self.stage == MigrationStage::Compared.as_str() && self.differences.count == 0
+    }
+}
+
 impl From<Migration> for MigrationView {
     fn from(record: Migration) -> Self {
         let keys = |found: MigrationFindings| KeysView { count: found.count, named: found.named.into_iter().collect() };
@@ -129,9 +144,17 @@ pub async fn show(admin: &Admin, name: &str) -> Result<MigrationView, AdminError
 pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> Result<MigrationView, AdminError> {
     if let Some(remote) = &spec.from {
         let owner = spec.owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
-        remote::bucket::create(admin, name, owner, remote, Some(spec.existing.as_deref().unwrap_or(name))).await?;
+        let at = RemoteBucket { remote: remote.clone(), bucket: spec.existing.as_deref().unwrap_or(name).to_owned() };
+        let settings = if spec.settings { Some(settings::read(admin, &at, name).await?) } else { None };
+        let bucket = remote::bucket::create(admin, name, owner, remote, Some(&at.bucket)).await?;
+        // A repeated request must not restore settings that were removed after the migration began.
+        if let Some(settings) = settings
+            && last(admin, &bucket).await?.is_none_or(|last| last.origin.stage == MigrationStage::Aborted)
+        {
+            settings::apply(admin, &bucket, settings, CopyTime::Start).await?;
+        }
     } else if *spec != StartMigrationRequest::default() {
-        return Err(InvalidInput::Body("`existing` and `owner` need `from`".to_owned()).into());
+        return Err(InvalidInput::Body("`existing`, `owner` and `settings` need `from`".to_owned()).into());
     }
     let (id, all) = (admin.seams.random.next_u64(), admin.buckets().await?);
     let begin = |bucket: &Bucket, last: Option<Migration>| match last
@@ -148,7 +171,10 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
             match all.iter().find(|other| other.id != bucket.id && RemoteBucket::needed_by(other).as_ref() == Some(&at))
             {
                 Some(other) => Err(MigrationStateError::Shared(other.name.to_string())),
-                None => Ok(Migration::new(bucket, at, id)),
+                None => {
+                    let notes = Vec::from_iter(spec.settings.then(|| WITH_SETTINGS.to_owned()));
+                    Ok(Migration { notes, ..Migration::new(bucket, at, id) })
+                }
             }
         }
     };
@@ -157,6 +183,17 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
 
 /// Requests the final comparison, after which the migration completes if nothing is missing.
 pub async fn finish(admin: &Admin, name: &str, spec: &FinishMigrationRequest) -> Result<MigrationView, AdminError> {
+    let bucket = admin.bucket(name).await?;
+    let mut note = None;
+    if let Some(record) = last(admin, &bucket).await?.filter(has_settings) {
+        if spec.accept == ["*"] {
+            // The source is not contacted.
+            note = Some("not copied: lifecycle rules and the quota, if there are any".to_owned());
+        } else if record.origin.stage == MigrationStage::Compared {
+            let settings = settings::read(admin, &record.origin.at, name).await?;
+            settings::apply(admin, &bucket, settings, CopyTime::Finish).await?;
+        }
+    }
     let finish = |_: &Bucket, last: Option<Migration>| {
         let mut record = last.ok_or(MigrationStateError::Never)?;
         match record.origin.stage {
@@ -174,6 +211,7 @@ pub async fn finish(admin: &Admin, name: &str, spec: &FinishMigrationRequest) ->
             stage => return Err(MigrationStateError::Stage(stage)),
         }
         record.begin_pass(MigrationStage::Finishing);
+        record.notes.extend(note.clone());
         Ok(Migration { accepted: spec.accept.clone(), ..record })
     };
     update(admin, name, finish).await
@@ -202,6 +240,13 @@ pub async fn abort(admin: &Admin, name: &str, spec: &AbortMigrationRequest) -> R
     update(admin, name, abort).await
 }
 
+async fn last(admin: &Admin, bucket: &Bucket) -> Result<Option<Migration>, AdminError> {
+    match admin.cluster.root(RootRequest::Moves(Some(bucket.id))).await? {
+        Response::Moves(mut moves) => Ok(moves.pop()),
+        _ => Err(OperationError::UnexpectedResponse.into()),
+    }
+}
+
 /// Stores the migration record that `decide` returns, if it has changed. A gateway then picks it up.
 async fn update(
     admin: &Admin,
@@ -210,10 +255,7 @@ async fn update(
 ) -> Result<MigrationView, AdminError> {
     for _ in 0..MAX_ATTEMPTS {
         let bucket = admin.bucket(name).await?;
-        let Response::Moves(mut moves) = admin.cluster.root(RootRequest::Moves(Some(bucket.id))).await? else {
-            return Err(OperationError::UnexpectedResponse.into());
-        };
-        let last = moves.pop();
+        let last = last(admin, &bucket).await?;
         let next =
             decide(&bucket, last.clone()).map_err(|why| AdminError::conflict(format!("bucket {name:?} {why}")))?;
         if last.as_ref() == Some(&next) {

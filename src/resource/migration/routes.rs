@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use super::{AbortMigrationRequest, FinishMigrationRequest, StartMigrationRequest};
+use super::{AbortMigrationRequest, FinishMigrationRequest, StartMigrationRequest, settings};
 use crate::admin::route::{Route, RouteSpec};
 
 pub fn routes() -> Vec<Route> {
@@ -28,5 +28,14 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::POST, "/v1/buckets/{name}/move/abort", "migrate abort", "Abort a migration")
             .body::<AbortMigrationRequest>()
             .json(|admin, request| async move { super::abort(&admin, request.parameter(0), &request.body()?).await }),
+        RouteSpec::new(Method::GET, "/v1/remotes/{name}/buckets", "migrate", "List the buckets in a remote")
+            .json(|admin, request| async move { settings::source_buckets(&admin, request.parameter(0)).await }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/remotes/{name}/buckets/{bucket}/settings",
+            "migrate",
+            "Get the settings that a migration would copy from a bucket in a remote",
+        )
+        .json(|admin, request| async move { settings::show(&admin, request.parameter(0), request.parameter(1)).await }),
     ]
 }

@@ -89,6 +89,7 @@ pub fn remote_spec(remote: &RemoteEntry) -> Result<RemoteSpec, AdminError> {
         region: remote.region.clone(),
         access_key: remote.access_key.clone(),
         secret_key: remote.secret_key.clone().ok_or_else(missing)?,
+        session_token: remote.session_token.clone(),
         ca: remote.ca.clone(),
         ops: remote.ops.clone(),
     })

@@ -163,6 +163,8 @@ pub struct RemoteEntry {
     pub secret_key: Option<String>,
     /// A file with that value, relative to the provision file.
     pub secret_key_file: Option<PathBuf>,
+    /// The session token of temporary credentials.
+    pub session_token: Option<String>,
     /// The CA bundle (PEM) for verifying the remote.
     pub ca: Option<String>,
     /// A file with that value, relative to the provision file.

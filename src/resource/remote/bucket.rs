@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::remote::RemoteStore;
-use holdfast_gateway::remote::request::OutgoingRequest;
-use holdfast_gateway::remote::store::RemoteRequestError;
+use holdfast_gateway::store::S3ErrorCode;
+use holdfast_gateway::store::remote::RemoteStore;
+use holdfast_gateway::store::remote::request::OutgoingRequest;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::RemoteBucket;
@@ -15,7 +15,7 @@ use holdfast_wire::request::RootRequest;
 use http::Method;
 
 use super::CLASSIC_REGION;
-use super::request::{describe, has_bucket, remote_error, send};
+use super::request::{has_bucket, remote_error, send};
 use crate::admin::{Admin, AdminError};
 
 /// Whether this can be a bucket name in a remote, where legacy or different naming rules may apply.
@@ -48,7 +48,7 @@ pub async fn create(
         Err(error) => return Err(error),
     }
     let store = super::connect(admin, remote).await?;
-    let there = has_bucket(&store, &at.bucket).await.map_err(|refused| remote_error(remote, describe(refused)))?;
+    let there = has_bucket(&store, &at.bucket).await.map_err(|error| remote_error(remote, error))?;
     match (there, existing) {
         (true, Some(_)) => {}
         (false, Some(theirs)) => return Err(remote_error(remote, format!("bucket {theirs:?} does not exist"))),
@@ -93,14 +93,14 @@ async fn create_in_remote(admin: &Admin, store: &RemoteStore, remote: &str, buck
     });
     let create = OutgoingRequest::new(Method::PUT, bucket, "");
     let made = send(store, &create, place.unwrap_or_default().into()).await;
-    made.map_err(|refused| remote_error(remote, describe(refused)))
+    made.map_err(|error| remote_error(remote, error))
 }
 
 /// Deletes an empty bucket in a remote. It succeeds if the bucket no longer exists.
 pub async fn delete(admin: &Admin, at: &RemoteBucket) -> Result<(), AdminError> {
     let store = super::connect(admin, &at.remote).await?;
     match send(&store, &OutgoingRequest::new(Method::DELETE, &at.bucket, ""), Bytes::new()).await {
-        Err(RemoteRequestError::Said(error)) if error.code().as_str() == "NoSuchBucket" => Ok(()),
-        answer => answer.map_err(|refused| remote_error(&at.remote, describe(refused))),
+        Err(error) if error.has_code(&S3ErrorCode::NoSuchBucket) => Ok(()),
+        answer => answer.map_err(|error| remote_error(&at.remote, error)),
     }
 }

@@ -27,7 +27,7 @@ enum RemoteAction {
     Add {
         /// Name for the remote
         name: String,
-        /// S3 endpoint, such as https://s3.example.com or http://minio:9000
+        /// S3 endpoint, such as http://minio:9000, or https://{bucket}.s3.example.com for virtual-hosted style
         #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
         endpoint: String,
         /// Access key ID for the remote
@@ -36,6 +36,9 @@ enum RemoteAction {
         /// File that contains the secret access key, or - for the standard input
         #[arg(long, value_name = "FILE")]
         secret_key_file: PathBuf,
+        /// File that contains the session token of temporary credentials
+        #[arg(long, value_name = "FILE")]
+        session_token_file: Option<PathBuf>,
         /// Region for signing requests [default: us-east-1]
         #[arg(long, value_name = "NAME")]
         region: Option<String>,
@@ -63,10 +66,20 @@ impl Run for RemoteCommand {
         let path = |name: &str| format!("/v1/remotes/{}", encode(name));
         self.api.run(async |api| match self.action {
             RemoteAction::List => api.show(Method::GET, "/v1/remotes").await,
-            RemoteAction::Add { name, endpoint, access_key, secret_key_file, region, ops, endpoint_ca } => {
+            RemoteAction::Add {
+                name,
+                endpoint,
+                access_key,
+                secret_key_file,
+                session_token_file,
+                region,
+                ops,
+                endpoint_ca,
+            } => {
                 let secret_key = input::secret_key(&secret_key_file)?;
+                let session_token = session_token_file.as_deref().map(input::secret_key).transpose()?;
                 let ca = endpoint_ca.map(|file| pem::certificates(&file, &input::read)).transpose()?;
-                let request = RemoteSpec { endpoint, region, access_key, secret_key, ca, ops };
+                let request = RemoteSpec { endpoint, region, access_key, secret_key, session_token, ca, ops };
                 api.submit(Method::PUT, &path(&name), &request).await
             }
             RemoteAction::Check { name } => api.show(Method::POST, &(path(&name) + "/check")).await,

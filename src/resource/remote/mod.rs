@@ -7,9 +7,9 @@ pub mod routes;
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::auth::SigningSecret;
-use holdfast_gateway::remote::RemoteStore;
-use holdfast_gateway::remote::endpoint::Endpoint;
+use holdfast_gateway::store::remote::endpoint::Endpoint;
+use holdfast_gateway::store::remote::response::is_region;
+use holdfast_gateway::store::remote::{RemoteSecret, RemoteStore};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::id::RequestId;
@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use self::request::{describe, has_bucket, probe, remote_error};
+use self::request::{has_bucket, probe, remote_error};
 use crate::admin::{Admin, AdminError, MAX_ATTEMPTS, RemoteAccess};
 use crate::cluster::OperationError;
 use crate::resource::identity;
@@ -32,7 +32,7 @@ const CLASSIC_REGION: &str = "us-east-1";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoteSpec {
-    /// `http://HOST:PORT` or `https://HOST:PORT`.
+    /// `http://HOST:PORT` or `https://HOST:PORT`. A host that begins with `{bucket}.` selects virtual-hosted style.
     pub endpoint: String,
     /// The region for signing requests. The default is `us-east-1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,12 +41,22 @@ pub struct RemoteSpec {
     pub access_key: String,
     /// The secret access key.
     pub secret_key: String,
+    /// The session token of temporary credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: Option<String>,
     /// The CA bundle (PEM) for verifying the remote. The default is the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
     /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ops: Option<String>,
+}
+
+impl RemoteSpec {
+    /// The text that is encrypted and stored.
+    fn secret(&self) -> String {
+        RemoteSecret::join(&self.secret_key, self.session_token.as_deref())
+    }
 }
 
 /// A remote, without its secret.
@@ -104,7 +114,8 @@ pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
 
 fn new_store(admin: &Admin, name: &str, remote: &Remote, secret: &str) -> Result<RemoteStore, AdminError> {
     let common = remote_access(admin)?.common.clone();
-    RemoteStore::new(name, remote, SigningSecret::new(secret), common).map_err(|trouble| remote_error(name, trouble))
+    let secret = RemoteSecret::parse(secret).ok_or_else(|| remote_error(name, "the session token is not valid"))?;
+    RemoteStore::new(name, remote, secret, common).map_err(|error| remote_error(name, error))
 }
 
 /// Creates a client for a stored remote.
@@ -127,19 +138,19 @@ pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote,
     for url in [&spec.endpoint].into_iter().chain(&spec.ops) {
         let _: Endpoint = url.parse().map_err(|error| remote_error(name, error))?;
     }
-    let (id, secret) = (&spec.access_key, &spec.secret_key);
+    let (id, secret) = (&spec.access_key, &spec.secret());
+    if spec.secret_key.contains('\n') {
+        return Err(remote_error(name, "the secret key cannot contain a line break"));
+    }
     let legal = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b',' | b'=' | b'/' | b';');
-    if id.is_empty() || secret.is_empty() || !id.bytes().all(legal) {
+    if id.is_empty() || spec.secret_key.is_empty() || !id.bytes().all(legal) {
         return Err(remote_error(
             name,
             "the access key ID and the secret are both required, and the ID cannot contain spaces or any of ,=/;",
         ));
     }
     let region = spec.region.clone().unwrap_or_else(|| CLASSIC_REGION.to_owned());
-    let region_is_one = |region: &str| {
-        !region.is_empty() && region.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
-    };
-    if !region_is_one(&region) {
+    if !is_region(&region) {
         return Err(remote_error(name, format!("{region:?} is not a valid region name")));
     }
     let ops = spec.ops.as_deref().map(|url| url.trim_end_matches('/'));
@@ -161,9 +172,9 @@ pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote,
 /// Adds or updates a remote, and returns whether it has changed. With `probed`, the remote must accept the credentials.
 pub async fn set(admin: &Admin, name: &str, spec: &RemoteSpec, probed: bool) -> Result<bool, AdminError> {
     let (remote, store) = validate(admin, name, spec)?;
-    let (access, context, secret) = (remote_access(admin)?, Remote::context(name, &spec.endpoint), &spec.secret_key);
+    let (access, context, secret) = (remote_access(admin)?, Remote::context(name, &spec.endpoint), spec.secret());
     if probed {
-        probe(&store).await.map_err(|refused| remote_error(name, describe(refused)))?;
+        probe(&store).await.map_err(|error| remote_error(name, error))?;
     }
     change(admin, name, |now| {
         let same = now.stores.get(name).is_some_and(|known| {
@@ -234,9 +245,14 @@ pub async fn check(admin: &Admin, name: &str) -> Result<RemoteCheckView, AdminEr
         let state = match has_bucket(&store, &at.bucket).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(format!("bucket {:?} does not exist", at.bucket)),
-            Err(refused) => Err(describe(refused)),
+            Err(error) => Err(error.to_string()),
         };
         buckets.insert(bucket.name.to_string(), said(state));
     }
-    Ok(RemoteCheckView { name: name.to_owned(), state: said(probed.map_err(describe)), took_ms, buckets })
+    Ok(RemoteCheckView {
+        name: name.to_owned(),
+        state: said(probed.map_err(|error| error.to_string())),
+        took_ms,
+        buckets,
+    })
 }

@@ -180,7 +180,7 @@ async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
         let (endpoint, keys) = (there.endpoint(0), there.keys().clone());
         let wrong = Keys { secret: SECRET.to_owned(), ..keys.clone() };
         let said = add(here, &endpoint, &wrong).await.err().map(|failure| failure.to_string()).unwrap_or_default();
-        must(said.contains("refuses our key: SignatureDoesNotMatch"), said)?;
+        must(said.contains("rejected the credentials: SignatureDoesNotMatch"), said)?;
         must(works(here, &["remote", "list"], "").await? == Value::Array(Vec::new()), "a wrong key changes nothing")?;
         add(here, &endpoint, &keys).await?;
 

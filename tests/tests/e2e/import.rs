@@ -213,7 +213,7 @@ async fn an_interrupted_import_leaves_no_upload_and_the_next_goes_on() {
         let output = import.wait_with_output().await?;
         let said = String::from_utf8_lossy(&output.stderr);
         must(output.status.code() == Some(1) && said.contains("run the same command again to resume"), said.clone())?;
-        must(said.starts_with("import: asking which buckets there are\n"), said.clone())?;
+        must(said.starts_with("import: listing the buckets\n"), said.clone())?;
         let report: Value = serde_json::from_slice(&output.stdout)?;
         must(report["interrupted"] == true, report.to_string())?;
         must(open(&mut here).await? == 0, "nothing is left open")?;

@@ -7,7 +7,7 @@ use super::{MigrationOrigin, MigrationStage};
 use crate::bucket::Bucket;
 use crate::condition::WriteCondition;
 use crate::configuration::Document;
-use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId};
+use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
 use crate::object::{NewBody, Object};
 
 /// The owner of the uploads in which a migration stages the parts of large objects. No client can have this name or see
@@ -32,6 +32,14 @@ pub fn seq_of(place: u32, old_id: &str) -> Seq {
 /// Whether `seq` belongs to a version that was ingested with this source version ID.
 pub fn had_id(seq: Seq, old_id: &str) -> bool {
     seq.group == GroupId::ROOT && seq.index % (1 << ID_BITS) == hash(old_id)
+}
+
+/// Parses the version ID of an ingested version; `None` for any other ID.
+pub fn ingested_seq(id: &str) -> Option<Seq> {
+    match id.parse() {
+        Ok(VersionId::Of(seq)) if seq.group == GroupId::ROOT => Some(seq),
+        _ => None,
+    }
 }
 
 fn hash(old_id: &str) -> u64 {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::key::{
     IngestContent, IngestVersion, KeySelection, KeyState, KeyStates, STAGING, ShardBucketState, VERSIONS_MAX,
-    VersionRank, had_id, seq_of,
+    VersionRank, had_id, ingested_seq, seq_of,
 };
 pub use self::record::{
     Migration, MigrationChange, MigrationCounts, MigrationCursor, MigrationFindings, SourceSettings,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub use clock::{Clock, SystemClock};
 pub use gated::NetGate;
 pub use memory::MemoryNet;
-pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet};
+pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside};
 pub use random::{OsRandom, Random};
 pub use scheduler::Scheduler;
 

@@ -16,9 +16,10 @@ use tokio::task::JoinSet;
 
 use super::*;
 use crate::cache::BodyCache;
-use crate::remote::{AllBuckets, RemoteNets, RemoteRegistry, RemoteShared, registry};
+
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
+use crate::store::remote::{RemoteNets, RemoteRegistry, RemoteShared, registry};
 
 /// How the remote store handles a request.
 #[derive(Clone)]
@@ -143,17 +144,17 @@ impl Stand {
         let remote = Remote { endpoint, region, access_key, sealed, settings: Default::default() };
         let known = Known(elsewhere::Remotes { version: 1, stores: [("old".to_owned(), remote)].into() });
         let common = RemoteShared::new(Arc::new(Loopback), seams.clock.clone(), seams.turns.clone(), Limits::default());
-        let common = common.with_patience(Duration::from_millis(500));
+        let common = common.with_read_timeout(Duration::from_millis(500));
         let remotes = Arc::new(RemoteRegistry::new(Arc::new(known), &secret, Arc::new(common)));
         let replica = Replica::default();
         replica.away("old/theirs");
         let local: Arc<dyn Service> = Arc::new(replica.clone());
         let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
-        let buckets: Arc<dyn BucketSource> = Arc::new(AllBuckets { router: router.clone(), remotes: remotes.clone() });
         let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
         let cache = BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
         let s3 = s3.with_remotes(remotes).with_cache(Some(Arc::new(cache)));
+        let buckets: Arc<dyn BucketSource> = Arc::new(s3.clone());
         let gateway =
             Gateway::start(config(Limits::default()), seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
         Self { gateway: gateway.await.unwrap(), there, replica }

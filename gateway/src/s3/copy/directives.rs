@@ -1,4 +1,4 @@
-//! What a copy takes over from its source. Pure.
+//! The metadata and tagging directives of a copy. Pure.
 
 use holdfast_wire::object::{Attributes, Object, SystemHeaders};
 use s3s::dto::{MetadataDirective, TaggingDirective};
@@ -6,7 +6,7 @@ use s3s::{S3Result, s3_error};
 
 use crate::s3::request::RawAttributes;
 
-/// What of the target's attributes the request replaces.
+/// The attributes of the target that the request replaces.
 pub struct Directives {
     pub(super) replace_metadata: bool,
     pub(super) replace_tags: bool,
@@ -14,7 +14,6 @@ pub struct Directives {
 }
 
 impl Directives {
-    /// What a request says.
     pub fn new(
         metadata: Option<&MetadataDirective>,
         tagging: Option<&TaggingDirective>,
@@ -38,7 +37,7 @@ impl Directives {
             || self.raw.headers.website_redirect_location.is_some()
     }
 
-    /// What the target gets. Storage class and redirect are never copied.
+    /// Returns the target's attributes. The storage class and the redirect location are never copied.
     pub fn resolve(&self, source: &Object) -> Attributes {
         let redirect = self.raw.headers.website_redirect_location.clone();
         let (headers, metadata) = match self.replace_metadata {

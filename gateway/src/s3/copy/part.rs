@@ -4,25 +4,24 @@ use holdfast_cluster::router::{RouteError, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
-use holdfast_wire::request::{CopyPart, PutPart, RangeSpec, Refusal, Write, WriteOutcome};
+use holdfast_wire::request::{CopyPart, Refusal, Write, WriteOutcome};
 use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::ATTEMPTS;
-use super::source::CopyOrigin;
+use super::source::{ATTEMPTS, CopySource};
 use crate::checksum::DEFAULT;
 use crate::error::of_route;
-use crate::s3::S3Service;
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
-use crate::s3::condition;
-use crate::s3::encryption::{PartKey, customer, encryption_headers, source_customer};
-use crate::s3::put::{BYTES_MAX, IngestedBody, unexpected};
+use crate::s3::encryption::{customer, encryption_headers, source_customer};
 use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
+use crate::s3::{S3Service, condition};
 use crate::s3s::intent::source_name;
+use crate::store::local::unexpected;
+use crate::store::{BYTES_MAX, ByteRange, ObjectHead};
 
-/// `x-amz-copy-source-range`: `bytes=first-last`, both there and in order.
-pub(super) fn source_range(text: &str) -> S3Result<(u64, u64)> {
+/// Parses `x-amz-copy-source-range`, which must be `bytes=first-last`.
+pub fn source_range(text: &str) -> S3Result<(u64, u64)> {
     let number = |text: &str| text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse::<u64>().ok()).flatten();
     let range = text.strip_prefix("bytes=").and_then(|range| range.split_once('-'));
     match range.and_then(|(first, last)| Some((number(first)?, number(last)?))) {
@@ -35,7 +34,18 @@ pub(super) fn source_range(text: &str) -> S3Result<(u64, u64)> {
     }
 }
 
-/// UploadPartCopy
+/// Returns the bytes that a part is copied from.
+pub fn range_in(head: &ObjectHead, range: Option<(u64, u64)>) -> S3Result<ByteRange> {
+    let size = head.object.summary.size;
+    match range {
+        Some((_, last)) if last >= size => {
+            Err(s3_error!(InvalidRange, "Range specified is not valid for source object of size: {size}"))
+        }
+        Some((first, last)) => Ok(ByteRange { first, len: last - first + 1 }),
+        None => Ok(head.whole()),
+    }
+}
+
 pub async fn object(
     s3: &S3Service,
     mut req: S3Request<UploadPartCopyInput>,
@@ -56,30 +66,25 @@ pub async fn object(
         input.copy_source_if_unmodified_since.as_ref(),
     );
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let from = s3.source(&source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref()).await?;
-    let upload = s3.open_upload(&bucket, &key, id).await?;
+    let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
+    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref()).await?;
+    let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
     let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
     for _ in 0..ATTEMPTS {
-        let source = s3.source_record(&from, modes, &source_condition).await?;
-        as_authorized(&req.extensions, &source)?;
-        let spec = match range {
-            Some((_, last)) if last >= source.summary.size => {
-                let size = source.summary.size;
-                return Err(s3_error!(InvalidRange, "Range specified is not valid for source object of size: {size}"));
-            }
-            Some((first, last)) => RangeSpec::FromTo { first, last },
-            None => RangeSpec::All,
-        };
-        let bytes = range.map_or(source.summary.size, |(first, last)| last - first + 1);
+        let head = from.head(&source_condition).await?;
+        let source = &head.object;
+        as_authorized(&req.extensions, source)?;
+        let range = range_in(&head, range)?;
+        let bytes = range.len;
         if bytes > BYTES_MAX {
             return Err(s3_error!(
                 InvalidRequest,
                 "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
             ));
         }
-        let source_key = s3.key_of(&source, source_customer.as_ref())?;
+        let source_key = s3.stores.local.key_of(source, source_customer.as_ref()).await?;
         let plain = source_key.is_none() && upload.attributes.seal.is_none();
-        if plain && whole_and_near(s3, (&from, &source), (&bucket, &key), bytes, upload.checksum.map(|(of, _)| of)) {
+        if plain && whole_and_near(s3, (&from, source), (&bucket, &key), bytes, upload.checksum.map(|(of, _)| of)) {
             let copy = CopyPart {
                 bucket: bucket.id,
                 key: key.clone(),
@@ -94,22 +99,8 @@ pub async fn object(
                 answer => return part_copied(&answer.map_err(of_route)?, version_id(&from.bucket, &source.summary)),
             }
         }
-        let read = (spec, source_key.as_ref());
-        let Some(intake) = s3.source_body(&from, modes, &source, read, algorithm).await? else { continue };
-        let part_key = s3.part_key(upload.attributes.seal.as_ref(), customer.as_ref())?;
-        let segment = part_key.as_ref().map(PartKey::segment);
-        let IngestedBody { body, received, name_by } = s3.take_in(&bucket, &key, intake, segment).await?;
-        let part = PutPart {
-            bucket: bucket.id,
-            key: key.clone(),
-            upload: id,
-            number,
-            etag: PartKey::etag(part_key.as_ref(), received.etag),
-            checksum: Some(received.checksum),
-            body,
-            salt: part_key.map(|key| key.salt),
-        };
-        let answer = s3.put_part(&bucket, &key, modes, part, name_by).await?;
+        let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
+        let answer = s3.stores.local.put_part(&bucket, modes, &upload, number, customer.as_ref(), body).await?;
         let mut response = part_copied(&answer, version_id(&from.bucket, &source.summary))?;
         encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
         return Ok(response);
@@ -117,17 +108,17 @@ pub async fn object(
     Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
 }
 
-/// Whether the part is all of a source in the same shard whose entity tag and checksum can be the part's: then no bytes
-/// need to move.
+/// Whether the part is a whole object in the same shard, whose ETag and checksum it can take over. Then no data has to
+/// move.
 fn whole_and_near(
     s3: &S3Service,
-    (from, source): (&CopyOrigin, &Object),
+    (from, source): (&CopySource<'_>, &Object),
     target: (&Bucket, &ObjectKey),
     bytes: u64,
     algorithm: Option<ChecksumAlgorithm>,
 ) -> bool {
     let checksum = source.checksum().filter(|checksum| checksum.kind == ChecksumKind::FullObject);
-    from.remote.is_none()
+    from.is_local
         && bytes == source.summary.size
         && source.detail.parts.is_empty()
         && checksum.is_some_and(|checksum| algorithm.is_none_or(|algorithm| algorithm == checksum.algorithm))

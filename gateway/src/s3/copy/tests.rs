@@ -1,4 +1,4 @@
-use holdfast_wire::object::{ChecksumAlgorithm, Detail, Summary, SystemHeaders};
+use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Detail, Summary, SystemHeaders};
 use s3s::dto::{MetadataDirective, TaggingDirective};
 
 use super::*;
@@ -57,15 +57,4 @@ fn a_copy_to_itself_must_change_something() {
     assert!(!directives(Some("COPY"), Some("COPY")).unwrap().changes(&source()));
     assert!(directives(Some("REPLACE"), None).unwrap().changes(&source()));
     assert!(directives(None, Some("REPLACE")).unwrap().changes(&source()));
-}
-
-#[test]
-fn other_bytes_than_the_sources_are_refused() {
-    let computed = |value: &str| Checksum {
-        algorithm: ChecksumAlgorithm::Crc32,
-        kind: ChecksumKind::FullObject,
-        value: value.to_owned(),
-    };
-    assert!(same_bytes(&source(), &computed("AAAAAA==")).is_ok());
-    assert!(same_bytes(&source(), &computed("AAAAAQ==")).is_err());
 }

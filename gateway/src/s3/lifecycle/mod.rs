@@ -1,6 +1,6 @@
 //! Lifecycle configuration operations and the `x-amz-expiration` header.
 
-mod rules;
+pub(crate) mod rules;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;

@@ -104,7 +104,7 @@ async fn a_write_that_does_not_end_leaves_all_as_it_was() {
         front.play(&[("PUT /moved/slow", Trick::Hold)]);
         let switch = async {
             front.sees("PUT /moved/slow").await?;
-            is_refused(here, &["migrate", B], "1 writes to the other store did not end").await.map(|()| front.play(&[]))
+            is_refused(here, &["migrate", B], "1 writes to the source did not end").await.map(|()| front.play(&[]))
         };
         tokio::try_join!(done(&mut ours, put("slow", "there")), switch)?;
         reads(&mut theirs, get("slow"), "there").await
@@ -127,7 +127,7 @@ async fn finish_refuses_what_was_changed_over_there() {
             lifecycle(Method::PUT).body(format!("<LifecycleConfiguration>{rule}</LifecycleConfiguration>")),
         )
         .await?;
-        is_refused(here, &["migrate", B, "--from", "old"], "lifecycle rules are on").await?;
+        is_refused(here, &["migrate", B, "--from", "old"], "lifecycle rules are enabled").await?;
         done(&mut theirs, lifecycle(Method::DELETE)).await?;
         works(here, &["bucket", "create", "local"], "").await?;
         is_refused(here, &["migrate", "local"], "is already stored in this cluster").await?;
@@ -166,7 +166,7 @@ async fn abort_names_what_it_would_lose_and_leaves_nothing_behind() {
         begin(here).await?;
         let rules = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
         done(&mut ours, Call::bucket(Method::PUT, B).query("lifecycle", "").body(rules)).await?;
-        is_refused(here, &["migrate", "abort", B], "lifecycle rules were set here").await?;
+        is_refused(here, &["migrate", "abort", B], "lifecycle rules were set locally").await?;
         for call in [get("read"), get("deleted"), delete("deleted"), put("written", "here")] {
             done(&mut ours, call).await?;
         }

@@ -1,0 +1,107 @@
+//! MinIO's `metadata=true` extension of listings, on which `mc find --tags` and `--metadata` rely. Each object is shown
+//! with its metadata and tags, as far as the caller may read them.
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use holdfast_wire::sealed::SealedBy;
+use percent_encoding::percent_decode_str;
+use roxmltree::{Document, Node};
+
+use crate::auth::{AccessChecker, BucketSource, RecordUnavailable};
+use crate::call::{Call, ObjectName};
+use crate::guard::error_xml::element;
+use crate::guard::query;
+use crate::operation::Operation;
+use crate::store::tagging_header;
+
+/// The number of objects that are looked up at a time.
+const CONCURRENCY: usize = 16;
+
+pub fn is_requested(call: &Call) -> bool {
+    matches!(call.operation, Operation::ListObjectsV2 | Operation::ListObjectVersions)
+        && query::pairs(call.head.uri.query().unwrap_or_default())
+            .any(|pair| pair.name == "metadata" && pair.value == "true")
+}
+
+/// Adds `UserMetadata` and `UserTags` to the entries of a listing.
+pub async fn add(
+    access: &AccessChecker,
+    buckets: &dyn BucketSource,
+    call: &Call,
+    listing: Bytes,
+) -> Result<Bytes, RecordUnavailable> {
+    let bucket = &call.permit().map_err(|_| RecordUnavailable)?.intent().target.bucket;
+    let Some((text, entries)) =
+        std::str::from_utf8(&listing).ok().and_then(|text| Some((text, entries(text, bucket)?)))
+    else {
+        return Ok(listing);
+    };
+    let additions = stream::iter(entries).map(|(at, name)| async move {
+        Ok::<_, RecordUnavailable>((at, elements(access, buckets, call, &name).await?))
+    });
+    let additions: Vec<_> = additions.buffered(CONCURRENCY).try_collect().await?;
+    let (mut extended, mut copied) = (String::new(), 0);
+    for (at, addition) in additions {
+        extended.extend([&text[copied..at], &addition]);
+        copied = at;
+    }
+    Ok((extended + &text[copied..]).into())
+}
+
+/// Returns each listed object with the offset of its closing tag.
+fn entries(listing: &str, bucket: &str) -> Option<Vec<(usize, ObjectName)>> {
+    let document = Document::parse(listing).ok()?;
+    let child = |node: Node<'_, '_>, name| {
+        Some(node.children().find(|child| child.tag_name().name() == name)?.text()?.to_owned())
+    };
+    let root = document.root_element();
+    let encoded = child(root, "EncodingType").is_some();
+    let entry = |node: Node<'_, '_>| {
+        let mut key = child(node, "Key")?;
+        if encoded {
+            key = percent_decode_str(&key.replace('+', " ")).decode_utf8().ok()?.into_owned();
+        }
+        let name = ObjectName { bucket: bucket.to_owned(), key, version: child(node, "VersionId") };
+        Some((listing[..node.range().end].rfind('<')?, name))
+    };
+    root.children().filter(|node| matches!(node.tag_name().name(), "Contents" | "Version")).map(entry).collect()
+}
+
+async fn elements(
+    access: &AccessChecker,
+    buckets: &dyn BucketSource,
+    call: &Call,
+    name: &ObjectName,
+) -> Result<String, RecordUnavailable> {
+    let (read, read_tags) = match name.version {
+        None => ("s3:GetObject", "s3:GetObjectTagging"),
+        Some(_) => ("s3:GetObjectVersion", "s3:GetObjectVersionTagging"),
+    };
+    let (read, read_tags) = (access.may_also(call, read, name).await, access.may_also(call, read_tags, name).await);
+    let mut xml = String::new();
+    if !read && !read_tags {
+        return Ok(xml);
+    }
+    let Some(object) = buckets.describe(&name.bucket, &name.key, name.version.as_deref()).await? else {
+        return Ok(xml);
+    };
+    // The metadata of an SSE-C object is shown only to those who send its key.
+    let needs_key = object.detail.seal.as_ref().is_some_and(|seal| seal.by == SealedBy::Customer);
+    if read && !needs_key {
+        xml.push_str("<UserMetadata>");
+        object.detail.headers.content_type.iter().for_each(|kind| element(&mut xml, "content-type", kind));
+        let is_xml_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+        for (name, value) in object.detail.metadata.iter().filter(|(name, _)| is_xml_name(name)) {
+            // Clients expect the capitalization of Go's HTTP library.
+            let words = name
+                .split('-')
+                .map(|word| word.get(..1).unwrap_or_default().to_uppercase() + word.get(1..).unwrap_or_default());
+            element(&mut xml, &format!("X-Amz-Meta-{}", words.collect::<Vec<_>>().join("-")), value);
+        }
+        xml.push_str("</UserMetadata>");
+    }
+    if read_tags && !object.detail.tags.is_empty() {
+        element(&mut xml, "UserTags", &tagging_header(&object.detail.tags));
+    }
+    Ok(xml)
+}

@@ -1,0 +1,173 @@
+//! The source bucket's configuration: what a migration adopts, what it leaves behind, and what prevents it.
+
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::moving::{KeySelection, Migration, SourceSettings};
+use http::Method;
+use roxmltree::Document;
+use s3s::S3ErrorCode;
+
+use crate::s3::lock;
+use crate::store::migrating::{MigratingBucket, MigrationError};
+use crate::store::remote::request::OutgoingRequest;
+use crate::store::remote::{Product, RemoteStore};
+use crate::store::{RemoteError, RemoteRequestError};
+use crate::xml::stored;
+
+/// Whichever key the source encrypts with by default, the local bucket uses SSE-S3.
+const ENCRYPTED: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>\
+    AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+
+/// The note of a migration that also copies the bucket's policy, CORS rules, tags and lifecycle rules. It is stored in
+/// the record and tells the worker so, and therefore must not change.
+pub const WITH_SETTINGS: &str =
+    "bucket settings are copied; lifecycle rules and quotas follow when the migration is finished";
+
+/// The subresources that a migration does not adopt: name, an element that only a non-empty configuration has,
+/// description, and whether [`WITH_SETTINGS`] covers it.
+const LEFT_BEHIND: [(&str, &str, &str, bool); 8] = [
+    ("policy", "Statement", "the bucket policy", true),
+    ("cors", "<CORSRule>", "CORS rules", true),
+    ("tagging", "<Tag>", "bucket tags", true),
+    ("lifecycle", "<Rule>", "lifecycle rules", true),
+    ("notification", "<Event>", "event notifications, which stop", false),
+    ("replication", "<Rule>", "replication rules, so replication stops", false),
+    ("website", "<WebsiteConfiguration", "the website configuration", false),
+    ("acl", "<URI>", "ACL grants to groups", false),
+];
+
+/// The reason why a migration does not begin.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MigrationStartError {
+    #[error("lifecycle rules are enabled in the source, which must not change during a migration; disable them first")]
+    Lifecycle,
+    #[error("the source bucket is encrypted, and this cluster has no encryption-keys")]
+    NoKeys,
+    #[error("the copies of an aborted migration are still being removed; try again shortly")]
+    Leftovers,
+    #[error("{0} writes to the source did not end in time; try again")]
+    Writes(usize),
+    #[error("cannot read the {0} of the source bucket: {1}")]
+    Unreadable(&'static str, String),
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<MigrationError> for MigrationStartError {
+    fn from(error: MigrationError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+/// Reads a subresource of a remote bucket; `None` if it is not set or not supported.
+pub(super) async fn configuration(
+    store: &RemoteStore,
+    bucket: &str,
+    name: &str,
+) -> Result<Option<String>, RemoteRequestError> {
+    match store.text(&OutgoingRequest::new(Method::GET, bucket, "").with(name, "")).await {
+        // A store that does not know the subresource may list the bucket instead.
+        Ok(text) => Ok(Some(text).filter(|text| !text.trim().is_empty() && !text.contains("<ListBucketResult"))),
+        Err(error) if !error.has_code(&S3ErrorCode::NoSuchBucket) && matches!(error.status(), Some(404 | 501)) => {
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+impl MigratingBucket {
+    /// Reads the settings that the bucket adopts at the cutover.
+    pub(super) async fn settings(&self, record: &Migration) -> Result<SourceSettings, MigrationStartError> {
+        if !has_settings(record) && self.expires_objects().await? {
+            return Err(MigrationStartError::Lifecycle);
+        }
+        let versioning = match self.values("versioning", "Status").await?.first().map(String::as_str) {
+            Some("Enabled") => Versioning::Enabled,
+            Some("Suspended") => Versioning::Suspended,
+            Some(_) | None => Versioning::Off,
+        };
+        let encrypted = !self.values("encryption", "SSEAlgorithm").await?.is_empty();
+        if encrypted && self.local.keys.is_none() {
+            return Err(MigrationStartError::NoKeys);
+        }
+        let lock = self.configuration("object-lock").await?.filter(|text| text.contains(">Enabled<"));
+        let lock = lock.map(|text| lock::bucket_lock(Some(stored::read(&text)?))).transpose();
+        let lock = lock.map_err(|_| malformed("object-lock"))?;
+        Ok(SourceSettings { versioning, lock, encryption: encrypted.then(|| ENCRYPTED.to_owned()) })
+    }
+
+    async fn expires_objects(&self) -> Result<bool, MigrationStartError> {
+        Ok(self.values("lifecycle", "Status").await?.iter().any(|status| status == "Enabled"))
+    }
+
+    /// Checks that the migration can begin, and notes what needs the operator's attention.
+    pub(super) async fn examine(&self, record: &mut Migration) -> Result<(), MigrationStartError> {
+        let any = KeySelection::Page { prefix: String::new(), after: String::new(), limit: 1 };
+        if !self.local.router.key_states(&self.bucket, any).await.map_err(MigrationError::from)?.states.is_empty() {
+            return Err(MigrationStartError::Leftovers);
+        }
+        let mut lister = self.lister(true).await.map_err(MigrationError::from)?;
+        lister.versions = self.settings(record).await?.versioning != Versioning::Off;
+        lister.page("", None, "", 1).await.map_err(|error| unreadable("listing", error))?;
+        let uploads = lister.uploads().await.map_err(|error| unreadable("uploads", error))?;
+        let with_settings = has_settings(record);
+        let mut notes = Vec::from_iter(with_settings.then(|| WITH_SETTINGS.to_owned()));
+        if with_settings && self.expires_objects().await? {
+            notes.push(
+                "objects that the source's lifecycle rules expire from now on may show as differences".to_owned(),
+            );
+        }
+        if let Some(first) = uploads.first() {
+            let count = uploads.len();
+            notes.push(format!(
+                "{count} keys had open uploads in the source when the migration began, such as {first:?}"
+            ));
+        }
+        for (name, evidence, description, covered) in LEFT_BEHIND {
+            match self.configuration(name).await {
+                _ if covered && with_settings => {}
+                Ok(text) => notes
+                    .extend(text.filter(|text| text.contains(evidence)).map(|_| format!("not copied: {description}"))),
+                // Credentials that may not read it can still migrate the objects.
+                Err(error) => notes.push(format!("not copied, if there is any: {error}")),
+            }
+        }
+        if lister.store.product() == Product::MinIo {
+            notes.push(
+                "MinIO does not list a key such as a/b while an object a exists; a hidden key is copied only if a client \
+                 reads it before the migration is finished"
+                    .to_owned(),
+            );
+        }
+        record.notes = notes;
+        Ok(())
+    }
+
+    /// Returns the texts of all elements with one name in a configuration.
+    async fn values(&self, name: &'static str, element: &str) -> Result<Vec<String>, MigrationStartError> {
+        let Some(text) = self.configuration(name).await? else { return Ok(Vec::new()) };
+        let parsed = Document::parse(&text).ok();
+        let parsed =
+            parsed.filter(|parsed| !matches!(parsed.root_element().tag_name().name(), "html" | "HTML" | "Error"));
+        let parsed = parsed.ok_or_else(|| malformed(name))?;
+        let found = parsed.descendants().filter(|node| node.tag_name().name() == element);
+        Ok(found.filter_map(|node| node.text()).map(str::to_owned).collect())
+    }
+
+    async fn configuration(&self, name: &'static str) -> Result<Option<String>, MigrationStartError> {
+        let store = self.store().await.map_err(MigrationError::from)?;
+        configuration(&store, &self.origin.at.bucket, name).await.map_err(|error| unreadable(name, error))
+    }
+}
+
+/// Whether the migration also copies the settings in [`WITH_SETTINGS`].
+pub fn has_settings(record: &Migration) -> bool {
+    record.notes.iter().any(|note| note == WITH_SETTINGS)
+}
+
+fn unreadable(name: &'static str, error: RemoteRequestError) -> MigrationStartError {
+    MigrationStartError::Unreadable(name, error.to_string())
+}
+
+fn malformed(name: &'static str) -> MigrationStartError {
+    unreadable(name, RemoteError::invalid_response("unexpected document").into())
+}

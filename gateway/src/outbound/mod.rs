@@ -1,0 +1,99 @@
+//! The HTTP client for everything outside the cluster's own protocol: remotes, identity providers, trace collectors and
+//! the admin API. It connects through the [`Net`] seam, which supplies TLS and the [proxy](proxy).
+
+mod backoff;
+mod connector;
+pub mod fetch;
+pub mod proxy;
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_wire::error::CallError;
+use holdfast_wire::seam::{Net, Scheduler};
+use http::{Request, Response};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioTimer;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+pub use self::backoff::backoff;
+use self::connector::{ConnectionExecutor, Connector};
+
+/// The connect timeout of a pooled client.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long an unused connection stays in the pool.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The size of a connection's read buffer in bytes.
+const READ_BUFFER: usize = 256 << 10;
+
+/// A request body. An error aborts the request, so that the server never sees a complete body.
+pub type OutboundBody = UnsyncBoxBody<Bytes, CallError>;
+
+/// Wraps a body that is in memory.
+pub fn buffered(bytes: impl Into<Bytes>) -> OutboundBody {
+    Full::new(bytes.into()).map_err(|never| match never {}).boxed_unsync()
+}
+
+/// The reason why a request got no response.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    /// No connection was established, so nothing was sent.
+    #[error("{0}")]
+    Connect(String),
+    /// The connection failed, or the response was not HTTP. The request may have been executed.
+    #[error("{0}")]
+    Broken(String),
+    #[error("the request body was aborted")]
+    BodyAborted,
+}
+
+/// An HTTP/1.1 client. Dropping it closes its connections, including those whose responses are still being read.
+pub struct HttpClient {
+    client: Client<Connector, OutboundBody>,
+    _connections: DropGuard,
+}
+
+impl HttpClient {
+    /// Creates a client for a few requests. It has no timeouts, so the caller sets a deadline.
+    pub fn new(net: Arc<dyn Net>) -> Self {
+        Self::build(Connector { net, timeout: None }, None)
+    }
+
+    /// Creates a long-lived client whose connections take turns with the other work of `scheduler`.
+    pub fn pooled(net: Arc<dyn Net>, scheduler: Scheduler) -> Self {
+        Self::build(Connector { net, timeout: Some(CONNECT_TIMEOUT) }, Some(scheduler))
+    }
+
+    fn build(connector: Connector, scheduler: Option<Scheduler>) -> Self {
+        let stop = CancellationToken::new();
+        let client = Client::builder(ConnectionExecutor { stop: stop.clone(), scheduler })
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .http1_max_buf_size(READ_BUFFER)
+            .build(connector);
+        Self { client, _connections: stop.drop_guard() }
+    }
+
+    /// Sends a request with an absolute URL. The scheme only selects the default port, because TLS is up to the network.
+    pub async fn send(&self, request: Request<OutboundBody>) -> Result<Response<Incoming>, HttpError> {
+        self.client.request(request).await.map_err(|error| {
+            // hyper's own messages are generic. The innermost cause says what happened.
+            let mut cause: &(dyn Error + 'static) = &error;
+            while let Some(inner) = cause.source() {
+                cause = inner;
+            }
+            match (cause.is::<CallError>(), error.is_connect()) {
+                (true, _) => HttpError::BodyAborted,
+                (false, true) => HttpError::Connect(cause.to_string()),
+                (false, false) => HttpError::Broken(cause.to_string()),
+            }
+        })
+    }
+}

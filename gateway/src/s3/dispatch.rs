@@ -1,0 +1,180 @@
+//! Decides who executes a request: a local handler, or the [proxy](super::proxy) to a remote.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::moving::MigrationStage;
+use http::Response;
+use s3s::dto::{PostObjectInput, PutObjectOutput};
+use s3s::{S3Request, S3Response, S3Result};
+
+use super::S3Service;
+use super::answer::etag;
+use super::input::{ClientBody, RoutedInput, RoutedRequest};
+use super::proxy::{CrossStoreCopy, OperationSite, RemotePurpose, RemoteTarget};
+use super::request::{key, not_implemented};
+use crate::call::{Call, CallerIdentity, ObjectName};
+use crate::error::{of_route, slow_down};
+use crate::operation::Operation;
+use crate::store::migrating::MigrationError;
+use crate::store::{Location, RegisteredWrite};
+
+impl S3Service {
+    /// Returns the response if a remote has executed the request. Otherwise the request is ready for its local handler.
+    pub(crate) async fn dispatch(
+        &self,
+        call: &Arc<Call>,
+        mut request: RoutedRequest<'_>,
+    ) -> S3Result<Option<Response<s3s::Body>>> {
+        let ObjectName { bucket: name, key, .. } = &call.permit()?.intent().target;
+        // The response to a form is built locally, so its handler calls `post_remote` instead.
+        if call.operation == Operation::PostObject || OperationSite::of(call.operation) == OperationSite::Local {
+            return Ok(None);
+        }
+        let Some(bucket) = self.confirmed(name).await? else { return Ok(None) };
+        if RemoteBucket::of(&bucket).is_none() && MigrationStage::of(&bucket).is_none() {
+            return self.crosses(call, None).await.map(|_| None);
+        }
+        // Boxed, so that requests to local buckets do not carry this large future.
+        async {
+            let target = match self.route(call, bucket.clone(), key, &mut request).await {
+                Err(MigrationError::Stale) => {
+                    let bucket = self.router.bucket_now(&bucket.name).await.map_err(of_route)?;
+                    self.route(call, bucket, key, &mut request).await?
+                }
+                target => target?,
+            };
+            let Some(target) = target else { return Ok(None) };
+            self.execute(call, target, request.take_body()).await.map(Some)
+        }
+        .boxed()
+        .await
+    }
+
+    async fn route(
+        &self,
+        call: &Call,
+        bucket: Arc<Bucket>,
+        key: &str,
+        request: &mut RoutedRequest<'_>,
+    ) -> Result<Option<RemoteTarget>, MigrationError> {
+        // The cutover does not wait for parts, because their upload is completed where it began.
+        let (bucket, purpose) = match call.head.method.is_safe() || call.operation == Operation::UploadPart {
+            true => (bucket, RemotePurpose::Plain),
+            false => self.writable(call, bucket).await.map(|(bucket, write)| (bucket, RemotePurpose::Write(write)))?,
+        };
+        let crosses = self.crosses(call, RemoteBucket::of(&bucket).as_ref()).await?;
+        match Location::of(&bucket) {
+            Location::Local => Ok(None),
+            Location::Migrating(origin) => {
+                self.prepare(&self.stores.migrating(bucket, origin), call, key, request).await
+            }
+            Location::Remote(_) if OperationSite::of(call.operation) == OperationSite::Unsupported => {
+                Err(not_implemented(call.operation.name()).into())
+            }
+            Location::Remote(at) => {
+                let copy = if crosses { CrossStoreCopy::of(&mut request.input)? } else { None };
+                let delete = match &request.input {
+                    RoutedInput::DeleteMany(input) => Some(input.delete.clone()),
+                    _ => None,
+                };
+                Ok(Some(RemoteTarget { bucket, at, key: key.to_owned(), delete, purpose, copy }))
+            }
+        }
+    }
+
+    /// Waits until a write may begin, and returns the current record of its bucket.
+    async fn writable(&self, call: &Call, bucket: Arc<Bucket>) -> S3Result<(Arc<Bucket>, Option<RegisteredWrite>)> {
+        let id = bucket.id;
+        let (bucket, registered) = self.stores.writable(bucket).await?;
+        // The request was authorized for an earlier bucket of the same name. The client's retry is authorized again.
+        if bucket.id != id && !call.who().is_some_and(CallerIdentity::is_root) {
+            return Err(slow_down());
+        }
+        Ok((bucket, registered))
+    }
+
+    /// Whether the request is a copy whose source and target are in different stores.
+    async fn crosses(&self, call: &Call, target: Option<&RemoteBucket>) -> S3Result<bool> {
+        if matches!(call.operation, Operation::CopyObject | Operation::UploadPartCopy)
+            && let Some(source) = &call.permit()?.intent().source
+            && let source = Box::pin(self.confirmed(&source.bucket)).await?.and_then(|bucket| RemoteBucket::of(&bucket))
+            && source.as_ref().map(|at| &at.remote) != target.map(|at| &at.remote)
+        {
+            return match call.head.headers.contains_key("x-amz-copy-source-server-side-encryption-customer-key") {
+                true => Err(not_implemented("Copying an SSE-C object between stores")),
+                false => Ok(true),
+            };
+        }
+        Ok(false)
+    }
+
+    /// Looks up a bucket with its confirmed location. A missing bucket is left for the handler to report.
+    pub(super) async fn confirmed(&self, name: &str) -> S3Result<Option<Arc<Bucket>>> {
+        let Ok(name) = name.parse() else { return Ok(None) };
+        match self.stores.confirmed(&name).await {
+            Err(RouteError::NoSuchBucket) => Ok(None),
+            bucket => bucket.map(Some).map_err(of_route),
+        }
+    }
+
+    /// Uploads a form's file if its bucket is remote. Otherwise the request is ready for `PutObject`.
+    pub(super) async fn post_remote(
+        &self,
+        req: &mut S3Request<PostObjectInput>,
+    ) -> S3Result<Option<S3Response<PutObjectOutput>>> {
+        let Some(call) = Call::of(&req.extensions).cloned() else { return Ok(None) };
+        let input = &mut req.input;
+        let Some(bucket) = self.confirmed(&input.bucket).await? else { return Ok(None) };
+        let (bucket, registered) = self.writable(&call, bucket).await?;
+        let at = match Location::of(&bucket) {
+            Location::Local => return Ok(None),
+            Location::Remote(at) => at,
+            Location::Migrating(origin) => {
+                let (migrating, key) = (self.stores.migrating(bucket, origin), key(input.key.clone())?);
+                if input.if_match.is_some() || input.if_none_match.is_some() {
+                    migrating.require(&key, None).boxed().await?;
+                }
+                migrating.preserve(vec![key]).boxed().await;
+                return Ok(None);
+            }
+        };
+        let purpose = RemotePurpose::Write(registered);
+        let target = RemoteTarget { bucket, at, key: input.key.clone(), delete: None, copy: None, purpose };
+        let body = ClientBody { body: input.body.take(), len: input.content_length, trailers: None };
+        let response = self.execute(&call, target, body).boxed().await?;
+        let text = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
+        Ok(Some(S3Response::new(PutObjectOutput {
+            e_tag: text("etag").map(|tag| etag(tag.trim_matches('"'))),
+            version_id: text("x-amz-version-id").map(str::to_owned),
+            ..Default::default()
+        })))
+    }
+
+    /// Has a remote execute a request.
+    async fn execute(&self, call: &Arc<Call>, target: RemoteTarget, body: ClientBody) -> S3Result<Response<s3s::Body>> {
+        let (s3, call) = (self.clone(), call.clone());
+        let may_take_long = matches!(
+            call.operation,
+            Operation::CopyObject | Operation::UploadPartCopy | Operation::CompleteMultipartUpload
+        );
+        let work = async move {
+            match &target.purpose {
+                RemotePurpose::Write(registered) if call.operation != Operation::DeleteBucket => {
+                    s3.stores
+                        .write_remote(&target.bucket, registered.as_ref(), s3.forward(&call, &target, body).boxed())
+                        .await
+                }
+                RemotePurpose::Plain | RemotePurpose::Write(_) => s3.forward(&call, &target, body).boxed().await,
+                RemotePurpose::ReadThrough { local_id, .. } => {
+                    super::migrating::read_through(&call, s3.forward(&call, &target, body).boxed().await?, *local_id)
+                }
+                RemotePurpose::Complete(_) => s3.complete_on_source(call, target).await,
+            }
+        };
+        if may_take_long { super::proxy::keep_alive(work.boxed()).await } else { work.await }
+    }
+}

@@ -1,0 +1,100 @@
+//! The parts of a parsed request that [dispatching](super::dispatch) reads or changes.
+
+use http::{Extensions, HeaderMap, HeaderName, header};
+use s3s::TrailingHeaders;
+use s3s::dto::{
+    CompleteMultipartUploadInput, CopyObjectInput, CreateMultipartUploadInput, DeleteObjectsInput, PutObjectInput,
+    RenameObjectInput, StreamingBlob, UploadPartCopyInput, UploadPartInput,
+};
+
+/// The system headers in which S3 accepts UTF-8, whereas s3s parses only ASCII.
+pub const TEXT_HEADERS: [HeaderName; 4] =
+    [header::CACHE_CONTROL, header::CONTENT_DISPOSITION, header::CONTENT_LANGUAGE, header::CONTENT_TYPE];
+
+/// A request extension with what was taken out of a request so that s3s can parse it.
+#[derive(Clone)]
+pub struct Withheld {
+    /// The values of [`TEXT_HEADERS`] that are not ASCII.
+    pub texts: [Option<String>; 4],
+    pub trailers: Option<TrailingHeaders>,
+}
+
+pub enum RoutedInput<'a> {
+    /// The version ID of an operation on one version.
+    Version(&'a mut Option<String>),
+    Put(&'a mut PutObjectInput),
+    Copy(&'a mut CopyObjectInput),
+    Rename(&'a mut RenameObjectInput),
+    DeleteMany(&'a mut DeleteObjectsInput),
+    CreateUpload(&'a mut CreateMultipartUploadInput),
+    Part(&'a mut UploadPartInput),
+    CopyPart(&'a mut UploadPartCopyInput),
+    Complete(&'a mut CompleteMultipartUploadInput),
+    Other,
+}
+
+pub struct RoutedRequest<'a> {
+    pub input: RoutedInput<'a>,
+    pub headers: &'a mut HeaderMap,
+    trailers: &'a mut Option<TrailingHeaders>,
+}
+
+#[derive(Default)]
+pub struct ClientBody {
+    pub body: Option<StreamingBlob>,
+    /// The declared length in bytes.
+    pub len: Option<i64>,
+    pub trailers: Option<TrailingHeaders>,
+}
+
+impl<'a> RoutedRequest<'a> {
+    /// Also puts back whatever was [`Withheld`].
+    pub fn new(
+        mut input: RoutedInput<'a>,
+        headers: &'a mut HeaderMap,
+        trailers: &'a mut Option<TrailingHeaders>,
+        extensions: &Extensions,
+    ) -> Self {
+        macro_rules! fields {
+            ($input:ident) => {
+                Some([
+                    &mut $input.cache_control,
+                    &mut $input.content_disposition,
+                    &mut $input.content_language,
+                    &mut $input.content_type,
+                ])
+            };
+        }
+        let fields = match &mut input {
+            RoutedInput::Put(input) => fields!(input),
+            RoutedInput::Copy(input) => fields!(input),
+            RoutedInput::CreateUpload(input) => fields!(input),
+            _ => None,
+        };
+        if let Some(fields) = fields
+            && let Some(withheld) = extensions.get::<Withheld>()
+        {
+            trailers.clone_from(&withheld.trailers);
+            for (field, text) in fields.into_iter().zip(&withheld.texts).filter(|(_, text)| text.is_some()) {
+                field.clone_from(text);
+            }
+        }
+        Self { input, headers, trailers }
+    }
+
+    pub fn version(&mut self) -> Option<&mut String> {
+        match &mut self.input {
+            RoutedInput::Version(id) => id.as_mut(),
+            _ => None,
+        }
+    }
+
+    pub fn take_body(&mut self) -> ClientBody {
+        let (body, len) = match &mut self.input {
+            RoutedInput::Put(put) => (put.body.take(), put.content_length),
+            RoutedInput::Part(part) => (part.body.take(), part.content_length),
+            _ => (None, None),
+        };
+        ClientBody { body, len, trailers: self.trailers.take() }
+    }
+}

@@ -1,0 +1,51 @@
+//! After a migration is aborted, clients may still hold version IDs and continuation tokens that it issued. They are
+//! translated to what the remote understands.
+
+use std::sync::Arc;
+
+use holdfast_wire::request::ListFrom;
+use s3s::S3Result;
+
+use super::target::RemoteTarget;
+use crate::s3::S3Service;
+use crate::s3::list::untoken;
+use crate::store::remote::RemoteStore;
+use crate::store::remote::history::Lister;
+use crate::store::remote::request::OutgoingRequest;
+
+/// Translates a version ID of a key in the remote's `bucket`.
+pub async fn version(store: &Arc<RemoteStore>, bucket: &str, key: &str, id: &str) -> S3Result<String> {
+    Ok(Lister { store: store.clone(), bucket: bucket.to_owned(), versions: true }.source_id(key, id).await?)
+}
+
+/// Translates the query of a request.
+pub async fn query(
+    s3: &S3Service,
+    store: &Arc<RemoteStore>,
+    target: &RemoteTarget,
+    outgoing: &mut OutgoingRequest,
+) -> S3Result<()> {
+    let value = |name: &str| outgoing.query.iter().find(|(sent, _)| sent == name).map(|(_, value)| value.clone());
+    let (marker, from) =
+        (value("key-marker").unwrap_or_default(), value("continuation-token").as_deref().and_then(untoken));
+    for (name, id) in &mut outgoing.query {
+        match name.as_str() {
+            "versionId" => *id = version(store, &target.at.bucket, &target.key, id).await?,
+            "version-id-marker" => *id = version(store, &target.at.bucket, &marker, id).await?,
+            _ => {}
+        }
+    }
+    // A remote Holdfast issues the same tokens, so they are left alone unless there was a migration.
+    if let Some(from) = from
+        && s3.router.moves(Some(target.bucket.id)).await.is_ok_and(|migrations| !migrations.is_empty())
+    {
+        outgoing.query.retain(|(name, _)| name != "continuation-token" && name != "start-after");
+        let after = match from {
+            ListFrom::Start => return Ok(()),
+            ListFrom::After(key) => key,
+            ListFrom::AfterPrefix(prefix) => format!("{prefix}{}", char::MAX),
+        };
+        outgoing.query.push(("start-after".to_owned(), after));
+    }
+    Ok(())
+}

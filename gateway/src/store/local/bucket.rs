@@ -1,0 +1,80 @@
+//! A local bucket behind the traits of the object layer.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::VersionId;
+use holdfast_wire::request::{GetObject, ListObjects, ListPage, ListVersions, NotRead, RangeSpec, VersionPage};
+use holdfast_wire::sealed::{SealedBy, spans};
+
+use super::LocalStore;
+use crate::seal::{self, CustomerKey};
+use crate::store::error::StoreError;
+use crate::store::object::{ByteRange, ByteStream, ObjectHead, ObjectIndex, ObjectStore, ServerEncryption};
+
+pub struct LocalBucket<'a> {
+    pub store: &'a LocalStore,
+    pub bucket: Arc<Bucket>,
+    /// The consistency of object reads.
+    pub modes: RequestModes,
+    /// The SSE-C key of the objects that are read.
+    pub customer: Option<&'a CustomerKey>,
+}
+
+impl LocalBucket<'_> {
+    /// Builds the request for a record. A malformed key or version ID cannot name one.
+    fn lookup(&self, key: &str, version: Option<&str>) -> Result<GetObject, NotRead> {
+        Ok(GetObject {
+            bucket: self.bucket.id,
+            key: key.parse().map_err(|_| NotRead::NoSuchKey)?,
+            head: true,
+            range: RangeSpec::All,
+            condition: Default::default(),
+            version: version.map(str::parse::<VersionId>).transpose().map_err(|_| NotRead::NoSuchVersion)?,
+            seq: None,
+        })
+    }
+}
+
+#[async_trait]
+impl ObjectStore for LocalBucket<'_> {
+    async fn head(&self, key: &str, version: Option<&str>) -> Result<ObjectHead, StoreError> {
+        let get = self.lookup(key, version).map_err(RouteError::NotRead)?;
+        let object = self.store.router.get(&self.bucket, self.modes, get).await?.object;
+        let encryption = match object.detail.seal.as_ref().map(|seal| &seal.by) {
+            None => ServerEncryption::None,
+            Some(SealedBy::Ring(_)) => ServerEncryption::Managed,
+            Some(SealedBy::Customer) => ServerEncryption::Customer,
+        };
+        Ok(ObjectHead { key: key.to_owned(), version: version.map(str::to_owned), object, encryption })
+    }
+
+    async fn get(&self, head: &ObjectHead, range: ByteRange) -> Result<ByteStream, StoreError> {
+        let key = self.store.key_of(&head.object, self.customer).await?;
+        let range = match range == head.whole() {
+            true => RangeSpec::All,
+            false => RangeSpec::FromTo { first: range.first, last: range.first + range.len - 1 },
+        };
+        let record = self.lookup(&head.key, head.version.as_deref()).map_err(RouteError::NotRead)?;
+        let get = GetObject { head: false, range, seq: Some(head.object.summary.seq), ..record };
+        match (self.store.router.get(&self.bucket, self.modes, get).await, key) {
+            (Ok(got), Some(key)) => Ok(seal::open(&key, spans(&got.object, got.range), got.body)),
+            (Ok(got), None) => Ok(got.body),
+            (Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)), _) => Err(StoreError::Replaced),
+            (Err(error), _) => Err(error.into()),
+        }
+    }
+}
+
+#[async_trait]
+impl ObjectIndex for LocalBucket<'_> {
+    async fn list(&self, modes: RequestModes, list: ListObjects) -> Result<ListPage, StoreError> {
+        Ok(self.store.router.list(&self.bucket, modes, list).await?)
+    }
+
+    async fn list_versions(&self, modes: RequestModes, list: ListVersions) -> Result<VersionPage, StoreError> {
+        Ok(self.store.router.list_versions(&self.bucket, modes, list).await?)
+    }
+}

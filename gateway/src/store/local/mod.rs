@@ -1,0 +1,36 @@
+//! The objects in this cluster's shards. Data is encrypted, decrypted and cached here.
+
+mod bucket;
+mod cached;
+mod keys;
+mod sink;
+mod write;
+
+use std::sync::Arc;
+
+use holdfast_cluster::router::Router;
+use holdfast_wire::seam::Random;
+use tokio_util::task::TaskTracker;
+
+pub use self::bucket::LocalBucket;
+pub use self::keys::{RequestedEncryption, Wrapping, no_keys};
+pub use self::sink::LocalSink;
+pub use self::write::{NewObject, unexpected};
+use crate::cache::BodyCache;
+use crate::seal::KeyProvider;
+
+/// Reads and writes objects through the router. Cheap to clone.
+#[derive(Clone)]
+pub struct LocalStore {
+    pub router: Router,
+    /// Generates upload IDs, data keys and salts.
+    pub random: Arc<dyn Random>,
+    /// SSE-S3 is unavailable without it.
+    pub keys: Option<Arc<dyn KeyProvider>>,
+    /// Bodies up to this many bytes are stored inline in the log; larger ones become blobs.
+    pub inline_max: u64,
+    /// Caches large bodies, including those of remote buckets.
+    pub cache: Option<Arc<BodyCache>>,
+    /// Tasks that continue after the client disconnects.
+    pub tasks: TaskTracker,
+}

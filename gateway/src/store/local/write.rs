@@ -1,0 +1,177 @@
+//! Writes objects and parts: receives and verifies the data, then commits the record that references it.
+
+use futures::future::BoxFuture;
+use holdfast_cluster::router::{RequestModes, RouteError, UploadedBlob, WriteResult};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::condition::WriteCondition;
+use holdfast_wire::id::{BlobId, ObjectKey, UploadId};
+use holdfast_wire::object::{Attributes, NewBody, Part, Upload};
+use holdfast_wire::request::{PutObject, PutPart, Write};
+use holdfast_wire::sealed::{Encryption, stored_len};
+use holdfast_wire::seam::scheduler;
+use tokio::time::Instant;
+
+use super::LocalStore;
+use super::keys::{NewObjectKey, RequestedEncryption};
+use crate::body::{Intake, ReceivedBody};
+use crate::seal::{self, CustomerKey};
+use crate::store::error::StoreError;
+use crate::store::verify::PARTS_MAX;
+
+/// An object to write, without its data.
+pub struct NewObject<'a> {
+    pub key: &'a ObjectKey,
+    pub condition: WriteCondition,
+    pub owner: String,
+    pub attributes: Attributes,
+}
+
+/// A body that was received and verified.
+pub struct IngestedBody {
+    pub body: NewBody,
+    pub received: ReceivedBody,
+    /// For a blob, the deadline for the write that references it.
+    pub name_by: Option<Instant>,
+}
+
+/// The error for a write outcome of the wrong kind, which a replica of this version never returns.
+pub fn unexpected(answer: &WriteResult) -> s3s::S3Error {
+    crate::error::of_route(RouteError::Unknown(format!("unexpected write outcome: {:?}", answer.outcome)))
+}
+
+impl LocalStore {
+    /// Writes an object. Also returns how it was encrypted.
+    pub async fn put(
+        &self,
+        bucket: &Bucket,
+        modes: RequestModes,
+        NewObject { key, condition, owner, mut attributes }: NewObject<'_>,
+        encryption: RequestedEncryption<&CustomerKey>,
+        body: Intake,
+    ) -> Result<(WriteResult, Option<Encryption>), StoreError> {
+        let new = self.new_key(bucket, encryption).await?;
+        let IngestedBody { body, received, name_by } = self.receive(bucket, key, body, new.as_ref()).await?;
+        let (etag, seal) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal));
+        attributes.seal.clone_from(&seal);
+        let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
+        let put = PutObject { bucket: bucket.id, key: key.clone(), condition, owner, attributes, etag, checksum, body };
+        Ok((self.commit(bucket, key, modes, Write::Put(put), blob).await?, seal))
+    }
+
+    pub async fn put_part(
+        &self,
+        bucket: &Bucket,
+        modes: RequestModes,
+        upload: &Upload,
+        number: u16,
+        customer: Option<&CustomerKey>,
+        body: Intake,
+    ) -> Result<WriteResult, StoreError> {
+        let (key, new) = (&upload.key, self.part_key(upload.attributes.seal.as_ref(), customer).await?);
+        let IngestedBody { body, received, name_by } = self.receive(bucket, key, body, new.as_ref()).await?;
+        let (etag, salt) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal.salt));
+        let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
+        let part =
+            PutPart { bucket: bucket.id, key: key.clone(), upload: upload.id, number, etag, checksum, body, salt };
+        Ok(self.commit(bucket, key, modes, Write::PutPart(part), blob).await?)
+    }
+
+    /// Looks up an upload in progress. Call it before reading a part's body, so that no data is transferred for an
+    /// upload that no longer exists.
+    pub async fn open_upload(&self, bucket: &Bucket, key: &ObjectKey, id: UploadId) -> Result<Upload, StoreError> {
+        Ok(self.router.list_parts(bucket, key, id, u16::MAX, 1).await?.0)
+    }
+
+    /// Lists all parts of an upload in ascending order.
+    pub async fn all_parts(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        id: UploadId,
+    ) -> Result<(Upload, Vec<Part>), RouteError> {
+        let mut all: Vec<Part> = Vec::new();
+        loop {
+            let after = all.last().map_or(0, |part| part.number);
+            let (upload, parts, more) = self.router.list_parts(bucket, key, id, after, PARTS_MAX.into()).await?;
+            let progress = !parts.is_empty();
+            all.extend(parts);
+            if !more || !progress {
+                return Ok((upload, all));
+            }
+        }
+    }
+
+    /// Receives a body: a small one into memory, a large one onto the disks of a quorum. On success, its length and
+    /// checksums match what was declared. The body is encrypted if a key is given.
+    pub async fn receive(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        intake: Intake,
+        encryption: Option<&NewObjectKey>,
+    ) -> Result<IngestedBody, StoreError> {
+        if intake.len <= self.inline_max {
+            let (bytes, received) = intake.collect().await?;
+            let bytes = match encryption {
+                Some(key) => seal::seal(&key.segment(), &bytes),
+                None => bytes,
+            };
+            return Ok(IngestedBody { body: NewBody::Inline(bytes), received, name_by: None });
+        }
+        scheduler::heavy();
+        let plain = intake.len;
+        let (mut stream, verification) = intake.stream();
+        if let Some(key) = encryption {
+            stream = seal::seal_stream(key.segment(), plain, stream);
+        }
+        let uploaded = self.router.upload(bucket, key, stream).await;
+        match (uploaded, verification.take()) {
+            (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => {
+                let len = if encryption.is_some() { stored_len(received.len) } else { received.len };
+                Ok(IngestedBody { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
+            }
+            (Ok(UploadedBlob { id, .. }), Some(Err(error))) => {
+                self.reclaim(bucket, key, id);
+                Err(error.into())
+            }
+            // The response came before the end of the body, so the blob cannot be complete.
+            (Ok(UploadedBlob { id, .. }), None) => {
+                self.reclaim(bucket, key, id);
+                Err(RouteError::SlowDown("a node responded before the upload was complete".to_owned()).into())
+            }
+            (Err(_), Some(Err(error))) => Err(error.into()),
+            (Err(error), _) => Err(error.into()),
+        }
+    }
+
+    /// Deletes an uploaded blob that no object will reference. Runs in the background, so the response is not delayed.
+    fn reclaim(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) {
+        self.tasks.spawn(self.router.drop_blob(bucket, key, blob));
+    }
+
+    /// Commits a write before the deadline of its blob. If the write was definitely not applied, the blob is reclaimed.
+    fn commit<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        key: &'a ObjectKey,
+        modes: RequestModes,
+        write: Write,
+        blob: Option<(BlobId, Instant)>,
+    ) -> BoxFuture<'a, Result<WriteResult, RouteError>> {
+        Box::pin(async move {
+            let Some((id, by)) = blob else { return self.router.write(bucket, key, modes, write).await };
+            let written = self.router.write_by(by, bucket, key, modes, write).await;
+            if written.as_ref().is_err_and(|error| !matches!(error, RouteError::Unknown(_))) {
+                self.reclaim(bucket, key, id);
+            }
+            written
+        })
+    }
+}
+
+fn blob_of(body: &NewBody) -> Option<BlobId> {
+    match body {
+        NewBody::Blob { id, .. } => Some(*id),
+        NewBody::Inline(_) => None,
+    }
+}

@@ -1,0 +1,33 @@
+//! The object layer below the S3 handlers.
+//!
+//! ```text
+//!  S3 handlers ─▶ Stores ─▶ Location ─┬─▶ local       this cluster's shards
+//!                                     ├─▶ remote      another S3 store
+//!  migrate, import ─▶ transfer        └─▶ migrating   local over remote
+//! ```
+//!
+//! A bucket is read as an [`ObjectStore`], written as an [`ObjectSink`] and listed as an [`ObjectIndex`]. Every copy
+//! goes through [`transfer`], and [`verify`] holds the only rule for checking one.
+
+mod cutover;
+mod error;
+pub(crate) mod local;
+mod location;
+pub(crate) mod migrating;
+mod object;
+pub mod remote;
+mod remote_error;
+pub mod transfer;
+pub mod verify;
+
+pub(crate) use self::cutover::RegisteredWrite;
+pub use s3s::S3ErrorCode;
+
+pub use self::error::StoreError;
+pub use self::location::Stores;
+pub(crate) use self::location::{LEASE, Location};
+pub use self::object::{
+    BYTES_MAX, ByteRange, ByteStream, IMPORT_MARKS, ObjectHead, ObjectIndex, ObjectSink, ObjectStore, PartPlan,
+    PartSize, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers, tagging_header,
+};
+pub use self::remote_error::{RemoteError, RemoteRequestError};

@@ -1,0 +1,31 @@
+//! The client for remotes, which are other S3 stores. It uses the network seam, so it can be simulated.
+//!
+//! ```text
+//!  RemoteObjects, Lister, the proxy ─▶ OutgoingRequest ─▶ RemoteStore ═▶ the remote
+//!                                                         signature, region, limits, circuit breaker, timeouts
+//! ```
+
+pub mod description;
+mod directory;
+pub mod download;
+pub mod endpoint;
+mod exchange;
+pub mod history;
+pub mod listing;
+mod objects;
+mod progress;
+pub mod registry;
+pub mod request;
+pub mod response;
+mod shared;
+mod sign;
+pub mod store;
+pub mod upload;
+mod walk;
+
+pub use self::exchange::{RemoteResponse, RequestPayload};
+pub use self::objects::{RemoteObjects, parse_tags};
+pub use self::registry::RemoteRegistry;
+pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared};
+pub use self::sign::RemoteSecret;
+pub use self::store::{Product, RemoteStore};

@@ -1,0 +1,167 @@
+//! The gateway's copy of the root group's list of remotes. It is refreshed only while remotes are in use.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::router::{RouteError, Router};
+use holdfast_wire::elsewhere::{self, Remote};
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::seal::Seal;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::shared::RemoteShared;
+use super::sign::RemoteSecret;
+use super::store::RemoteStore;
+use crate::store::RemoteError;
+
+/// How long the copy is used without a refresh.
+const CACHE_TTL: Duration = Duration::from_millis(500);
+/// A copy that could not be refreshed for this long is no longer used, because its credentials may have been revoked.
+const STALE_AFTER: Duration = Duration::from_secs(15);
+/// How long a refresh may delay a request while the copy is still usable.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The source of the list.
+#[async_trait::async_trait]
+pub trait RemotesSource: Send + Sync + 'static {
+    /// Returns the list if its version is newer than `known`.
+    async fn newer(&self, known: u64) -> Result<Option<elsewhere::Remotes>, RouteError>;
+}
+
+#[async_trait::async_trait]
+impl RemotesSource for Router {
+    async fn newer(&self, known: u64) -> Result<Option<elsewhere::Remotes>, RouteError> {
+        self.remotes(known).await
+    }
+}
+
+pub struct RemoteRegistry {
+    source: Arc<dyn RemotesSource>,
+    seal: Seal,
+    shared: Arc<RemoteShared>,
+    known: Mutex<RegistrySnapshot>,
+    refreshing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct RegistrySnapshot {
+    version: u64,
+    confirmed: Option<Instant>,
+    stores: HashMap<String, (Remote, Result<Arc<RemoteStore>, RemoteError>)>,
+}
+
+impl RemoteRegistry {
+    /// The cluster's `secret` decrypts the remotes' credentials.
+    pub fn new(source: Arc<dyn RemotesSource>, secret: &ClusterSecret, shared: Arc<RemoteShared>) -> Self {
+        Self {
+            source,
+            seal: Seal::new(secret, elsewhere::KEYS),
+            shared,
+            known: Mutex::default(),
+            refreshing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub async fn store(&self, name: &str) -> Result<Arc<RemoteStore>, RemoteError> {
+        let arrived = Instant::now();
+        match self.age() {
+            Some(age) if age <= CACHE_TTL => {}
+            // If a refresh is already running or is slow, continue with the copy.
+            Some(age) if age <= STALE_AFTER => drop(timeout(REFRESH_TIMEOUT, self.refresh(arrived, false)).await),
+            _ => self.refresh(arrived, true).await,
+        }
+        if let Some(store) = self.look(name)? {
+            return store;
+        }
+        // The remote may have been added a moment ago.
+        self.refresh(arrived, true).await;
+        self.look(name)?.unwrap_or(Err(RemoteError::Unknown))
+    }
+
+    /// The current errors of the remotes that this gateway has used, sorted by name.
+    pub fn errors(&self) -> Vec<(String, RemoteError)> {
+        let known = self.known.lock();
+        let failure = |(name, (_, store)): (&String, &(Remote, Result<Arc<RemoteStore>, RemoteError>))| match store {
+            Ok(store) => Some((name.clone(), store.last_error()?)),
+            Err(failure) => Some((name.clone(), failure.clone())),
+        };
+        let mut errors: Vec<_> = known.stores.iter().filter_map(failure).collect();
+        errors.sort_by(|one, other| one.0.cmp(&other.0));
+        errors
+    }
+
+    /// The number of answered and of failed requests to each remote that this gateway has used, by name.
+    pub fn request_counts(&self) -> Vec<(String, [u64; 2])> {
+        let known = self.known.lock();
+        let count = |store: &Result<Arc<RemoteStore>, _>| store.as_ref().map_or([0; 2], |store| store.request_counts());
+        known.stores.iter().map(|(name, (_, store))| (name.clone(), count(store))).collect()
+    }
+
+    fn age(&self) -> Option<Duration> {
+        self.known.lock().confirmed.map(|confirmed| confirmed.elapsed())
+    }
+
+    fn look(&self, name: &str) -> Result<Option<Result<Arc<RemoteStore>, RemoteError>>, RemoteError> {
+        let known = self.known.lock();
+        match known.confirmed {
+            Some(confirmed) if confirmed.elapsed() <= STALE_AFTER => {
+                Ok(known.stores.get(name).map(|(_, store)| store.clone()))
+            }
+            _ => Err(RemoteError::Unconfirmed),
+        }
+    }
+
+    /// Queries the root group, unless that was done after `moment`. `wait` says whether to wait for a running refresh.
+    async fn refresh(&self, moment: Instant, wait: bool) {
+        let _one_at_a_time = match (self.refreshing.try_lock(), wait) {
+            (Ok(guard), _) => guard,
+            (Err(_), true) => self.refreshing.lock().await,
+            (Err(_), false) => return,
+        };
+        let (version, confirmed) = {
+            let known = self.known.lock();
+            (known.version, known.confirmed)
+        };
+        if confirmed.is_some_and(|confirmed| confirmed > moment) {
+            return;
+        }
+        let asked = Instant::now();
+        match self.source.newer(version).await {
+            Ok(newer) => {
+                let mut known = self.known.lock();
+                if let Some(newer) = newer {
+                    self.adopt(&mut known, newer);
+                }
+                known.confirmed = Some(asked);
+            }
+            Err(error) => tracing::debug!(%error, "failed to refresh the remotes; will retry"),
+        }
+    }
+
+    /// Installs a newer list. Unchanged remotes keep their connections and state.
+    fn adopt(&self, known: &mut RegistrySnapshot, newer: elsewhere::Remotes) {
+        let mut before = std::mem::take(&mut known.stores);
+        let stores = newer.stores.into_iter().map(|(name, remote)| {
+            let store = match before.remove(&name) {
+                Some((same, store)) if same == remote => store,
+                _ => self.open(&name, &remote).map(Arc::new),
+            };
+            (name, (remote, store))
+        });
+        (known.stores, known.version) = (stores.collect(), newer.version);
+    }
+
+    fn open(&self, name: &str, remote: &Remote) -> Result<RemoteStore, RemoteError> {
+        let sealed = || {
+            RemoteError::Unusable(
+                "the remote has no credentials that this cluster can decrypt; add it again".to_owned(),
+            )
+        };
+        let context = Remote::context(name, &remote.endpoint);
+        let secret = self.seal.open(&context, &remote.sealed).map_err(|_| sealed())?;
+        let secret = std::str::from_utf8(&secret).ok().and_then(RemoteSecret::parse).ok_or_else(sealed)?;
+        RemoteStore::new(name, remote, secret, self.shared.clone())
+    }
+}

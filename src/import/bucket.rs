@@ -1,0 +1,86 @@
+//! Creates a target bucket with the source's tags, versioning and default encryption.
+
+use aws_sdk_s3::types::{
+    BucketVersioningStatus, ServerSideEncryption, ServerSideEncryptionByDefault, ServerSideEncryptionConfiguration,
+    ServerSideEncryptionRule, Tagging, VersioningConfiguration,
+};
+use holdfast_gateway::store::StoreError;
+
+use super::options::ImportOptions;
+use crate::sdk::{SdkBucket, read_error, status, write_error};
+
+/// Treats a configuration that is not set, or that the store does not support, as absent.
+fn optional<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match result {
+        Err(error) if matches!(status(&error), Some(404 | 501)) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+async fn is_encrypted(bucket: &SdkBucket) -> Result<bool, StoreError> {
+    let response =
+        optional(bucket.client.get_bucket_encryption().bucket(&bucket.name).send().await.map_err(read_error))?;
+    let configuration = response.and_then(|response| response.server_side_encryption_configuration);
+    Ok(configuration
+        .is_some_and(|all| all.rules.iter().any(|rule| rule.apply_server_side_encryption_by_default.is_some())))
+}
+
+/// Prepares the target bucket, and adds notes about what is not copied. Returns whether the bucket is new.
+pub async fn prepare(
+    source: &SdkBucket,
+    target: &SdkBucket,
+    options: &ImportOptions,
+    notes: &mut Vec<String>,
+) -> Result<bool, String> {
+    let in_source = |error| format!("failed to read the source bucket: {error}");
+    let in_target = |error| format!("failed to prepare the target bucket: {error}");
+    let (from, to, name) = (&source.client, &target.client, &target.name);
+    let is_new = optional(to.head_bucket().bucket(name).send().await.map_err(read_error)).map_err(in_target)?.is_none();
+    let lock = from.get_object_lock_configuration().bucket(name).send().await.ok();
+    if lock.is_some_and(|lock| lock.object_lock_configuration.is_some_and(|lock| lock.object_lock_enabled.is_some())) {
+        notes.push(
+            "Object Lock settings, retention and legal holds are not copied; `holdfast migrate` keeps them".to_owned(),
+        );
+    }
+    if is_new {
+        let versioning =
+            from.get_bucket_versioning().bucket(name).send().await.map_err(read_error).map_err(in_source)?;
+        let tags =
+            optional(from.get_bucket_tagging().bucket(name).send().await.map_err(read_error)).map_err(in_source)?;
+        if options.dry_run {
+            return Ok(true);
+        }
+        to.create_bucket().bucket(name).send().await.map_err(write_error).map_err(in_target)?;
+        if versioning.status == Some(BucketVersioningStatus::Enabled) {
+            let enabled = VersioningConfiguration::builder().status(BucketVersioningStatus::Enabled).build();
+            let set = to.put_bucket_versioning().bucket(name).versioning_configuration(enabled).send().await;
+            set.map_err(write_error).map_err(in_target)?;
+        }
+        if let Some(tags) = tags.map(|tags| tags.tag_set).filter(|tags| !tags.is_empty()) {
+            let tags = Tagging::builder().set_tag_set(Some(tags)).build().expect("the tags are set");
+            to.put_bucket_tagging().bucket(name).tagging(tags).send().await.map_err(write_error).map_err(in_target)?;
+        }
+    }
+    if options.dry_run || options.allow_unencrypted {
+        return Ok(is_new);
+    }
+    match is_encrypted(source).await {
+        Ok(true) if !is_encrypted(target).await.map_err(in_target)? => encrypt(target).await.map_err(|error| {
+            format!("the source bucket is encrypted; set encryption-keys or use --allow-unencrypted: {error}")
+        })?,
+        Ok(_) => {}
+        // Each object still keeps its own encryption.
+        Err(error) => notes.push(format!("the default encryption is not copied, because it cannot be read: {error}")),
+    }
+    Ok(is_new)
+}
+
+async fn encrypt(bucket: &SdkBucket) -> Result<(), StoreError> {
+    let default = ServerSideEncryptionByDefault::builder().sse_algorithm(ServerSideEncryption::Aes256).build();
+    let rule = ServerSideEncryptionRule::builder()
+        .apply_server_side_encryption_by_default(default.expect("the algorithm is set"));
+    let configuration =
+        ServerSideEncryptionConfiguration::builder().rules(rule.build()).build().expect("a rule is set");
+    let request = bucket.client.put_bucket_encryption().bucket(&bucket.name);
+    request.server_side_encryption_configuration(configuration).send().await.map(drop).map_err(write_error)
+}

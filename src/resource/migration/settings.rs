@@ -1,0 +1,75 @@
+//! Copies the settings of a source bucket, for migrations of whole stores.
+
+use holdfast_gateway::migrate::source::{self, BucketSettings};
+use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::elsewhere::RemoteBucket;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::{Admin, AdminError};
+use crate::resource::remote;
+use crate::resource::remote::request::remote_error;
+
+/// The settings that a migration with `settings` would copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SettingsView {
+    /// Such as `policy` or `lifecycle rules`. Every migration also copies versioning, Object Lock and encryption.
+    pub copied: Vec<String>,
+    /// The settings that cannot be copied, with the reasons.
+    pub notes: Vec<String>,
+}
+
+/// When a setting is copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CopyTime {
+    Start,
+    /// Lifecycle rules would delete objects and a quota would reject them while the copy is compared.
+    Finish,
+}
+
+pub async fn source_buckets(admin: &Admin, name: &str) -> Result<Vec<String>, AdminError> {
+    source::bucket_names(&remote::connect(admin, name).await?).await.map_err(|error| remote_error(name, error))
+}
+
+pub async fn show(admin: &Admin, remote: &str, bucket: &str) -> Result<SettingsView, AdminError> {
+    let settings = read(admin, &RemoteBucket { remote: remote.to_owned(), bucket: bucket.to_owned() }, bucket).await?;
+    let copied = settings.changes.iter().map(|(description, _)| (*description).to_owned()).collect();
+    Ok(SettingsView { copied, notes: settings.notes })
+}
+
+/// Reads the settings for the local bucket `name`. An unsupported policy is an error, because it may deny access.
+pub(super) async fn read(admin: &Admin, at: &RemoteBucket, name: &str) -> Result<BucketSettings, AdminError> {
+    let store = remote::connect(admin, &at.remote).await?;
+    let settings = BucketSettings::read(&store, &at.bucket, admin.day_ms).await;
+    let mut settings = settings.map_err(|error| remote_error(&at.remote, error))?;
+    if let Some(policy) = settings.policy.take() {
+        Policy::parse_replacing(&policy, PolicyKind::Bucket, name, None)
+            .map_err(|error| AdminError::Policy { name: name.to_owned(), error })?;
+        settings.changes.insert(0, ("policy", BucketChange::Document(Document::Policy, Some(policy))));
+    }
+    Ok(settings)
+}
+
+/// Applies the settings that are due. Those that the bucket already has are kept.
+pub(super) async fn apply(
+    admin: &Admin,
+    bucket: &Bucket,
+    settings: BucketSettings,
+    now: CopyTime,
+) -> Result<(), AdminError> {
+    for (_, change) in settings.changes {
+        let (due, is_set) = match &change {
+            BucketChange::Tags(_) => (CopyTime::Start, !bucket.tags.is_empty()),
+            BucketChange::Document(kind, _) => (CopyTime::Start, bucket.document(*kind).is_some()),
+            BucketChange::Lifecycle(_) => (CopyTime::Finish, bucket.configuration.lifecycle.is_some()),
+            BucketChange::Quota(_) => (CopyTime::Finish, bucket.configuration.quota.is_some()),
+            BucketChange::Versioning(_) | BucketChange::Lock(_) => continue,
+        };
+        if due == now && !is_set {
+            admin.change_bucket(bucket.name.as_str(), change).await?;
+        }
+    }
+    Ok(())
+}
