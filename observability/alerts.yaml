@@ -158,3 +158,10 @@ groups:
         annotations:
           summary: 'The migration of {{ $labels.bucket }} is not making progress.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled
+      - alert: HoldfastSplitStalled
+        expr: (holdfast_split_running == 1 and changes(holdfast_split_rows[5m]) == 0) or increase(holdfast_split_cancelled_total[30m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A shard split is not making progress, or was cancelled.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsplitstalled

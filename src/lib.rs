@@ -29,10 +29,11 @@ use clap::error::ErrorKind;
 use crate::cli::Cli;
 use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 
+pub use crate::admin::{Admin, RemoteAccess};
 pub use crate::backup::source as backup_source;
 pub use crate::release::Release;
 pub use crate::resource::cluster::plan;
-pub use crate::resource::node;
+pub use crate::resource::{migration, node, remote};
 
 /// Runs the command line as the given release, which determines the protocol and format versions.
 pub fn main(release: Release) -> ExitCode {

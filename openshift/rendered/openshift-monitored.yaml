@@ -1915,6 +1915,32 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: HoldfastRemoteFailing
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastremotefailing
+        summary: Requests to the remote {{ $labels.remote }} are failing.
+      expr: min by (remote) (holdfast_remote_up) == 0 and sum by (remote) (rate(holdfast_remote_requests_total{result="failed"}[5m]))
+        > 0
+      for: 5m
+      labels:
+        severity: warning
+    - alert: HoldfastMigrationStalled
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled
+        summary: The migration of {{ $labels.bucket }} is not making progress.
+      expr: max by (bucket) (holdfast_migration_waiting) > 0
+      for: 30m
+      labels:
+        severity: warning
+    - alert: HoldfastSplitStalled
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsplitstalled
+        summary: A shard split is not making progress, or was cancelled.
+      expr: (holdfast_split_running == 1 and changes(holdfast_split_rows[5m]) == 0)
+        or increase(holdfast_split_cancelled_total[30m]) > 0
+      for: 15m
+      labels:
+        severity: warning
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

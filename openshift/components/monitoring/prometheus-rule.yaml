@@ -151,3 +151,24 @@ spec:
           annotations:
             summary: 'The process {{ $labels.instance }} is running out of file descriptors.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdescriptors
+        - alert: HoldfastRemoteFailing
+          expr: min by (remote) (holdfast_remote_up) == 0 and sum by (remote) (rate(holdfast_remote_requests_total{result="failed"}[5m])) > 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: 'Requests to the remote {{ $labels.remote }} are failing.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastremotefailing
+        - alert: HoldfastMigrationStalled
+          expr: max by (bucket) (holdfast_migration_waiting) > 0
+          for: 30m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The migration of {{ $labels.bucket }} is not making progress.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled
+        - alert: HoldfastSplitStalled
+          expr: (holdfast_split_running == 1 and changes(holdfast_split_rows[5m]) == 0) or increase(holdfast_split_cancelled_total[30m]) > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: 'A shard split is not making progress, or was cancelled.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsplitstalled

@@ -38,6 +38,10 @@ const COUNTERS: &[Metric<NodeMetrics>] = &[
         m.collected_orphans
     }),
     ("holdfast_disk_slow_handovers_total", "Leadership transfers caused by a slow disk.", |m| m.handed_over),
+    ("holdfast_split_finished_total", "Shard splits that the node finished as the root leader.", |m| m.splits.finished),
+    ("holdfast_split_cancelled_total", "Shard splits that the node cancelled as the root leader.", |m| {
+        m.splits.cancelled
+    }),
 ];
 
 const GAUGES: &[Metric<NodeMetrics>] = &[
@@ -66,6 +70,12 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
     ("holdfast_scrub_last_bytes", "Bytes that the last scrub read.", |m| m.scrub.last.map_or(0, |last| last.bytes)),
     ("holdfast_index_disk_bytes", "Bytes of the index on disk.", |m| m.engine.disk_bytes),
     ("holdfast_index_memory_bytes", "Bytes of the index buffered in memory.", |m| m.engine.memory_bytes),
+    ("holdfast_split_running", "1 on the root leader while a shard is being split.", |m| {
+        m.splits.running.is_some().into()
+    }),
+    ("holdfast_split_rows", "Rows that the slowest replica has prepared for that split.", |m| {
+        m.splits.running.as_ref().map_or(0, |split| split.rows)
+    }),
 ];
 
 const HISTOGRAMS: &[Metric<NodeMetrics, HistogramCounts>] = &[

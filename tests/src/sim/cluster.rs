@@ -23,11 +23,12 @@ use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
 use super::disk::Device;
-use super::gateway::gateway;
+use super::gateway::{FaultyTier, GatewayPlan};
 use super::host::Host;
 use super::net::SimNet;
 use super::scenario::Scenario;
 use super::setup::{MACHINES_MAX, Setup};
+use super::source::{SOURCE, SourceStore};
 use crate::client::sign::Keys;
 use crate::rng::Rng;
 
@@ -121,6 +122,9 @@ pub struct Cluster {
     gateways: Vec<Host>,
     /// Processes of gateways so far.
     gateway_lives: u64,
+    /// The remote and the cache tier, if the scenario has them.
+    source: Option<SourceStore>,
+    pub tier: Option<Arc<FaultyTier>>,
     /// Whether blobs take time to be written.
     slow: bool,
     /// The clients' host.
@@ -203,6 +207,8 @@ impl Cluster {
             seeds: (0..if scenario.has_operator() { MACHINES_MAX } else { setup.peers }).map(|at| peer(at).1).collect(),
             gateways: Vec::new(),
             gateway_lives: 0,
+            source: (scenario == Scenario::Migrate).then(|| SourceStore::new(seed)),
+            tier: (scenario == Scenario::Migrate).then(|| Arc::new(FaultyTier::new(seed))),
             slow: false,
             clients: Host::default(),
             seed,
@@ -226,13 +232,24 @@ impl Cluster {
             cluster.gateways.push(host);
             cluster.start_gateway(at, 0);
         }
+        cluster.restart_source();
         cluster
     }
 
     fn start_gateway(&mut self, at: usize, life: u64) {
         let name = format!("g{}", at + 1);
         let seams = self.seams(&name, HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() }, life);
-        self.gateways[at].start(gateway(seams, self.seeds.clone(), name));
+        let plan = GatewayPlan { name, secret: SECRET, seeds: self.seeds.clone(), tier: self.tier.clone() };
+        self.gateways[at].start(plan.run(seams));
+    }
+
+    /// Starts the process of the remote, if there is one. A running process is killed.
+    pub fn restart_source(&mut self) {
+        let seams = self.seams(SOURCE, HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() }, self.ticks);
+        if let Some(source) = &mut self.source {
+            self.net.kill(SOURCE, false);
+            source.start(seams, &self.config);
+        }
     }
 
     /// The process of a gateway dies with whatever is under way, and another one starts.
@@ -273,14 +290,14 @@ impl Cluster {
     }
 
     /// A router and an operator's handle on the clients' host, for what S3 has no request for.
-    pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster)> + Send + use<> {
+    pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster, Seams)> + Send + use<> {
         let clock = HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() };
         let (seams, seeds) = (self.seams("c1", clock, 1), self.seeds.clone());
         async move {
             let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
             let membership = Membership::start(client.clone(), None, seeds, seams.clone());
             let admin = holdfast::cluster::Cluster::new(membership.clone(), client, &seams);
-            (Router::new(membership, seams, RouterOptions::default()), admin)
+            (Router::new(membership, seams.clone(), RouterOptions::default()), admin, seams)
         }
     }
 
@@ -443,6 +460,9 @@ impl Cluster {
                 _ => &mut self.clients,
             };
             host.step(TICK);
+        }
+        if let Some(source) = &mut self.source {
+            source.host.step(TICK);
         }
         for at in 0..self.machines.len() {
             if let Some(id) = self.node_id(at) {

@@ -1,33 +1,127 @@
 //! The process of a simulated gateway.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::auth::{BucketSource, RootKey, SigningSecret};
+use holdfast_gateway::cache::BodyCache;
+use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
 use holdfast_gateway::http::{Gateway, GatewayConfig};
+use holdfast_gateway::limits::Limits;
 use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_gateway::migrate::MigrationJob;
 use holdfast_gateway::s3::{S3Config, S3Service};
+use holdfast_gateway::store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::Seams;
+use holdfast_wire::seam::{Net, Seams, SystemClock};
 use holdfast_wire::transport::Client;
+use parking_lot::Mutex;
 
-use super::cluster::{SECRET, keys};
+use super::cluster::keys;
+use crate::rng::Rng;
 
-/// The product's own parts, put together as the product does.
-pub async fn gateway(seams: Seams, seeds: Vec<String>, name: String) {
-    let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
-    let membership = Membership::start(client, None, seeds, seams.clone());
-    let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-    let keys = keys();
-    let root = RootKey::new(keys.access.clone(), SigningSecret::new(keys.secret)).expect("a sound key");
-    let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys.access));
-    let buckets: Arc<dyn BucketSource> = Arc::new(router);
-    let config = GatewayConfig::new(format!("{name}:9000"), root);
-    let metrics = Arc::new(GatewayMetrics::default());
-    let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
-        .await
-        .expect("the simulated port is free");
-    let _heard = membership;
-    std::future::pending().await
+pub struct GatewayPlan {
+    pub name: String,
+    /// The cluster secret.
+    pub secret: &'static str,
+    pub seeds: Vec<String>,
+    /// With a cache tier, the gateway also serves remote buckets and works on migrations.
+    pub tier: Option<Arc<FaultyTier>>,
+}
+
+impl GatewayPlan {
+    /// Assembles the product's own components, as the product does, and runs them forever.
+    pub async fn run(self, seams: Seams) {
+        let secret = ClusterSecret::new(self.secret);
+        let client = Client::new(seams.clone(), secret.clone());
+        let membership = Membership::start(client, None, self.seeds, seams.clone());
+        let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
+        let keys = keys();
+        let root = RootKey::new(keys.access.clone(), SigningSecret::new(keys.secret)).expect("a valid key");
+        let mut service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys.access));
+        let mut buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
+        if let Some(tier) = self.tier {
+            let remotes = RemoteRegistry::new(Arc::new(router), &secret, remote_shared(&seams));
+            // The memory is small, so that many reads reach the tier.
+            let cache = BodyCache::new(Some(256 << 10), vec![tier], Some(&secret), seams.random.clone());
+            service = service.with_remotes(Arc::new(remotes)).with_cache(Some(Arc::new(cache)));
+            buckets = Arc::new(service.clone());
+            tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone()).run(seams.clone()));
+        }
+        let config = GatewayConfig::new(format!("{}:9000", self.name), root);
+        let metrics = Arc::new(GatewayMetrics::default());
+        let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
+            .await
+            .expect("the simulated port is free");
+        let _membership = membership;
+        std::future::pending().await
+    }
+}
+
+/// Connects to remotes over the simulated network.
+pub fn remote_shared(seams: &Seams) -> Arc<RemoteShared> {
+    // `s3s` compares the time of a signature with the real clock.
+    let (nets, clock) = (Arc::new(PlainNets(seams.net.clone())), Arc::new(SystemClock));
+    Arc::new(RemoteShared::new(nets, clock, seams.turns.clone(), Limits::default()))
+}
+
+struct PlainNets(Arc<dyn Net>);
+
+impl RemoteNets for PlainNets {
+    fn plain(&self) -> Arc<dyn Net> {
+        self.0.clone()
+    }
+
+    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
+        Err("the simulated network has no TLS".to_owned())
+    }
+}
+
+/// A cache tier that all gateways share. It sometimes fails, flips a bit, or returns a different block.
+pub struct FaultyTier(Mutex<TierState>);
+
+struct TierState {
+    blocks: BTreeMap<[u8; 32], Vec<u8>>,
+    rng: Rng,
+    hits: u64,
+}
+
+impl FaultyTier {
+    pub fn new(seed: u64) -> Self {
+        Self(Mutex::new(TierState { blocks: BTreeMap::new(), rng: Rng::new(seed), hits: 0 }))
+    }
+
+    /// The number of blocks that it has returned intact.
+    pub fn hits(&self) -> u64 {
+        self.0.lock().hits
+    }
+}
+
+#[async_trait::async_trait]
+impl Tier for FaultyTier {
+    fn label(&self) -> &'static str {
+        "simulated"
+    }
+
+    async fn get(&self, name: BlockName) -> Result<Option<Vec<u8>>, TierError> {
+        let TierState { blocks, rng, hits } = &mut *self.0.lock();
+        let mut block = blocks.get(&name.0).cloned();
+        match (rng.below(20), &mut block) {
+            (0, _) => return Err(TierError("an injected failure".to_owned())),
+            (1, _) => block = blocks.values().nth(rng.below(blocks.len().max(1) as u64) as usize).cloned(),
+            (2, Some(bytes)) => {
+                let at = rng.below(bytes.len() as u64) as usize;
+                bytes[at] ^= 1;
+            }
+            (_, found) => *hits += u64::from(found.is_some()),
+        }
+        Ok(block)
+    }
+
+    async fn put(&self, name: BlockName, sealed: Vec<u8>) -> Result<(), TierError> {
+        self.0.lock().blocks.insert(name.0, sealed);
+        Ok(())
+    }
 }

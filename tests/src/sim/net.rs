@@ -42,6 +42,8 @@ struct State {
     next: u64,
     /// Directed pairs of hosts.
     cut: BTreeSet<(String, String)>,
+    /// A host whose segments take longer, and by how many microseconds.
+    distant: Option<(String, u64)>,
 }
 
 #[derive(Default)]
@@ -92,6 +94,7 @@ impl SimNet {
             streams: BTreeMap::new(),
             next: 0,
             cut: BTreeSet::new(),
+            distant: None,
         })))
     }
 
@@ -143,6 +146,11 @@ impl SimNet {
     pub fn weather(&self, min: u64, max: u64, loss: u64) {
         let state = &mut *self.0.lock();
         (state.latency_us, state.loss) = ((min, max), loss);
+    }
+
+    /// Adds `us` microseconds to everything that `host` sends to other hosts, also after healing.
+    pub fn set_distance(&self, host: &str, us: u64) {
+        self.0.lock().distant = Some((host.to_owned(), us));
     }
 
     /// The end of a host's process: its listeners are gone and its streams are reset, or, when its power is gone too,
@@ -287,6 +295,8 @@ impl AsyncWrite for End {
         let due = state.now_us + state.delay();
         let broken = || Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         let Some(stream) = state.streams.get_mut(&self.id) else { return broken() };
+        let [from, to] = [self.side, 1 - self.side].map(|side| &stream.hosts[side]);
+        let due = due + state.distant.as_ref().filter(|(host, _)| host == from && host != to).map_or(0, |(_, us)| *us);
         let pipe = &mut stream.pipes[self.side];
         if pipe.reset || pipe.fin.is_some() {
             return broken();

@@ -17,9 +17,11 @@ use super::custody::{Custody, Demand};
 use super::durable::Durable;
 use super::faults::{Adversary, GROWN};
 use super::invariants::Watch;
+use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
 use super::scenario::Scenario;
 use super::setup::Setup;
+use super::source::SOURCE;
 use super::undelete::{self, Regret};
 use crate::check::replicas::{self, Replica};
 use crate::check::{CheckResult, Report};
@@ -51,6 +53,8 @@ const FORMED_WITHIN: u64 = 20_000;
 const WHOLE_WITHIN: u64 = 40_000;
 /// After the last fault the operator's commands, and the moves that they began, must end within this long.
 const MOVED_WITHIN: u64 = 60_000;
+/// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
+const MIGRATED_WITHIN: u64 = 90_000;
 /// Operations that must go through after healing.
 const SERVED: u64 = 60;
 /// The final scan may take this long.
@@ -112,6 +116,7 @@ pub fn run(options: &Options) -> Run {
         custody: Custody::new(options.demand),
         archive: Archive::default(),
         operator: None,
+        migration: Arc::default(),
         watch: Watch::default(),
         durable: Durable::default(),
         look_ms: 0,
@@ -138,6 +143,7 @@ struct Course {
     custody: Custody,
     archive: Archive,
     operator: Option<Operator>,
+    migration: Arc<Mutex<MigrationLog>>,
     /// When to look at what is durable.
     look_ms: u64,
     scenario: Scenario,
@@ -160,6 +166,8 @@ impl Course {
             }
             self.adversary.holds_off = operator.needs_calm();
         }
+        let events = std::mem::take(&mut self.migration.lock().events);
+        events.into_iter().for_each(|event| self.note(event));
         for at in std::mem::take(&mut self.cluster.swapped) {
             self.watch.forget(at);
             self.durable.forget(at);
@@ -232,19 +240,21 @@ impl Course {
         let gateways = self.cluster.gateways();
         let made: Slot<()> = Slot::default();
         // With an operator the CPU time goes to more nodes and longer runs instead.
-        let operated = options.scenario.has_operator();
+        let (operated, migrates) = (options.scenario.has_operator(), options.scenario == Scenario::Migrate);
         let plan = Plan {
             clients: if operated { 2 } else { 5 },
             directories: if options.scenario == Scenario::Directory { 1 } else { 8 },
-            generation: 600,
-            think: Duration::from_millis(if operated { 120 } else { 30 }),
+            generation: if migrates { 200 } else { 600 },
+            think: Duration::from_millis(if operated || migrates { 120 } else { 30 }),
             early: options.scenario == Scenario::Early,
             large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4) && !operated,
             seed: options.seed,
             net: wire.clone(),
             ..Plan::new(gateways.clone(), keys(), "simulated")
         };
-        let (slot, preparations, gateway) = (made.clone(), plan.preparations(), gateways[0].clone());
+        // The operator of a migration creates the buckets in the remote instead.
+        let preparations = if migrates { Vec::new() } else { plan.preparations() };
+        let (slot, gateway) = (made.clone(), gateways[0].clone());
         self.cluster.clients.start(async move {
             let mut raw = Raw::over(wire, &gateway, keys(), Duration::from_secs(15));
             for call in preparations {
@@ -263,10 +273,13 @@ impl Course {
             *slot.lock() = Some(handles);
         });
         self.until("the clients' host is connected", 1000, |_| connected.lock().is_some())?;
-        let (router, admin) = connected.lock().take().ok_or("the clients' host has no router")?;
+        let (router, admin, seams) = connected.lock().take().ok_or("the clients' host has no router")?;
         self.cluster.clients.spawn(self.archive.clone().write(router.clone(), self.cluster.setup));
         self.until_seen("the archive has its first objects", FORMED_WITHIN, |course| course.archive.is_filled())?;
         self.cluster.slow_down();
+        if migrates {
+            self.begin_migration(MigrationOperator::new(admin.clone(), seams, plan.clone()), options.seed)?;
+        }
 
         let workload: Arc<Mutex<Option<Workload>>> = Arc::default();
         let slot = workload.clone();
@@ -278,8 +291,7 @@ impl Course {
             let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
             self.cluster.clients.spawn(undelete::regret(router, rng, regret.clone()));
         }
-        // A move takes seconds, and is to meet faults.
-        let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * if operated { 2 } else { 1 };
+        let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * options.scenario.length();
         self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, end));
         while self.cluster.now_ms() < end
             || self.adversary.owes_a_disk(&self.cluster)
@@ -299,6 +311,12 @@ impl Course {
             self.until_seen("commands and moves have ended under steady uploads", MOVED_WITHIN, |course| {
                 course.operator.as_ref().is_some_and(Operator::is_done)
             })?;
+        }
+        if migrates {
+            let log = self.migration.clone();
+            self.until("the migrations are finished", MIGRATED_WITHIN, |_| log.lock().result.is_some())?;
+            log.lock().result.take().transpose().map_err(|violation| format!("migration: {violation}"))?;
+            self.note(format!("the cache tier had {} hits", self.cluster.tier.as_ref().map_or(0, |tier| tier.hits())));
         }
         let settled = |cluster: &Cluster| cluster.is_ready() && cluster.split_step().is_none();
         self.until("every replica is ready, and no split is under way", WHOLE_WITHIN, settled)?;
@@ -321,6 +339,21 @@ impl Course {
             figures.acknowledged += told.back;
         }
         self.judge(workload, figures)
+    }
+
+    fn begin_migration(&mut self, operator: MigrationOperator, seed: u64) -> Result<(), String> {
+        self.migration = operator.log.clone();
+        let attached = Slot::default();
+        let slot = attached.clone();
+        self.cluster.clients.spawn(async move {
+            operator.attach().await;
+            *slot.lock() = Some(());
+            operator.run().await;
+        });
+        self.until("the remote buckets are attached", FORMED_WITHIN, |_| attached.lock().is_some())?;
+        // With a distant source, clients meet more keys that have not been copied yet.
+        self.cluster.net.set_distance(SOURCE, *Rng::new(seed).pick(&[0, 30_000, 150_000]));
+        Ok(())
     }
 
     fn judge(&mut self, workload: Arc<Mutex<Option<Workload>>>, figures: &mut Figures) -> Result<(), String> {

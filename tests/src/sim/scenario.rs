@@ -62,6 +62,8 @@ pub enum Scenario {
     Volumes,
     /// A node is away for longer than an upload may take, or its clock jumps by more, while shards are split.
     Absence,
+    /// The buckets are on a remote, behind a faulty cache, and are migrated while gateways and the remote fail.
+    Migrate,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -79,7 +81,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All of them.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -108,6 +110,7 @@ impl Scenario {
         Self::Turnover,
         Self::Volumes,
         Self::Absence,
+        Self::Migrate,
     ];
 
     /// By its name.
@@ -138,6 +141,9 @@ impl Scenario {
             }
             Self::Turnover => vec![Self::Calm, Self::Calm, Self::Transfer, Self::Kill, Self::Partition],
             Self::Absence => vec![Self::Absence, Self::Clocks, Self::Clocks],
+            Self::Migrate => {
+                vec![Self::Migrate, Self::Migrate, Self::Kill, Self::Power, Self::Partition, Self::Weather]
+            }
             one => vec![one],
         }
     }
@@ -161,6 +167,15 @@ impl Scenario {
     /// How old bytes without an entry may become: longer than any request here lasts, where clocks do not jump.
     pub fn upload_max(self) -> Duration {
         Duration::from_secs(if self == Self::Collect || self.has_operator() { 15 } else { 24 * 3600 })
+    }
+
+    /// How many times as long as usual faults are injected. Moves and migrations take seconds, and are to meet faults.
+    pub fn length(self) -> u64 {
+        match self {
+            Self::Migrate => 3,
+            _ if self.has_operator() => 2,
+            _ => 1,
+        }
     }
 
     /// Whether an operator runs commands; the cluster's size and settings are then drawn from the seed.

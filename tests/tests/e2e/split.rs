@@ -107,6 +107,13 @@ async fn ten_splits_under_load_are_noticed_by_nobody() {
         assert!(looks > 0);
         assert_eq!(cluster.status(0).await?.groups.len(), 5 + SPLITS as usize);
         cluster.ready().await?;
+        let mut counted = [0.0; 2];
+        for at in 0..cluster.len() {
+            counted[0] += cluster.metric(at, "holdfast_split_finished_total").await?.unwrap_or(0.0);
+            counted[1] += cluster.metric(at, "holdfast_split_cancelled_total").await?.unwrap_or(0.0);
+        }
+        // A root leader that is replaced at the last step of a split does not count it.
+        assert!((1.0..=SPLITS as f64).contains(&counted[0]) && counted[1] == 0.0, "{counted:?}");
         let answers = storm.judged_answers(cluster).await?;
         println!("FIGURE ten splits under load: answers {answers}, {looks} listings, cuts in ms {:?}", cluster.cuts());
         let failed: Vec<_> = answers

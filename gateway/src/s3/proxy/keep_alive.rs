@@ -67,7 +67,8 @@ mod tests {
             [(Ok(done), "<Done/>"), (Err(failed), "<Error><Code>InvalidPart</Code><Message>m</Message></Error>")]
         {
             let work = tokio::time::sleep(Duration::from_secs(37)).map(|()| result);
-            let body = keep_alive(work.boxed()).await.unwrap().into_body().collect().await.unwrap().to_bytes();
+            let body = keep_alive(work.boxed()).await.unwrap().into_body();
+            let body = BodyExt::collect(body).await.unwrap().to_bytes();
             assert_eq!(body, format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n  {end}"));
         }
     }

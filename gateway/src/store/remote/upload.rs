@@ -202,6 +202,7 @@ mod tests {
     use holdfast_wire::object::ChecksumAlgorithm;
 
     use super::*;
+    use crate::checksum::claim::ChecksumClaim;
 
     fn intake(len: usize, claimed: Option<&str>) -> Intake {
         let headers = claimed.map(|value| (HeaderName::from_static("x-amz-checksum-crc32"), value.parse().unwrap()));

@@ -13,6 +13,7 @@ use crate::blob::BlobStats;
 use crate::index::engine::EngineStats;
 use crate::log::LogStats;
 use crate::node::usage::BucketMetrics;
+use crate::task::split::SplitMetrics;
 
 /// A snapshot of a node's metrics. Counters start at zero when the node starts.
 #[derive(Clone, Debug)]
@@ -45,6 +46,7 @@ pub struct NodeMetrics {
     pub lifecycle: LifecycleReport,
     /// Bucket usage in the shards that this node leads.
     pub buckets: BucketMetrics,
+    pub splits: SplitMetrics,
 }
 
 impl Host {
@@ -74,6 +76,7 @@ impl Host {
             scrub: handler.scrub.execute(ScrubCommand::Status),
             lifecycle: handler.lifecycle.report(),
             buckets: self.bucket_metrics(),
+            splits: handler.splitting.metrics(),
         }
     }
 }

@@ -2,6 +2,7 @@
 //! the new shard to the map.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -80,13 +81,15 @@ async fn advance(
     let deadline = Instant::now() + TIMEOUT;
     if round > 0 {
         let _exclusive = splitting.coordinator.lock_shards().await;
-        return cut(member, split, deadline).await;
+        return cut(splitting, split, deadline).await;
     }
     let planned = push(member, parent, &Command::PlanSplit(split), deadline).await?;
     if give_up || planned == CommandOutcome::None {
         tracing::info!(%parent, %child, "cancelling a split");
         push(member, parent, &Command::DropSplit { child }, deadline).await?;
-        return propose(member, None, RootCommand::DropSplit { child }, deadline).await.map(drop);
+        propose(member, None, RootCommand::DropSplit { child }, deadline).await?;
+        splitting.cancelled.fetch_add(1, Ordering::Relaxed);
+        return Ok(());
     }
     let voters = voters_of(member, parent);
     let alive = voters.iter().filter(|voter| **voter == member.id() || member.peer(**voter).is_some());
@@ -109,7 +112,7 @@ async fn advance(
     // From here on, no command goes to all shards until the map lists the new one.
     let _exclusive = splitting.coordinator.lock_shards().await;
     propose(member, None, RootCommand::CutSplit { child }, deadline).await?;
-    cut(member, split, deadline).await
+    cut(splitting, split, deadline).await
 }
 
 /// A group's voters as its leader reports them; empty while no leader is known. The map only has the voters that the
@@ -125,7 +128,8 @@ fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
 }
 
 /// Splits the shard, and updates the map once a majority runs the new shard.
-async fn cut(member: &Member, split: Split, deadline: Instant) -> Result<(), CallError> {
+async fn cut(splitting: &Splitting, split: Split, deadline: Instant) -> Result<(), CallError> {
+    let member = &*splitting.coordinator.member;
     let Split { parent, child, .. } = split;
     let root = member.group(GroupId::ROOT)?;
     let Some(ActiveSplit { round: round @ 1.., .. }) = root.index().split_under_way() else { return Ok(()) };
@@ -145,6 +149,7 @@ async fn cut(member: &Member, split: Split, deadline: Instant) -> Result<(), Cal
         sleep(Duration::from_millis(1)).await;
     }
     propose(member, None, RootCommand::EndSplit { child }, deadline).await?;
+    splitting.finished.fetch_add(1, Ordering::Relaxed);
     tracing::info!(%parent, %child, ms = began.elapsed().as_millis() as u64, "finished splitting a shard");
     Ok(())
 }

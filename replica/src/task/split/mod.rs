@@ -7,6 +7,7 @@ mod prepare;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
@@ -44,11 +45,31 @@ pub struct Splitting {
     prepared: Mutex<BTreeMap<GroupId, (Split, Prepared)>>,
     /// What the replicas last reported, on the root leader.
     progress: Mutex<Option<SplitProgress>>,
+    finished: AtomicU64,
+    cancelled: AtomicU64,
+}
+
+/// The splits that a node drives or drove as the root leader.
+#[derive(Clone, Debug)]
+pub struct SplitMetrics {
+    pub running: Option<SplitProgress>,
+    pub finished: u64,
+    pub cancelled: u64,
 }
 
 impl Splitting {
     pub fn new(coordinator: Arc<Coordinator>, holds: Arc<BackupHolds>, lane: Lane) -> Self {
-        Self { coordinator, holds, lane, prepared: Mutex::default(), progress: Mutex::default() }
+        let (finished, cancelled) = Default::default();
+        Self { coordinator, holds, lane, prepared: Mutex::default(), progress: Mutex::default(), finished, cancelled }
+    }
+
+    pub fn metrics(&self) -> SplitMetrics {
+        let leads = self.coordinator.member.group(GroupId::ROOT).is_ok_and(|root| root.leads());
+        SplitMetrics {
+            running: self.progress().filter(|_| leads),
+            finished: self.finished.load(Ordering::Relaxed),
+            cancelled: self.cancelled.load(Ordering::Relaxed),
+        }
     }
 
     /// How far this node has prepared a split.

@@ -11,6 +11,7 @@ use holdfast_wire::service::Body;
 use super::{Adversary, Event, GROWN, leader};
 use crate::sim::cluster::{Cluster, Duty, name};
 use crate::sim::scenario::Scenario;
+use crate::sim::source::SOURCE;
 
 impl Adversary {
     /// Does something of this kind; `None` if that is not possible now.
@@ -25,11 +26,8 @@ impl Adversary {
         }
         match scenario {
             Scenario::Mixed | Scenario::Collect | Scenario::Election | Scenario::Calm | Scenario::Undelete => None,
-            Scenario::Kill if self.rng.percent(15) => {
-                let gateway = self.rng.below(cluster.gateways().len() as u64) as usize;
-                cluster.restart_gateway(gateway);
-                Some(format!("g{} is killed and restarts", gateway + 1))
-            }
+            Scenario::Migrate => self.disturb_migration(cluster, now),
+            Scenario::Kill if self.rng.percent(15) => Some(self.kill_gateway(cluster)),
             Scenario::Kill => {
                 cluster.kill(one);
                 self.down.push((one, now + outage));
@@ -195,6 +193,29 @@ impl Adversary {
                 Some(format!("{} loses its disk and is down for {outage} ms", name(one)))
             }
         }
+    }
+
+    fn kill_gateway(&mut self, cluster: &mut Cluster) -> Event {
+        let gateway = self.rng.below(cluster.gateways().len() as u64) as usize;
+        cluster.restart_gateway(gateway);
+        format!("g{} is killed and restarts", gateway + 1)
+    }
+
+    fn disturb_migration(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
+        let gateway = *self.rng.pick(&["g1", "g2"]);
+        let (from, to) = match self.rng.below(6) {
+            0 => return Some(self.kill_gateway(cluster)),
+            1 | 2 => return self.order_split(cluster, now),
+            3 => {
+                cluster.restart_source();
+                return Some("the remote is killed and restarts".to_owned());
+            }
+            4 => (gateway, SOURCE),
+            _ => (SOURCE, gateway),
+        };
+        cluster.net.cut(from, to);
+        self.heal_ms = Some(now + 200 + self.rng.below(4000));
+        Some(format!("messages from {from} to {to} are held back"))
     }
 
     fn partition(&mut self, cluster: &mut Cluster, one: usize, now: u64) -> Event {

@@ -1,0 +1,176 @@
+//! The operator of [`Scenario::Migrate`](super::scenario::Scenario::Migrate). The workload's buckets begin as remote
+//! buckets. The unversioned one is migrated under load, and the versioned one stays remote. A third bucket with version
+//! histories, which nobody changes, is migrated too and compared with its source.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast::migration::{self, AbortMigrationRequest, FinishMigrationRequest, MigrationView};
+use holdfast::remote::{self, RemoteSpec};
+use holdfast::{Admin, RemoteAccess};
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::seam::Seams;
+use http::Method;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::cluster::{SECRET, keys};
+use super::gateway::remote_shared;
+use super::source::SOURCE_ADDRESS;
+use crate::body;
+use crate::client::raw::{Call, Raw, Reply};
+use crate::client::xml;
+use crate::history::workload::Plan;
+use crate::rng::Rng;
+
+const REMOTE: &str = "source";
+/// The bucket with version histories.
+const HISTORIES: &str = "histories";
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// What the operator has seen.
+#[derive(Default)]
+pub struct MigrationLog {
+    /// Lines for the trace.
+    pub events: Vec<String>,
+    /// Set when both migrations are finished and checked.
+    pub result: Option<Result<(), String>>,
+}
+
+#[derive(Clone)]
+pub struct MigrationOperator {
+    admin: Admin,
+    plan: Plan,
+    pub log: Arc<Mutex<MigrationLog>>,
+}
+
+/// Repeats an idempotent request until no fault interferes. The run's deadline catches one that never succeeds.
+async fn persist<T, E, F: Future<Output = Result<T, E>>>(request: impl Fn() -> F) -> T {
+    loop {
+        if let Ok(value) = request().await {
+            return value;
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn call(raw: &mut Raw, call: Call) -> Reply {
+    loop {
+        match raw.call(call.clone()).await {
+            Ok(reply) if reply.status.is_success() => return reply,
+            Ok(_) | Err(_) => sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+impl MigrationOperator {
+    pub fn new(cluster: holdfast::cluster::Cluster, seams: Seams, plan: Plan) -> Self {
+        let secret = ClusterSecret::new(SECRET);
+        let remote_access = Some(RemoteAccess::new(remote_shared(&seams), &secret));
+        let admin = Admin { root: Some(keys().access.into()), remote_access, ..Admin::new(cluster, &secret, seams) };
+        Self { admin, plan, log: Arc::default() }
+    }
+
+    fn client(&self, address: &str) -> Raw {
+        Raw::over(self.plan.net.clone(), address, keys(), self.plan.timeout)
+    }
+
+    /// Creates the buckets in the source, and attaches them.
+    pub async fn attach(&self) {
+        let (mut source, mut rng) = (self.client(SOURCE_ADDRESS), Rng::new(self.plan.seed));
+        let histories = Plan { versions: Some(HISTORIES.to_owned()), ..self.plan.clone() };
+        for preparation in self.plan.preparations().into_iter().chain(histories.preparations()) {
+            call(&mut source, preparation).await;
+        }
+        for id in 0..40 {
+            let object = |method| Call::object(method, HISTORIES, &format!("{}/key", id % 12));
+            let put = object(Method::PUT).body(body::make(id, *rng.pick(&[0, 100, 70_000])));
+            call(&mut source, if rng.percent(25) { object(Method::DELETE) } else { put }).await;
+        }
+        let (endpoint, keys) = (format!("http://{SOURCE_ADDRESS}"), keys());
+        let spec = RemoteSpec {
+            endpoint,
+            region: None,
+            access_key: keys.access.clone(),
+            secret_key: keys.secret,
+            session_token: None,
+            ca: None,
+            ops: None,
+        };
+        persist(|| remote::set(&self.admin, REMOTE, &spec, true)).await;
+        for bucket in [self.plan.bucket.as_str(), HISTORIES].into_iter().chain(self.plan.versions.as_deref()) {
+            persist(|| remote::bucket::create(&self.admin, bucket, &keys.access, REMOTE, Some(bucket))).await;
+        }
+    }
+
+    /// Migrates both buckets, and leaves the result in the log.
+    pub async fn run(self) {
+        let rng = |salt| Rng::new(self.plan.seed ^ salt);
+        tokio::join!(self.migrate(&self.plan.bucket, rng(1 << 40)), self.migrate(HISTORIES, rng(2 << 40)));
+        let (theirs, ours) = (self.versions(SOURCE_ADDRESS).await, self.versions(&self.plan.gateways[0]).await);
+        let differs = || format!("the source has the versions {theirs:?}, but the cluster has {ours:?}");
+        self.log.lock().result = Some((theirs == ours && ours.len() >= 40).then_some(()).ok_or_else(differs));
+    }
+
+    async fn migrate(&self, bucket: &str, mut rng: Rng) {
+        let (admin, start) = (&self.admin, Default::default());
+        sleep(Duration::from_millis(rng.below(1500))).await;
+        if rng.percent(30) {
+            persist(|| migration::start(admin, bucket, &start)).await;
+            // It is refused if clients have changed anything since the cutover.
+            sleep(Duration::from_millis(5000 + rng.below(5000))).await;
+            let abort = AbortMigrationRequest { accept: false };
+            persist(|| migration::abort(admin, bucket, &abort)).await;
+            self.wait(bucket).await;
+        }
+        loop {
+            persist(|| migration::start(admin, bucket, &start)).await;
+            let view = self.wait(bucket).await;
+            if view.stage == "compared" {
+                sleep(Duration::from_millis(rng.below(2000))).await;
+                // A write that the network has delayed may reach the source after the cutover. It was not acknowledged,
+                // which the checkers of the history confirm.
+                let late = view.differences.named.iter().filter(|(_, what)| what.contains("after the migration began"));
+                let accept = late.filter(|_| bucket != HISTORIES).map(|(key, _)| key.clone()).collect();
+                let finish = FinishMigrationRequest { accept };
+                persist(|| migration::finish(admin, bucket, &finish)).await;
+                if self.wait(bucket).await.stage == "finished" {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Waits until the gateways have no more work to do.
+    async fn wait(&self, bucket: &str) -> MigrationView {
+        let mut last = String::new();
+        loop {
+            let view = persist(|| migration::show(&self.admin, bucket)).await;
+            let MigrationView { stage, differences, refusal, waiting, .. } = &view;
+            let state = format!("{bucket} is {stage}: {:?} {refusal:?} {waiting:?}", differences.named);
+            if state != last {
+                self.log.lock().events.push(state.clone());
+            }
+            if !view.working {
+                return view;
+            }
+            last = state;
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Every version and delete marker in the order of the listing, with the length and checksum of its data.
+    async fn versions(&self, address: &str) -> Vec<String> {
+        let mut client = self.client(address);
+        let listing = call(&mut client, Call::bucket(Method::GET, HISTORIES).query("versions", "")).await.text();
+        let mut versions = Vec::new();
+        for entry in listing.split_inclusive("</Version>").flat_map(|text| text.split_inclusive("</DeleteMarker>")) {
+            let (Some(key), Some(id)) = (xml::text(entry, "Key"), xml::text(entry, "VersionId")) else { continue };
+            let get = Call::object(Method::GET, HISTORIES, &key).query("versionId", id);
+            let data = if entry.ends_with("</Version>") { Some(call(&mut client, get).await.body) } else { None };
+            let data = data.map(|data| (data.len(), crc_fast::checksum(crc_fast::CrcAlgorithm::Crc64Nvme, &data)));
+            versions.push(format!("{key} {:?} {:?} {data:?}", xml::text(entry, "ETag"), xml::text(entry, "IsLatest")));
+        }
+        versions
+    }
+}
