@@ -19,6 +19,17 @@ def keys(s3, bucket, prefix="", page=1000):
     return [entry["Key"] for each in pages for entry in each.get("Contents", [])]
 
 
+def upload_parts(s3, bucket, key, bodies):
+    """Uploads a body for each part number. Returns the arguments that complete the upload."""
+    upload = {"Bucket": bucket, "Key": key}
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    parts = [
+        {"PartNumber": number, "ETag": s3.upload_part(PartNumber=number, Body=body, **upload)["ETag"]}
+        for number, body in bodies.items()
+    ]
+    return upload | {"MultipartUpload": {"Parts": parts}}
+
+
 def objects(s3, bucket):
     key, headers = "object/ü +&%.txt", {"ContentType": "text/x", "CacheControl": "no-store", "Metadata": {"a": "b"}}
     etag = s3.put_object(Bucket=bucket, Key=key, Body=b"0123456789", **headers)["ETag"]
@@ -43,18 +54,13 @@ def listings(s3, bucket):
 
 
 def uploads_and_copies(s3, bucket):
-    bodies, upload = [b"a" * (5 << 20), b"b"], {"Bucket": bucket, "Key": "upload/parts"}
-    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
-    parts = [
-        {"PartNumber": number, "ETag": s3.upload_part(PartNumber=number, Body=body, **upload)["ETag"]}
-        for number, body in enumerate(bodies, 1)
-    ]
-    s3.complete_multipart_upload(MultipartUpload={"Parts": parts}, **upload)
+    bodies = {1: b"a" * (5 << 20), 2: b"b"}
+    s3.complete_multipart_upload(**upload_parts(s3, bucket, "upload/parts", bodies))
     s3.copy_object(Bucket=bucket, Key="upload/copy", CopySource=f"{bucket}/upload/parts")
     s3.create_bucket(Bucket=f"{bucket}-copy")
     s3.copy_object(Bucket=f"{bucket}-copy", Key="copy", CopySource=f"{bucket}/upload/copy")
     s3.copy_object(Bucket=bucket, Key="upload/back", CopySource=f"{bucket}-copy/copy")
-    assert read(s3, bucket, "upload/back") == b"".join(bodies)
+    assert read(s3, bucket, "upload/back") == b"".join(bodies.values())
 
 
 def check(s3, bucket):

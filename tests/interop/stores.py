@@ -1,100 +1,160 @@
 """Starts Holdfast, MinIO, SeaweedFS and Garage on loopback, without update checks or telemetry."""
 
 import atexit
+import http.client
+import itertools
 import json
 import os
+import random
 import shutil
 import socket
 import subprocess
 import tempfile
 import time
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import boto3
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
 from botocore.config import Config
+from botocore.credentials import Credentials
 from botocore.exceptions import BotoCoreError, ClientError
 
 # Garage accepts only keys of this form.
 ACCESS_KEY, SECRET_KEY = "GK" + "0" * 24, "1" * 64
 TOKEN = "interop-admin-token-0123456789"
 ENCRYPTION_KEY = "k:" + "A" * 43 + "="
+# MinIO's name for clients that connect through the proxy.
+DOMAIN = "s3.localhost"
+# The limit for any one wait, in seconds.
+TIMEOUT = 120
 HOME = Path(tempfile.mkdtemp(prefix="holdfast-interop-"))
-ENVIRONMENT = {"PATH": os.environ["PATH"], "HOME": str(HOME), "MINIO_UPDATE": "off", "MC_UPDATE": "off"}
+ENVIRONMENT = {"PATH": os.environ["PATH"], "HOME": str(HOME)}
+ENVIRONMENT |= {"MINIO_UPDATE": "off", "MC_UPDATE": "off", "AWS_EC2_METADATA_DISABLED": "true"}
+AWS_KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+ROOT_KEYS = {"HOLDFAST_ROOT_ACCESS_KEY": ACCESS_KEY, "HOLDFAST_ROOT_SECRET_KEY": SECRET_KEY}
+# Below the ephemeral range, so that no outgoing connection takes a port before its server listens.
+PORTS = itertools.count(random.randrange(10_000, 15_000))
 atexit.register(shutil.rmtree, HOME, ignore_errors=True)
 
 
 def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
+    ports = []
+    while len(ports) < count:
+        with suppress(OSError), socket.create_server(("127.0.0.1", next(PORTS))) as listener:
+            ports.append(listener.getsockname()[1])
     return ports
 
 
-def run(*command, check=True, **variables):
-    done = subprocess.run(command, env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0 or not check, f"{command}: {done.stdout}{done.stderr}"
-    return done
+def file_with(text):
+    with tempfile.NamedTemporaryFile("w", dir=HOME, delete=False) as file:
+        file.write(text)
+    return file.name
+
+
+def run(*command, status=0, **variables):
+    """Checks the exit status of a command. Returns its output, which includes stderr if it has failed."""
+    done = subprocess.run(command, env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=TIMEOUT)
+    assert done.returncode == status, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
+    return done.stdout + (done.stderr if status else "")
 
 
 def until(probe):
-    deadline = time.monotonic() + 90
+    """Calls `probe` until it neither fails nor returns False."""
+    deadline = time.monotonic() + TIMEOUT
     while True:
         try:
-            return probe()
+            assert probe() is not False, "timed out"
+            return
         except (AssertionError, BotoCoreError, ClientError):
             if time.monotonic() > deadline:
                 raise
             time.sleep(0.2)
 
 
+@dataclass
+class Response:
+    status: int = 200
+    # Names are in lower case.
+    headers: dict = field(default_factory=dict)
+    # The relay also accepts an iterator, which it sends in chunks.
+    body: bytes = b""
+
+
+def send(port, method, target, headers={}, body=None):
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as connection:
+        connection.request(method, target, body, headers)
+        response = connection.getresponse()
+        headers = {name.lower(): value for name, value in response.getheaders()}
+        return Response(response.status, headers, response.read())
+
+
 class Store:
-    def __init__(self):
-        self.name = type(self).__name__.lower()
-        self.directory = HOME / self.name
+    def __init__(self, name):
+        self.name, self.directory, (self.port,) = name, HOME / name, free_ports(1)
         self.directory.mkdir()
-        (self.port,) = free_ports(1)
         self.url = f"http://127.0.0.1:{self.port}"
+        self.s3 = self.client("s3")
+
+    def client(self, service):
         config = Config(
             s3={"addressing_style": "path"},
             retries={"max_attempts": 0},
+            read_timeout=TIMEOUT,
             request_checksum_calculation="when_required",
             proxies={},
         )
-        keys = {"aws_access_key_id": ACCESS_KEY, "aws_secret_access_key": SECRET_KEY}
-        self.s3 = boto3.client("s3", endpoint_url=self.url, region_name="us-east-1", config=config, **keys)
-        self.start()
-        until(self.s3.list_buckets)
+        session = boto3.Session(ACCESS_KEY, SECRET_KEY, region_name="us-east-1")
+        return session.client(service, endpoint_url=self.url, config=config)
+
+    def request(self, method, target, headers={}, body=b""):
+        """Sends a signed request that boto3 would not send. Header values are encoded as UTF-8."""
+        request = AWSRequest(method, self.url + target, headers, body)
+        S3SigV4Auth(Credentials(ACCESS_KEY, SECRET_KEY), "s3", "us-east-1").add_auth(request)
+        return send(self.port, method, target, {name: value.encode() for name, value in request.headers.items()}, body)
 
     def serve(self, *command, **variables):
-        log = open(HOME / f"{self.name}.log", "w")
-        process = subprocess.Popen(command, env=ENVIRONMENT | variables, cwd=self.directory, stdout=log, stderr=log)
+        with open(HOME / f"{self.name}.log", "w") as log:
+            process = subprocess.Popen(command, env=ENVIRONMENT | variables, cwd=self.directory, stdout=log, stderr=log)
         atexit.register(lambda: (process.kill(), process.wait()))
 
 
 class Holdfast(Store):
+    """A cluster of one node, or an additional gateway of the cluster `gateway_of`."""
+
+    def __init__(self, name, gateway_of=None, **variables):
+        super().__init__(name)
+        self.admin, self.ops, self.console, self.peer = free_ports(4)
+        self.gateway_of, self.variables = gateway_of, variables
+
     def start(self):
-        self.admin, ops, peer = (f"127.0.0.1:{port}" for port in free_ports(3))
+        peer = f"127.0.0.1:{(self.gateway_of or self).peer}"
+        server = "server", "--name=n1", "--data=data", f"--peer-address={peer}", f"--peer-listen={peer}"
         self.serve(
-            *("holdfast", "server", "--name=n1", "--data=data", f"--peers=n1={peer}", f"--peer-address={peer}"),
-            *(f"--peer-listen={peer}", f"--s3-listen=127.0.0.1:{self.port}"),
-            *(f"--admin-listen={self.admin}", f"--ops-listen={ops}"),
-            HOLDFAST_ROOT_ACCESS_KEY=ACCESS_KEY,
-            HOLDFAST_ROOT_SECRET_KEY=SECRET_KEY,
+            *("holdfast", *(["gateway"] if self.gateway_of else server), f"--peers=n1={peer}"),
+            *(f"--s3-listen=127.0.0.1:{self.port}", f"--admin-listen=127.0.0.1:{self.admin}"),
+            *(f"--ops-listen=127.0.0.1:{self.ops}", f"--console-listen=127.0.0.1:{self.console}"),
             HOLDFAST_CLUSTER_SECRET="interop-cluster-secret-0123456789abcdef",
             HOLDFAST_ADMIN_TOKEN=TOKEN,
             HOLDFAST_ENCRYPTION_KEYS=ENCRYPTION_KEY,
+            **ROOT_KEYS | self.variables,
         )
 
-    def cli(self, *arguments, check=True):
-        variables = {"HOLDFAST_ADMIN": f"http://{self.admin}", "HOLDFAST_ADMIN_TOKEN": TOKEN}
-        return run("holdfast", *arguments, check=check, **variables)
+    def cli(self, *arguments, **options):
+        admin = {"HOLDFAST_ADMIN": f"http://127.0.0.1:{self.admin}", "HOLDFAST_ADMIN_TOKEN": TOKEN}
+        return run("holdfast", *arguments, **admin | options)
 
-    def add_remote(self, store):
-        secret = HOME / "secret"
-        secret.write_text(SECRET_KEY)
-        keys = f"--access-key={ACCESS_KEY}", f"--secret-key-file={secret}"
-        self.cli("remote", "add", store.name, f"--endpoint={store.url}", *keys)
+    def add_remote(self, name, url, *arguments, keys=(ACCESS_KEY, SECRET_KEY), status=0):
+        credentials = f"--access-key={keys[0]}", f"--secret-key-file={file_with(keys[1])}"
+        return self.cli("remote", "add", name, f"--endpoint={url}", *credentials, *arguments, status=status)
+
+    def metric(self, name, **labels):
+        """Returns the value of the series that has these labels, or None."""
+        for line in send(self.ops, "GET", "/metrics").body.decode().splitlines():
+            if line.startswith(name + "{") and all(f'{label}="{value}"' in line for label, value in labels.items()):
+                return float(line.split()[-1])
 
 
 class MinIO(Store):
@@ -104,6 +164,7 @@ class MinIO(Store):
             MINIO_ROOT_USER=ACCESS_KEY,
             MINIO_ROOT_PASSWORD=SECRET_KEY,
             MINIO_KMS_SECRET_KEY=ENCRYPTION_KEY,
+            MINIO_DOMAIN=DOMAIN,
             MINIO_BROWSER="off",
         )
 
@@ -133,13 +194,7 @@ class Garage(Store):
         garage = "garage", "-c", str(config)
         self.serve(*garage, "server")
         until(lambda: run(*garage, "status"))
-        run(*garage, "layout", "assign", "-z", "a", "-c", "1G", run(*garage, "node", "id", "-q").stdout.split("@")[0])
+        run(*garage, "layout", "assign", "-z", "a", "-c", "1G", run(*garage, "node", "id", "-q").split("@")[0])
         run(*garage, "layout", "apply", "--version", "1")
         run(*garage, "key", "import", "--yes", "-n", "k", ACCESS_KEY, SECRET_KEY)
         run(*garage, "key", "allow", "--create-bucket", "k")
-
-
-def mc(*arguments, check=True, **stores):
-    """Runs `mc` with an alias for each keyword argument."""
-    aliases = {f"MC_HOST_{alias}": f"http://{ACCESS_KEY}:{SECRET_KEY}@127.0.0.1:{s.port}" for alias, s in stores.items()}
-    return run("mc", *arguments, check=check, **aliases)
