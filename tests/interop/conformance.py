@@ -37,7 +37,8 @@ def objects(s3, bucket):
     assert {name: head[name] for name in headers} == headers and head["ETag"] == etag, head
     assert read(s3, bucket, key, Range="bytes=2-4") == b"234"
     assert error_code(s3.get_object, Bucket=bucket, Key=key, IfNoneMatch=etag) == "304"
-    assert error_code(s3.get_object, Bucket=bucket, Key=key, IfMatch='"0"') == "PreconditionFailed"
+    code = error_code(s3.get_object, Bucket=bucket, Key=key, IfMatch='"0"')
+    assert code == "PreconditionFailed", code
     s3.delete_object(Bucket=bucket, Key=key)
     assert error_code(s3.get_object, Bucket=bucket, Key=key) == "NoSuchKey"
 

@@ -47,6 +47,9 @@ class Test(unittest.TestCase):
     def setUp(self):
         self.bucket = self._testMethodName.removeprefix("test_").replace("_", "-")[:50].rstrip("-")
 
+    def shortDescription(self):
+        """Keeps docstrings out of the list of results."""
+
     def create(self, store, objects={}, versioned=False):
         """Creates the test's bucket in a store."""
         store.s3.create_bucket(Bucket=self.bucket)

@@ -3,10 +3,13 @@
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
 """
 
+import shutil
+import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 import fixtures
+from stores import HOME
 from test_backup import Backup  # noqa: F401
 from test_clients import Clients  # noqa: F401
 from test_import import Import  # noqa: F401
@@ -42,7 +45,13 @@ class ConcurrentRunner(unittest.TextTestRunner):
             finally:
                 pool.shutdown(cancel_futures=True)
 
-        return super().run(run_all)
+        result = super().run(run_all)
+        if not result.wasSuccessful():
+            logs = tempfile.mkdtemp(prefix="holdfast-interop-logs-")
+            for log in HOME.glob("*.log"):
+                shutil.copy(log, logs)
+            self.stream.writeln(f"The servers' logs are in {logs}")
+        return result
 
 
 if __name__ == "__main__":
