@@ -181,6 +181,10 @@ class SeaweedFS(Store):
             *("-master.volumeSizeLimitMB=64", "-volume.max=100", "-filer", "-s3", f"-s3.port={self.port}"),
             *("-s3.port.iceberg=0", "-s3.config=s3.json", *ports),
         )
+        # For its first 15 seconds, SeaweedFS responds but delays or fails writes.
+        until(self.s3.list_buckets)
+        until(lambda: self.s3.create_bucket(Bucket="ready"))
+        until(lambda: self.s3.put_object(Bucket="ready", Key="key", Body=b"data"))
 
 
 class Garage(Store):
