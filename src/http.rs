@@ -92,7 +92,7 @@ impl HttpServer {
         self.stop.cancel();
         self.tasks.close();
         if timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::debug!("admin or ops requests were still under way when the time to stop had passed");
+            tracing::debug!("the shutdown timeout expired with admin or ops requests still in flight");
         }
     }
 }
@@ -112,7 +112,7 @@ async fn accept(
                 tasks.spawn(async move { seat.unless_evicted(serving).await });
             }
             Err(error) => {
-                tracing::warn!(%error, "accepting an admin or ops connection failed");
+                tracing::warn!(%error, "failed to accept an admin or ops connection");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
@@ -160,7 +160,7 @@ async fn answer(
     } else {
         match timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await {
             Ok(Ok(body)) => handler.handle(Request::from_parts(parts, body.to_bytes())).await,
-            Ok(Err(_)) => error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or broke off"),
+            Ok(Err(_)) => error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or was truncated"),
             Err(_) => error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"),
         }
     };

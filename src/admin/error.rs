@@ -1,6 +1,7 @@
 //! Errors of admin operations, and their HTTP status codes.
 
 use holdfast_gateway::policy::MalformedPolicy;
+use holdfast_wire::id::BucketNameError;
 use holdfast_wire::identity::{EntityKind, IdentityRefusal};
 use http::StatusCode;
 
@@ -25,7 +26,7 @@ pub enum AdminError {
          trailing spaces; names of users and roles also cannot contain / or ;"
     )]
     Name(String),
-    #[error("{0:?} is not a valid bucket name: use 3 to 63 lowercase letters, digits, hyphens and dots")]
+    #[error("{0:?} is not a valid bucket name: {reason}", reason = BucketNameError)]
     BucketName(String),
     #[error("{0:?} is not a valid time: use RFC 3339 (2027-01-31T00:00:00Z) or a duration (90d, 12h, 30m)")]
     Time(String),

@@ -37,11 +37,13 @@ pub struct WriteCondition {
 }
 
 /// Why a conditional write is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum UnmetCondition {
     /// The condition requires an object, and none exists (404 `NoSuchKey`).
+    #[error("the object does not exist")]
     Missing,
     /// The existing object does not meet the condition (412 `PreconditionFailed`).
+    #[error("the existing object does not match")]
     Different,
 }
 

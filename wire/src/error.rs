@@ -9,7 +9,7 @@ use crate::split::Split;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CallError {
     /// Not applied. Retry at `leader` if it is known; otherwise wait for an election.
-    #[error("not the leader of the group (leader: {leader:?})")]
+    #[error("not the leader of the group (leader: {})", leader.map_or("unknown".to_owned(), |id| format!("node {id}")))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,

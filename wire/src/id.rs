@@ -177,7 +177,8 @@ pub struct BucketName(String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a bucket name must have 3 to 63 characters of a-z, 0-9, '.' and '-', start and end with a letter or digit, \
-     contain no consecutive dots and not be an IP address"
+     contain no consecutive dots, not be an IP address, and not use a reserved prefix (xn--, sthree-, amzn-s3-demo-) \
+     or suffix (-s3alias, --ol-s3, .mrap, --x-s3, --table-s3)"
 )]
 pub struct BucketNameError;
 

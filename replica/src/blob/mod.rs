@@ -5,7 +5,8 @@
 //! - a [`BlobReader`] returns no byte before verifying its block's checksum, which is bound to the blob and offset;
 //! - an upload is on disk on a majority, including this node, once [`fanout::receive`] succeeds. A failed or aborted
 //!   upload is stored nowhere, except on unreachable nodes, where it is later collected as unreferenced;
-//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a [`DeletionProof`](crate::custody::DeletionProof).
+//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a
+//!   [`DeletionProof`](crate::custody::DeletionProof).
 //!
 //! From the bottom up: [`format`] (the file format), [`store`] (file names, [`writer`], [`reader`]), [`peer`]
 //! (node-to-node transfers), [`fanout`] (the receiver's side of an upload).

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! all nodes empty  the first by name picks ids and map ── /found ──▶ the others store their identities
-//!                  when all have: ── /begin ──▶ groups are initialized, each by its first leader or, when that does not come, the next
+//!                  when all have: ── /begin ──▶ each group's first leader (or else the next node) initializes it
 //! cluster exists   Join through root: a new id, never the one that this name had before
 //! ```
 //! Empty peers do not prove that there is no cluster, because it may have grown beyond them. Its members dial every

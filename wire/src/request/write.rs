@@ -336,7 +336,7 @@ pub enum Refusal {
     #[error("no such upload")]
     NoSuchUpload,
     /// A precondition does not hold.
-    #[error("precondition not met: {0:?}")]
+    #[error("precondition not met: {0}")]
     Condition(UnmetCondition),
     /// The source of a copy is not the one that the gateway saw.
     #[error("the copy source has changed")]
