@@ -1,4 +1,4 @@
-//! All targets for libFuzzer in one program, so that it is linked once: `HOLDFAST_FUZZ_TARGET` says which one runs.
+//! All libFuzzer targets in one binary, so that it is linked once. `HOLDFAST_FUZZ_TARGET` selects the target.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What an input may cost: memory and CPU time, measured.
+//! Measures the memory and CPU time that an input costs.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -12,7 +12,7 @@ thread_local! {
 struct Counting;
 
 fn note(change: isize) {
-    // A thread that is ending has no count any more, and needs none.
+    // An exiting thread no longer has a counter, and does not need one.
     let _ = HELD.try_with(|held| {
         let (now, most) = held.get();
         held.set((now + change, most.max(now + change)));
@@ -23,7 +23,7 @@ fn note(change: isize) {
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         note(layout.size() as isize);
-        // SAFETY: the caller's promises are those that this call asks for.
+        // SAFETY: the caller upholds the requirements of this call.
         unsafe { System.alloc(layout) }
     }
 
@@ -43,7 +43,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// What `work` returns, and how many bytes this thread held at most beyond what it held before.
+/// Returns the result of `work`, and this thread's peak allocation above its initial level.
 pub fn measured<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let (before, most) = HELD.get();
     HELD.set((before, before));

@@ -1,8 +1,8 @@
-//! Fuzz targets: what comes from outside or from a disk, against a property that is stronger than "it does not panic".
+//! Fuzz targets for input from the network or a disk. Each checks a property that is stronger than "it does not panic".
 //!
-//! A [`Target`] is a function from bytes. `examples/fuzz.rs` gives it to libFuzzer (`make fuzz`), `tests/corpus.rs` runs it
-//! over `fuzz/corpus` and `fuzz/found`, so that what was found once stays a test wherever `cargo test` runs. [`second`] holds
-//! implementations of the same rules that share no code with ours; [`stand`] is a whole gateway in this thread.
+//! A [`Target`] is a function of bytes. `examples/fuzz.rs` passes it to libFuzzer (`make fuzz`), and `tests/corpus.rs`
+//! replays `fuzz/corpus` and `fuzz/found` as regression tests. [`second`] has independent reference implementations,
+//! and [`stand`] runs a whole gateway in this thread.
 //!
 //! | target | property |
 //! |---|---|
@@ -20,10 +20,11 @@
 //! | `policy` | two evaluators decide alike |
 //! | `identity` | a web identity token is accepted only if its provider signed it, for this audience and this time |
 //!
-//! Known and harmless, so that no target reports it: s3s takes the last of several signatures of a trailer, and passes over a
-//! trailer of another name where none is signed and over what stands behind the digits of a chunk's length. A tab in a signed
-//! header counts as a space, as in botocore. A DOCTYPE is passed over unless an entity is referred to. Damage in a part of the
-//! log that a later segment restates can go unnoticed at a start: nothing is missing then, and entries are checked when read.
+//! These known and harmless deviations are not reported. s3s uses the last of several trailer signatures, ignores an
+//! unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a signed header
+//! counts as a space, as in botocore. A DOCTYPE is ignored unless an entity is referenced. Damage in a part of the log
+//! that a later segment supersedes can go unnoticed at startup; nothing is missing then, and entries are verified when
+//! read.
 
 pub mod bounds;
 pub mod second;

@@ -1,5 +1,5 @@
-//! A whole gateway in this thread: the real server, operations and router over a replica in memory. A request goes in as
-//! the pieces that a network would deliver; what comes back is read to its end. Randomness is the same in every run.
+//! A whole gateway in this thread: the real server, operations and router over an in-memory replica. A request is
+//! delivered in pieces, as by a network, and the response is read to its end. Randomness is deterministic.
 
 use std::collections::VecDeque;
 use std::io;
@@ -26,17 +26,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Notify, mpsc};
 
-/// The root key of the stand.
+/// The gateway's root key.
 pub const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
 pub const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
-/// The domain under which buckets are hosts.
+/// The domain for virtual-hosted buckets.
 pub const DOMAIN: &str = "s3.test";
-/// Turns of all tasks that the gateway has for whatever it will answer.
+/// The number of scheduler turns that the gateway gets to respond.
 const TURNS: u32 = 1000;
-/// No answer takes so long, but on a machine that is very busy.
+/// No response takes this long, except on a very busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Unix seconds. The library that checks signatures knows no clock but the machine's.
+/// Unix seconds. The library that verifies signatures uses only the system clock.
 pub fn now() -> i64 {
     (SystemClock.unix_millis() / 1000) as i64
 }
@@ -50,7 +50,7 @@ pub struct Stand {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Its status; 0: there was none.
+    /// The status, or 0 if there was no response.
     pub status: u16,
     /// Its headers, names in lower case.
     pub headers: Vec<(String, String)>,
@@ -107,17 +107,17 @@ impl Stand {
         Self { runtime, door, replica, _gateway: gateway }
     }
 
-    /// What stands behind the gateway.
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// The answer to a request that comes in these pieces, with which the gateway must close.
+    /// Sends a request in these pieces and returns the response. The request must make the gateway close the
+    /// connection.
     pub fn ask(&self, pieces: impl IntoIterator<Item = Bytes>) -> Answer {
         self.send(pieces, None)
     }
 
-    /// The same for what may be no request, or not all of one: the client hangs up when the gateway has had its time.
+    /// The same for an invalid or incomplete request. The client disconnects after the gateway has had time to respond.
     pub fn ask_whatever(&self, pieces: impl IntoIterator<Item = Bytes>) -> Answer {
         self.send(pieces, Some(TURNS))
     }
@@ -163,7 +163,7 @@ async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gate
     starting.await.expect("a gateway")
 }
 
-/// The head and the body of the last answer (those before it are interim ones).
+/// Parses the last response, skipping interim ones.
 fn answer(mut bytes: &[u8]) -> Answer {
     loop {
         let Some(end) = bytes.windows(4).position(|window| window == b"\r\n\r\n") else { return Answer::default() };
@@ -196,7 +196,7 @@ fn unchunked(mut bytes: &[u8]) -> Vec<u8> {
     body
 }
 
-/// The gateway's only address: callers come through a queue.
+/// The gateway's listener, which receives connections from a queue.
 struct Door(Mutex<Option<mpsc::UnboundedReceiver<Line>>>);
 
 impl Net for Door {
@@ -227,24 +227,24 @@ impl Listener for Callers {
     }
 }
 
-/// What both sides of a connection know.
+/// The state that both sides of a connection share.
 #[derive(Default)]
 struct Wire {
     written: Mutex<Vec<u8>>,
     side: Mutex<Side>,
     moved: Notify,
-    /// Whether the client has hung up, and who waits to read.
+    /// Whether the client has disconnected, and the waker of a pending read.
     ended: Mutex<(bool, Option<Waker>)>,
 }
 
-/// How far the gateway is with a connection.
+/// The state of the gateway's side of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Side {
     #[default]
     Open,
-    /// It writes no more.
+    /// It has shut down writing.
     Done,
-    /// It has let it go.
+    /// It has dropped the connection.
     Gone,
 }
 
@@ -267,7 +267,7 @@ impl Wire {
     }
 }
 
-/// The gateway's side of a connection: every piece comes by a read of its own, and behind the last one nothing.
+/// The gateway's side of a connection. Each read returns one piece, and nothing follows the last.
 struct Line {
     pieces: VecDeque<Bytes>,
     /// Between two pieces the reader has to wait once.
@@ -318,7 +318,7 @@ impl Drop for Line {
     }
 }
 
-/// Randomness that is the same in every run.
+/// Deterministic randomness.
 #[derive(Default)]
 struct Counted(AtomicU64);
 

@@ -33,8 +33,8 @@ pub struct Limits {
     pub remote_timeout: Duration,
     /// How long a client may pause a download.
     pub download_timeout: Duration,
-    /// A client that is idle for this long, or this far behind a rate of 32 KB/s, may be disconnected when connections or
-    /// memory run short.
+    /// A client that is idle for this long, or this far behind a rate of 32 KB/s, may be disconnected when connections
+    /// or memory run short.
     pub shed_after: Duration,
     /// The minimum rate at which a body must be sent or read, in bytes per second of waiting for the client.
     pub min_body_rate: u64,

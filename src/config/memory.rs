@@ -18,8 +18,8 @@ const DEFAULT_BUDGET: u64 = 1 << 30;
 const FIXED: u64 = 128 << 20;
 /// The minimum budget, excluding caches whose size is set.
 const BUDGET_MIN: u64 = 256 << 20;
-/// One request may be in flight for this many bytes of the budget for bodies, which is a quarter of the whole. Any request
-/// can turn out to be a download, which holds about 350 KiB.
+/// One request may be in flight for this many bytes of the budget for bodies, which is a quarter of the whole. Any
+/// request can turn out to be a download, which holds about 350 KiB.
 const BODIES_PER_REQUEST: u64 = 128 << 10;
 /// A larger write buffer would take long to flush, and a split waits for that.
 const BUFFER_MAX: u64 = 32 << 20;

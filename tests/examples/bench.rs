@@ -1,5 +1,5 @@
-//! `make bench`: starts three nodes on loopback, puts load on them and prints what it costs beside what the machine can
-//! do at best. Build it, and the server, in release.
+//! `make bench`: starts three nodes on loopback, applies load, and prints its cost beside the machine's baselines.
+//! Build both this program and the server in release mode.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures the real thing")]
 
 use std::error::Error;
@@ -69,7 +69,7 @@ struct Arguments {
     deleted: u64,
 }
 
-/// What is shown.
+/// A benchmark other than the standard cases.
 #[derive(Clone, Copy, ValueEnum)]
 enum Figure {
     /// Plot the read latency of each cache tier.
@@ -111,12 +111,12 @@ fn cases(span: Duration) -> Vec<Case> {
 struct Bench {
     cluster: Cluster,
     subject: Subject,
-    /// Sizes of which all objects are there.
+    /// Object sizes that have been preloaded.
     filled: Vec<u64>,
 }
 
 impl Bench {
-    /// A bucket on `cluster`, to be loaded as the arguments say.
+    /// Creates a bucket on `cluster` for the load that the arguments describe.
     async fn new(cluster: Cluster, arguments: &Arguments, largest: u64) -> Result<Self, Box<dyn Error>> {
         let mut subject = Subject::of(&cluster, largest);
         let target = &mut subject.target;
@@ -127,7 +127,7 @@ impl Bench {
         Ok(Self { cluster, subject, filled: Vec::new() })
     }
 
-    /// Puts what a case reads, unless it is there.
+    /// Preloads the objects that a case reads, unless they exist.
     async fn fill(&mut self, case: &Case) {
         if case.kind == Kind::Put || self.filled.contains(&case.size) {
             return;
@@ -141,7 +141,7 @@ impl Bench {
         }
     }
 
-    /// Syncs of all nodes, if they count them.
+    /// The total syncs of all nodes, if they export that metric.
     async fn syncs(&self) -> Option<f64> {
         let mut sum = None;
         for at in 0..self.subject.pids.len() {
@@ -246,7 +246,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Gives every case to both in turns, beginning with another one each time.
+/// Runs every case on both binaries, alternating which goes first.
 async fn against(mut own: Bench, mut other: Bench, cases: &[Case], turns: usize) -> Result<(), Box<dyn Error>> {
     println!("{}", compare::HEAD);
     for case in cases {

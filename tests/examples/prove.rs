@@ -1,4 +1,4 @@
-//! `prove`: the long gate. Runs what it is told (or everything) and writes the figures into a page.
+//! `prove`: the long test suite. Runs the selected parts (default: all) and writes the results into a Markdown page.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -69,7 +69,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether everything that was wanted ran and passed, with every fault installed.
+/// Whether all selected parts ran and passed, with every fault injected.
 fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     let wanted = |part| arguments.parts.is_empty() || arguments.parts.contains(&part);
     let sim = std::env::current_exe().unwrap_or_default().with_file_name("sim");
@@ -78,7 +78,8 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
         println!("{text}");
         write(part, &text)
     };
-    // Beside the programs: a call that is ended, or whose budget is spent, is gone on with by the next.
+    // The ledger is kept beside the binaries, so that the next invocation resumes one that was interrupted or ran out
+    // of budget.
     let mut ledger = Ledger::open(&sim.with_file_name("prove-ledger.jsonl"), &sim)?;
     if wanted(Part::Teeth) || wanted(Part::Seeds) {
         seeds::prove_determinism(&sim)?;

@@ -1,5 +1,5 @@
-//! `sim SCENARIO --seed N`: one simulated run, or many. Prints one line a run; with `--trace FILE` everything that
-//! happened. The same seed gives the same trace in every process: the tests prove it.
+//! `sim SCENARIO --seed N`: runs one or more simulations and prints one line for each. `--trace FILE` records every
+//! event. The same seed gives the same trace in every process, which the tests verify.
 #![allow(clippy::disallowed_methods, reason = "the runs are simulated, not what starts and counts them")]
 
 use std::process::{ExitCode, ExitStatus};
@@ -13,15 +13,15 @@ use holdfast_tests::sim::scenario::Scenario;
 use holdfast_wire::planted::PlantedBug;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-/// CPU seconds after which a run stands still: no time passes in it for a loop that waits for nothing. The longest that
-/// ever ended took 55, as a debug build.
+/// CPU seconds after which a run counts as hung, because a busy loop never advances simulated time. The longest run
+/// that ever finished took 55 in a debug build.
 const STANDS_STILL: u64 = 300;
 
 /// State of [`getrandom`].
 static ENTROPY: AtomicU64 = AtomicU64::new(0);
 
-/// Stands for the system call in this program: the seeds of hash maps, of the order in which `select!` looks at its
-/// branches, and of Raft's election timeouts come from here, and hence from the seed.
+/// Replaces the system call in this program, so that the seed determines hash map seeds, the branch order of `select!`
+/// and Raft's election timeouts.
 ///
 /// # Safety
 /// `buffer` must be writable for `len` bytes, as for the system call.
@@ -121,7 +121,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs of their own processes, one after the other, until the budget is spent.
+/// Runs each simulation in its own process, sequentially, until the budget is spent.
 fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
     let began = Instant::now();
     let (mut runs, mut failed) = (0, 0);
@@ -153,7 +153,7 @@ fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
     if failed == 0 && runs > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// CPU time of the runs so far: `cutime` and `cstime` of proc(5), in ticks of a hundredth.
+/// CPU time of the runs so far: `cutime` and `cstime` of proc(5), which count hundredths of a second.
 fn cpu_seconds() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();

@@ -1,5 +1,5 @@
-//! Bodies that identify themselves: from any of them, whole or in part, a reader can tell the write that made it and
-//! whether each byte is right.
+//! Self-identifying bodies. From a whole or partial body, a reader can tell which write produced it and whether each
+//! byte is correct.
 //!
 //! ```text
 //! "HFBODY01" | body id u64 LE | length of the whole body u64 LE | SHA-256 of what follows | pseudo-random bytes
@@ -14,24 +14,21 @@ use crate::rng::Rng;
 const MAGIC: &[u8; 8] = b"HFBODY01";
 const HEAD: usize = 8 + 8 + 8 + 32;
 
-/// What is wrong with a body.
+/// Why a body fails verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BodyFault {
-    /// The reader was told another length.
+    /// The length differs from the reported one.
     #[error("{got} bytes instead of {want}")]
     Length { want: u64, got: u64 },
-    /// The head is not one of ours.
+    /// The header is not in this format.
     #[error("no body of this test")]
     NotOurs,
-    /// The head names another body.
+    /// The header has another body's id.
     #[error("body {got} instead of {want}")]
     Other { want: u64, got: u64 },
-    /// The hash in the head is not that of the bytes.
+    /// The hash in the header does not match the data.
     #[error("body {id}: wrong bytes")]
-    Hash {
-        /// Id of the body.
-        id: u64,
-    },
+    Hash { id: u64 },
 }
 
 /// The body with this id and length.
@@ -49,7 +46,7 @@ pub fn make(id: u64, len: usize) -> Bytes {
     body.into()
 }
 
-/// Checks a whole body against the id under which it was announced, trusting only the bytes.
+/// Verifies a whole body against its expected id, using only its bytes.
 pub fn verify(id: u64, body: &[u8]) -> Result<(), BodyFault> {
     if body.len() < HEAD {
         let want = Rng::new(id).bytes(body.len());

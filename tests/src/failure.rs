@@ -1,11 +1,11 @@
-//! Why a test fails, with the place and the whole chain of causes.
+//! The failure of a test, with its source location and chain of causes.
 
 use std::fmt;
 use std::panic::Location;
 
 use crate::cluster::{Cluster, Options};
 
-/// The reason. `?` makes it from any error.
+/// `?` converts any error into this.
 pub struct Failure {
     what: String,
     at: &'static Location<'static>,
@@ -18,11 +18,11 @@ impl Failure {
     }
 }
 
-/// Begins what says that the test itself did not work, which proves nothing either way.
+/// The prefix of failures in the test harness, which prove nothing about the product.
 pub const HARNESS: &str = "HARNESS ERROR: ";
 
 impl Failure {
-    /// The test itself, not what it tests.
+    /// A failure of the test harness rather than the product.
     #[track_caller]
     pub fn harness(what: impl fmt::Display) -> Self {
         Self { what: format!("{HARNESS}{what}"), at: Location::caller() }

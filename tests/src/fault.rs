@@ -1,5 +1,5 @@
-//! What became of a fault that a test wanted: it was installed, this machine cannot have it, or nobody can tell. The
-//! lines printed here are what `prove` reads; a run without a fault that it needs is no pass there.
+//! Reports whether a fault was injected, was unavailable on this machine, or is unconfirmed. `prove` parses these
+//! lines, and fails a run that lacks a required fault.
 
 use std::fmt;
 
@@ -11,11 +11,11 @@ pub const MARK: &str = "FAULT ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was there, by this evidence.
+    /// The fault was injected, with this evidence.
     Installed(String),
-    /// It cannot be had here, for this reason.
+    /// The fault is unavailable on this machine, for this reason.
     Skipped(String),
-    /// It was asked for, and nothing shows that it was there.
+    /// The fault was requested, but there is no evidence of it.
     Indeterminate(String),
 }
 
@@ -44,7 +44,7 @@ pub fn state(kinds: &str, what: &str, outcome: &Outcome) -> Result<(), Failure> 
     }
 }
 
-/// A fault that was there if it happened at least once, as counted.
+/// Reports a fault as injected if it was counted at least once.
 #[track_caller]
 pub fn counted(kinds: &str, what: &str, times: u64, unit: &str) -> Result<(), Failure> {
     let outcome = match times {

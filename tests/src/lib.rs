@@ -1,5 +1,5 @@
-//! The harness of Holdfast's tests: real processes ([`cluster`]), clients that say exactly what they know
-//! ([`client`]), a workload that remembers all it did ([`history`]) and checkers over that memory ([`check`]).
+//! The test harness: real processes ([`cluster`]), clients that report exact outcomes ([`client`]), a workload that
+//! records its operations ([`history`]) and checkers over that history ([`check`]).
 //!
 //! Nothing here is part of the product: it uses the real clock, files and sockets.
 #![allow(

@@ -1,34 +1,33 @@
-//! Figures over time as a picture: an SVG that reads well on light and on dark pages.
+//! Plots time series as an SVG that is legible on light and dark pages.
 
 pub mod bars;
 
 use std::fmt::Write;
 
-/// Colours that can be told apart, also by those who see few colours.
+/// A colour-blind-safe palette.
 const COLOURS: [&str; 6] = ["#0072b2", "#e69f00", "#009e73", "#d55e00", "#cc79a7", "#56b4e9"];
 const WIDTH: f64 = 720.0;
 const HEIGHT: f64 = 170.0;
-/// Left, right, above and below what is drawn.
+/// The left, right, top and bottom margins.
 const MARGIN: (f64, f64, f64, f64) = (48.0, 64.0, 26.0, 22.0);
 
-/// One figure: by seconds since the beginning.
+/// One time series.
 #[derive(Clone, Debug, Default)]
 pub struct Line {
-    /// What it is of.
     pub name: String,
     /// Seconds and value.
     pub points: Vec<(f64, f64)>,
 }
 
-/// Lines with one scale.
+/// Series that share a scale.
 #[derive(Clone, Debug)]
 pub struct Panel {
-    /// What is shown, with its unit.
+    /// The title, including the unit.
     pub title: String,
     pub lines: Vec<Line>,
 }
 
-/// Panels above one another, with one time scale; `marks` are moments with a name.
+/// Stacks panels on a shared time axis. `marks` are labelled moments.
 pub fn svg(panels: &[Panel], marks: &[(f64, String)]) -> String {
     let points = panels.iter().flat_map(|panel| &panel.lines).flat_map(|line| &line.points);
     let end = points.map(|(at, _)| *at).fold(1.0, f64::max);
@@ -68,7 +67,7 @@ pub fn svg(panels: &[Panel], marks: &[(f64, String)]) -> String {
                 writeln!(out, "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\" points=\"{points}\"/>");
             names.push((line.points.last().map_or(bottom, |(_, value)| y(*value)), &line.name, colour));
         }
-        // Names stand where their lines end, and not on one another.
+        // Labels are placed at the ends of their lines, without overlapping.
         names.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut free = top;
         for (y, name, colour) in names {
@@ -83,7 +82,7 @@ pub fn svg(panels: &[Panel], marks: &[(f64, String)]) -> String {
     out
 }
 
-/// A round distance between lines of the scale: about five of them up to `most`.
+/// A round grid step that gives about five lines up to `most`.
 fn step(most: f64) -> f64 {
     let rough = (most / 5.0).max(1e-9);
     let power = 10f64.powf(rough.log10().floor());

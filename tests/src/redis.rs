@@ -1,4 +1,4 @@
-//! A Redis of a test's own: a `redis-server` process on loopback, with a directory and a port that nobody else has.
+//! A private `redis-server` process on loopback, with its own directory and port.
 
 #![allow(clippy::disallowed_methods, reason = "it is a test's")]
 
@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// Starts that lost their port to somebody else are tried again.
+/// The number of start attempts, because another process may take the port first.
 const STARTS: usize = 5;
 /// How long a start may take, in steps of 10 ms.
 const STEPS: usize = 1500;
@@ -42,17 +42,16 @@ impl RedisServer {
         panic!("redis-server does not start: {log}");
     }
 
-    /// Where it is.
     pub fn url(&self) -> String {
         format!("redis://127.0.0.1:{}", self.port)
     }
 
-    /// Its process, while there is one.
+    /// The process id, while it is running.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Starts it again on its port, over what it has on disk.
+    /// Restarts the server on the same port and data.
     pub fn restart(&mut self) {
         assert!(self.run(), "redis-server does not start again");
     }
@@ -60,13 +59,13 @@ impl RedisServer {
     /// Kills the server with `SIGKILL`.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // A stopped process dies of it as well.
+            // SIGKILL also ends a stopped process.
             child.kill().expect("the process is this test's own");
             child.wait().expect("it has ended");
         }
     }
 
-    /// `SIGSTOP`: it keeps its connections and says nothing.
+    /// Sends `SIGSTOP`. The server stops responding, but its connections stay open.
     pub fn pause(&self) {
         self.signal("-STOP");
     }
@@ -82,7 +81,7 @@ impl RedisServer {
         assert!(sent.success());
     }
 
-    /// Runs a command and gives the answer's bytes as they came; an error is none. For what a stranger does to it.
+    /// Runs a command and returns the raw response, to simulate another client's interference.
     pub fn command(&self, words: &[&[u8]]) -> Vec<u8> {
         let answer = self.answer(words).expect("it answers");
         assert!(!answer.starts_with(b"-"), "{}", String::from_utf8_lossy(&answer));
@@ -91,11 +90,11 @@ impl RedisServer {
 
     /// # Errors
     ///
-    /// Nobody listens, or says nothing for ten seconds.
+    /// The connection was refused, or there was no response for ten seconds.
     fn answer(&self, words: &[&[u8]]) -> std::io::Result<Vec<u8>> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
         if stream.local_addr()? == stream.peer_addr()? {
-            // A free port of the ephemeral range may be given to the very connection that asks for it.
+            // The kernel may assign a free ephemeral port to the very connection that dials it.
             return Err(std::io::ErrorKind::ConnectionRefused.into());
         }
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
@@ -105,7 +104,7 @@ impl RedisServer {
             request.extend_from_slice(word);
             request.extend_from_slice(b"\r\n");
         }
-        // The second command ends the connection, and with it the answer.
+        // The second command closes the connection, which ends the response.
         request.extend_from_slice(b"*1\r\n$4\r\nQUIT\r\n");
         stream.write_all(&request)?;
         let mut answer = Vec::new();
@@ -114,8 +113,8 @@ impl RedisServer {
         Ok(answer)
     }
 
-    /// Whether the process `pid` is the one that listens, and has read what it has on disk. One that wants a password does
-    /// not say so.
+    /// Whether process `pid` is the listener and has loaded its data. A server that requires a password does not reveal
+    /// that.
     fn serves(&self, pid: u32) -> bool {
         let Ok(answer) = self.answer(&[b"INFO"]) else { return false };
         if answer.starts_with(b"-NOAUTH") {

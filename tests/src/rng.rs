@@ -4,7 +4,6 @@
 pub struct Rng(u64);
 
 impl Rng {
-    /// A generator of its own for every seed.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -28,7 +27,7 @@ impl Rng {
         self.below(100) < percent
     }
 
-    /// One of several.
+    /// Picks a random element.
     pub fn pick<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         &of[self.below(of.len() as u64) as usize]
     }

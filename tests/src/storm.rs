@@ -1,5 +1,5 @@
-//! Faults under load: the workload and the gap probes against a cluster while a test does harm to it, then the scan
-//! and the verdict of all checkers.
+//! Faults under load. The workload and the gap probes run against a cluster while a test injects faults, followed by a
+//! final scan and all checkers.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -27,7 +27,8 @@ pub struct Storm {
     probes: Probes,
 }
 
-/// `TEST_ROUNDS`, or so many. What the harness reads does not begin with `HOLDFAST_`: the program refuses what it does not know.
+/// `TEST_ROUNDS`, or `otherwise`. Harness variables do not start with `HOLDFAST_`, because the server rejects unknown
+/// ones.
 pub fn rounds(otherwise: usize) -> usize {
     std::env::var("TEST_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(otherwise)
 }
@@ -62,7 +63,8 @@ impl Storm {
         Ok(storm)
     }
 
-    /// Waits until every group has taken writes since `at`, and the workload has begun so many operations from now.
+    /// Waits until every group has accepted writes since `at`, and the workload has started `operations` more
+    /// operations.
     pub async fn goes_on(&self, at: Instant, operations: u64) -> Result<(), Failure> {
         let wanted = self.workload.operations() + operations;
         let probe = || async {
@@ -74,7 +76,7 @@ impl Storm {
         Ok(wait::until("writes to every group", Duration::from_secs(60), probe).await?)
     }
 
-    /// Waits until the workload has begun so many operations from now, whatever group they are about.
+    /// Waits until the workload has started `operations` more operations on any groups.
     pub async fn proceeds(&self, operations: u64) -> Result<(), Failure> {
         let wanted = self.workload.operations() + operations;
         let probe = || async {
@@ -98,13 +100,13 @@ impl Storm {
         self.workload.longest()
     }
 
-    /// Ends the load, scans, waits until all replicas agree, ends the nodes, checks their directories, and judges. The
-    /// cluster must be whole.
+    /// Stops the load, scans, waits until all replicas agree, stops the nodes, verifies their directories, and runs the
+    /// checkers. The cluster must be healthy.
     pub async fn judge(self, cluster: &mut Cluster) -> Result<(), Failure> {
         self.judged_answers(cluster).await.map(drop)
     }
 
-    /// As [`judge`](Self::judge); what clients were answered.
+    /// Like [`judge`](Self::judge), but also returns the responses that clients got.
     pub async fn judged_answers(self, cluster: &mut Cluster) -> Result<Statuses, Failure> {
         self.probes.stop().await;
         let mut finished = self.workload.stop().await;

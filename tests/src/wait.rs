@@ -11,7 +11,7 @@ pub struct TimedOut {
     last: String,
 }
 
-/// Asks `probe` again and again until it gives a value; its last refusal is in the error.
+/// Polls `probe` until it returns a value. A timeout includes its last error.
 pub async fn until<T>(
     what: &str,
     limit: Duration,
@@ -25,7 +25,7 @@ pub async fn until<T>(
         match tokio::time::timeout(left.max(Duration::from_millis(1)), probe()).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(refusal)) => last = refusal,
-            // The one that the limit cuts off says less than the one before it.
+            // An attempt that the timeout interrupts is less informative than the previous one.
             Err(_) => {}
         }
         if start.elapsed() >= limit {

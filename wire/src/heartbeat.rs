@@ -97,8 +97,8 @@ pub struct Heartbeat {
     /// trailer.
     #[serde(skip)]
     pub may_bootstrap: bool,
-    /// Groups whose Raft heartbeats this heartbeat replaces, in ascending order: those that the node leads and offers to
-    /// quiesce, and those in which it has stopped its election timer. Sent last, so it is empty for older releases.
+    /// Groups whose Raft heartbeats this heartbeat replaces, in ascending order: those that the node leads and offers
+    /// to quiesce, and those in which it has stopped its election timer. Sent last, so it is empty for older releases.
     #[serde(skip)]
     pub quiescent: Vec<GroupId>,
 }

@@ -1,5 +1,5 @@
-//! `aws-chunked` bodies, made and read. Amazon S3 API reference, "Signature calculations for the authorization header:
-//! transferring payload in multiple chunks" and its page about trailing headers.
+//! Encodes and decodes `aws-chunked` bodies. See the Amazon S3 API reference, "Signature calculations for the
+//! authorization header: transferring payload in multiple chunks", and its page about trailing headers.
 
 use super::sigv4::{Scope, sha256};
 
@@ -16,15 +16,14 @@ pub enum Mode {
     SignedTrailer,
     /// Unsigned chunks with a trailer: `STREAMING-UNSIGNED-PAYLOAD-TRAILER`.
     UnsignedTrailer,
-    /// Not in chunks, its hash under the signature.
+    /// Not chunked, with the body's hash in the signature.
     Hashed,
 }
 
 impl Mode {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Signed, Self::SignedTrailer, Self::UnsignedTrailer, Self::Hashed];
 
-    /// What `x-amz-content-sha256` says.
+    /// The value of `x-amz-content-sha256`.
     pub fn payload(self, body: &[u8]) -> String {
         match self {
             Self::Signed => "STREAMING-AWS4-HMAC-SHA256-PAYLOAD".to_owned(),
@@ -45,7 +44,7 @@ impl Mode {
     }
 }
 
-/// What the chunks of one body hang on.
+/// The signing context of a body's chunks.
 #[derive(Clone, Debug)]
 pub struct Chain {
     pub mode: Mode,
@@ -68,7 +67,7 @@ impl Chain {
         self.scope.sign(&format!("AWS4-HMAC-SHA256-TRAILER\n{time}\n{scope}\n{last}\n{hash}"))
     }
 
-    /// A body in these chunks; `checksum`: the trailer's value.
+    /// Encodes these chunks, with `checksum` as the trailer's value.
     pub fn encode(&self, chunks: &[&[u8]], checksum: &str) -> Vec<u8> {
         if self.mode == Mode::Hashed {
             return chunks.concat();
@@ -97,10 +96,11 @@ impl Chain {
         body
     }
 
-    /// The bytes in a body, and what its trailer says; `None` if anything about it is wrong. `hash`: of a body in one piece.
+    /// Decodes a body into its data and trailer value, or `None` if it is invalid. `hash` applies to a body that is not
+    /// chunked.
     ///
-    /// Nothing signs how the length of a chunk is written, nor spaces around a trailer's value and how its lines end. To s3s
-    /// whatever stands behind a length's digits means nothing, and of several signatures of the trailer the last one counts.
+    /// No signature covers the spelling of a chunk length, the spaces around a trailer value, or its line endings. s3s
+    /// ignores text after a length's digits, and uses the last of several trailer signatures.
     pub fn decode(&self, body: &[u8], hash: &str) -> Option<(Vec<u8>, Option<String>)> {
         if self.mode == Mode::Hashed {
             return (sha256(body) == hash).then(|| (body.to_vec(), None));
@@ -145,7 +145,7 @@ impl Chain {
                 name if name == "x-amz-trailer-signature" && self.mode.signs() => signatures.push(value.trim()),
                 name if CHECKSUMS.iter().any(|of| name.strip_prefix("x-amz-checksum-") == Some(of)) => return None,
                 _ if self.mode.signs() => return None,
-                // It is under no signature, and means nothing.
+                // It is unsigned and has no effect.
                 _ => {}
             }
         }

@@ -1,4 +1,4 @@
-//! A browser's form upload, its policy judged plainly. Amazon S3 API reference, "Creating a POST policy" and
+//! A reference implementation of form upload policies. See the Amazon S3 API reference, "Creating a POST policy" and
 //! "Authenticating requests in browser-based uploads using POST".
 
 use base64::Engine as _;
@@ -7,17 +7,18 @@ use serde_json::Value;
 
 use super::sigv4::Scope;
 
-/// The fields of a form before its file, names as they stand there.
+/// The fields that precede a form's file, with their original names.
 pub type Fields = [(String, String)];
 
-/// A field: what stands there twice is a list.
+/// A field's value. A repeated field is a list.
 pub fn field(fields: &Fields, name: &str) -> Option<String> {
     let values: Vec<&str> =
         fields.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str()).collect();
     (!values.is_empty()).then(|| values.join(","))
 }
 
-/// Whether the form may put `size` bytes into `bucket`: signed with the secret, not too late, and as its policy says.
+/// Whether the form may put `size` bytes into `bucket`: it is correctly signed, has not expired, and satisfies its
+/// policy.
 pub fn allows(fields: &Fields, bucket: &str, size: u64, scope: &Scope, now: i64) -> bool {
     judged(fields, bucket, size, scope, now).is_some()
 }
@@ -33,7 +34,7 @@ fn judged(fields: &Fields, bucket: &str, size: u64, scope: &Scope, now: i64) -> 
     let sound = sound && policy.as_object()?.len() == 2;
     let until = instant(policy["expiration"].as_str()?)?;
     let conditions = policy["conditions"].as_array()?;
-    // What is not there is empty.
+    // A missing field counts as empty.
     let known = |name: &str| match name {
         "bucket" => bucket.to_owned(),
         name => field(fields, name).unwrap_or_default(),
@@ -71,7 +72,7 @@ fn holds(condition: &Value, known: &dyn Fn(&str) -> String, size: u64) -> Option
         "starts-with" => {
             let (name, start) = (subject(condition)?, items[2].as_str()?);
             let value = known(&name);
-            // Of a list of types each must begin so.
+            // In a list of content types, each must have the prefix.
             let list = name == "content-type";
             Some(if list {
                 value.split(',').all(|one| one.trim_start().starts_with(start))

@@ -1,9 +1,9 @@
-//! A request of HTTP/1.1 as RFC 9112 has it, read strictly.
+//! A strict parser of HTTP/1.1 requests (RFC 9112).
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
     pub method: String,
-    /// Path and query as they stand in the request line.
+    /// The raw path and query of the request line.
     pub target: String,
     /// Headers in order; names in lower case, values without spaces around them.
     pub headers: Vec<(String, String)>,
@@ -43,9 +43,9 @@ impl Request {
         [head.as_bytes(), b"\r\n", &self.body].concat()
     }
 
-    /// Reads the first of the requests that the bytes are; `None` if they do not begin with one that has a body of told length.
+    /// Parses the first request, or returns `None` unless the bytes begin with a request whose body length is declared.
     pub fn read(mut bytes: &[u8]) -> Option<Self> {
-        // RFC 9112 §2.2: empty lines in front of a request are passed over.
+        // RFC 9112 §2.2: empty lines before a request are ignored.
         while let Some(rest) = bytes.strip_prefix(b"\r\n").or_else(|| bytes.strip_prefix(b"\n")) {
             bytes = rest;
         }
@@ -71,7 +71,7 @@ impl Request {
     }
 }
 
-/// Percent-decoded; what is no escape stays.
+/// Percent-decodes the text, leaving invalid escapes unchanged.
 pub fn decoded(text: &str) -> Vec<u8> {
     let (mut rest, mut bytes) = (text.as_bytes(), Vec::new());
     while let Some((&first, behind)) = rest.split_first() {

@@ -1,10 +1,10 @@
-//! Where the batches of a log segment are, read from the layout alone (`replica/src/log/record.rs`), no checksum believed.
+//! Locates the batches of a log segment from the layout alone (`replica/src/log/record.rs`), without using checksums.
 
 const BLOCK: usize = 4096;
 const HEADER: usize = 24;
 
-/// Segment, first byte and end of every batch in an intact log; segments in the order of their names. What a segment holds
-/// of an earlier life has smaller numbers than what stands before it.
+/// The segment, start and end of every batch in an intact log, with segments in name order. Leftovers in a recycled
+/// segment have lower numbers than the batches before them.
 pub fn batches(segments: &[Vec<u8>]) -> Vec<(usize, usize, usize)> {
     let (mut found, mut last) = (Vec::new(), 0);
     for (file, segment) in segments.iter().enumerate() {
@@ -17,7 +17,7 @@ pub fn batches(segments: &[Vec<u8>]) -> Vec<(usize, usize, usize)> {
     found
 }
 
-/// Number and end of the batch that begins there.
+/// The number and end of the batch that begins at `at`.
 fn batch(segment: &[u8], mut at: usize) -> Option<(u64, usize)> {
     let batch = segment.get(at + 8..at + 16)?.to_vec();
     let number = u64::from_le_bytes(batch[..].try_into().ok()?);

@@ -1,5 +1,5 @@
-//! The same rules once more, from their specifications, sharing no code with ours and as plain as can be: what fuzz targets
-//! and differential tests compare with.
+//! Simple reference implementations, written from the specifications and sharing no code with the product. Fuzz targets
+//! and differential tests compare against them.
 
 pub mod chunked;
 pub mod form;

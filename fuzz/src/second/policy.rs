@@ -1,5 +1,5 @@
-//! IAM's policy language once more, written from the IAM reference alone: it walks the JSON as it stands, knows no compiled
-//! form, and is as plain as it can be.
+//! A reference evaluator of IAM policies, written from the IAM reference alone. It walks the JSON directly, with no
+//! compiled form.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use holdfast_gateway::policy::ConditionFacts;
 use serde_json::Value;
 
-/// What is known of a request: keys in lower case.
+/// The context of a request, with keys in lower case.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
-    /// The user; `None`: nobody signed.
+    /// The user, or `None` for an anonymous request.
     pub user: Option<&'static str>,
     pub action: &'static str,
     pub resource: &'static str,
@@ -65,7 +65,7 @@ fn like(pattern: &str, text: &str, request: &Request) -> Option<bool> {
 }
 
 fn equal(pattern: &str, text: &str, request: &Request) -> bool {
-    // Everything that is no variable stands for itself.
+    // Text outside variables is literal.
     let mut literal = String::new();
     let mut rest = pattern;
     while let Some(start) = rest.find("${") {
@@ -148,7 +148,8 @@ fn condition(name: &str, key: &str, wanted: &[String], request: &Request) -> boo
     }
 }
 
-/// The account stands for its users only as the `Principal` of a denial. In a grant it leaves the decision to their own policies.
+/// The account matches its users only as the `Principal` of a denial. In a grant it leaves the decision to their own
+/// policies.
 fn principal(value: &Value, request: &Request, account_counts: bool) -> bool {
     if value == "*" {
         return true;

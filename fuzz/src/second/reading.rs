@@ -1,4 +1,5 @@
-//! Dates, ranges, entity tags and small documents, read plainly. RFC 9110 §5.6.7, §8.8.3, §13 and §14; XML 1.0.
+//! Reference parsers for dates, ranges, ETags and small documents. See RFC 9110 §5.6.7, §8.8.3, §13 and §14, and XML
+//! 1.0.
 
 use quick_xml::events::Event;
 
@@ -27,19 +28,19 @@ fn civil(unix_s: i64) -> (i64, i64, i64, i64) {
     (year, month, (unix_s - unix(year, month, 1, 0, 0, 0)) / 86_400 + 1, unix_s.rem_euclid(86_400))
 }
 
-/// `YYYYMMDDTHHMMSSZ`, as signatures have it.
+/// `YYYYMMDDTHHMMSSZ`, as used in signatures.
 pub fn stamp(unix_s: i64) -> String {
     let (year, month, day, of_day) = civil(unix_s);
     format!("{year:04}{month:02}{day:02}T{:02}{:02}{:02}Z", of_day / 3600, of_day / 60 % 60, of_day % 60)
 }
 
-/// `YYYY-MM-DDTHH:MM:SSZ`, as policies of forms have it.
+/// `YYYY-MM-DDTHH:MM:SSZ`, as used in form policies.
 pub fn iso(unix_s: i64) -> String {
     let (year, month, day, of_day) = civil(unix_s);
     format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z", of_day / 3600, of_day / 60 % 60, of_day % 60)
 }
 
-/// A date of HTTP, in the one form that may be made (RFC 9110 §5.6.7).
+/// An HTTP date in the only format that may be generated (RFC 9110 §5.6.7).
 pub fn http_date(unix_s: i64) -> String {
     let days = unix_s.div_euclid(86_400);
     let name = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][days.rem_euclid(7) as usize];
@@ -48,14 +49,14 @@ pub fn http_date(unix_s: i64) -> String {
     format!("{name}, {day:02} {} {year:04} {hour:02}:{minute:02}:{second:02} GMT", MONTHS[month as usize - 1])
 }
 
-/// What a range of an object of so many bytes comes to.
+/// A range, resolved against an object's size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ranged {
-    /// It means nothing: everything.
+    /// The range is ignored, and the whole object is returned.
     All,
     /// First byte and count.
     Part(u64, u64),
-    /// Nothing of the object lies in it.
+    /// The range is not satisfiable.
     Beyond,
 }
 
@@ -67,7 +68,7 @@ pub fn range(text: &str, size: u64) -> Ranged {
             digits.chars().fold(0_u128, |sum, digit| sum.saturating_mul(10).saturating_add(digit as u128 - 48))
         })
     };
-    // The unit's name has any case, and a list may have empty elements (§14.1, §5.6.1). Of several ranges S3 serves none.
+    // The unit is case-insensitive, and a list may have empty elements (§14.1, §5.6.1). S3 ignores multiple ranges.
     let Some((unit, list)) = text.split_once('=') else { return Ranged::All };
     let elements: Vec<&str> =
         list.split(',').map(|it| it.trim_matches([' ', '\t'])).filter(|it| !it.is_empty()).collect();
@@ -85,7 +86,7 @@ pub fn range(text: &str, size: u64) -> Ranged {
     match (number(first), number(last)) {
         (Some(first), None) if last.is_empty() => part(first, size.saturating_sub(1)),
         (Some(first), Some(last)) if first <= last => part(first, last),
-        // Of an empty object the last bytes are all that there is.
+        // A suffix range of an empty object is the whole object.
         (None, Some(count)) if first.is_empty() && count > 0 && size == 0 => Ranged::All,
         (None, Some(count)) if first.is_empty() && count > 0 => {
             part(size.saturating_sub(count), size.saturating_sub(1))
@@ -95,7 +96,8 @@ pub fn range(text: &str, size: u64) -> Ranged {
     }
 }
 
-/// The texts of elements whose path of names ends so, and how often the path stands there; `None` if it is no document.
+/// The texts of elements whose path ends with `path`, and the number of such elements, or `None` if the document is
+/// malformed.
 pub fn texts(xml: &[u8], path: &[&str]) -> Option<Vec<String>> {
     let mut reader = quick_xml::Reader::from_reader(xml);
     let (mut open, mut found, mut text) = (Vec::new(), Vec::new(), String::new());

@@ -1,10 +1,11 @@
-//! AWS Signature Version 4, made and checked. Amazon S3 API reference, "Authenticating Requests (AWS Signature Version 4)".
+//! AWS Signature Version 4, made and checked. Amazon S3 API reference, "Authenticating Requests (AWS Signature Version
+//! 4)".
 
 use sha2::{Digest, Sha256};
 
 use super::http::{Request, decoded};
 
-/// What a signature is made with.
+/// The parameters of a signature.
 #[derive(Clone, Debug)]
 pub struct Scope {
     pub access: String,
@@ -99,7 +100,8 @@ fn trimmed(value: &str) -> String {
     value.split([' ', '\t']).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether a request carries one sound signature, in its head or in its query, made with this secret for now (Unix seconds).
+/// Whether a request has exactly one valid signature, in its header or query, for this secret and the current Unix
+/// time.
 pub fn verify(request: &Request, scope: &Scope, now: i64) -> bool {
     match request.values("authorization").next() {
         Some(_) => in_header(request, scope, now).is_some(),

@@ -1,5 +1,5 @@
-//! A blob on a simulated disk, damaged: reading it either gives its bytes or fails, and every byte before the failure is
-//! right; a footer of another file, or of nothing, is never believed.
+//! Damages a blob on a simulated disk. Reading it must return its data or fail, with every byte before the failure
+//! correct. An invalid footer, or that of another file, is never accepted.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub fn run(data: &[u8]) {
     let _ = if u.ratio(1, 3).unwrap_or(true) { footers(&mut u) } else { files(&mut u) };
 }
 
-/// Footers out of arbitrary bytes, and out of true ones that were changed.
+/// Tests footers made of arbitrary bytes, and modified valid ones.
 fn footers(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let body = vec![u.arbitrary::<u8>()?; *one(u, &[0, 1, 100, 65_535, 65_536, 65_537, 140_000])?];
     let mut summing = FooterBuilder::new(ID);
@@ -102,7 +102,7 @@ fn files(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
                 *bytes = other;
             }
             for (edit, at_end) in &edits {
-                // Counted from the end, edits meet the footer.
+                // Offsets count from the end, so that edits hit the footer.
                 if *at_end {
                     bytes.reverse();
                 }

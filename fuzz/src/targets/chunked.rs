@@ -1,5 +1,5 @@
-//! Bodies in every mode, in any chunks, delivered in any pieces: sound ones come out the same; one that was changed leaves
-//! no object, unless a second reading says that it still means the same.
+//! Bodies in every mode, with arbitrary chunks and network splits. Valid ones are stored unchanged. A modified one
+//! leaves no object, unless the reference decoder finds it equivalent.
 
 use arbitrary::Unstructured;
 use base64::Engine as _;
@@ -15,7 +15,7 @@ use crate::stand::{Answer, Stand};
 
 const TRAILER: &str = "x-amz-checksum-crc32";
 
-/// CRC-32 as IEEE 802.3 has it, bit by bit.
+/// CRC-32 (IEEE 802.3), computed bit by bit.
 fn crc32(bytes: &[u8]) -> String {
     let sum = bytes.iter().fold(u32::MAX, |sum, byte| {
         (0..8).fold(sum ^ u32::from(*byte), |sum, _| if sum & 1 == 1 { sum >> 1 ^ 0xedb8_8320 } else { sum >> 1 })
@@ -29,9 +29,9 @@ struct Case {
     /// Where chunks end.
     chunks: Vec<usize>,
     edits: Vec<Edit>,
-    /// How much the told length differs.
+    /// The error in the declared length.
     lie: i8,
-    /// Where the network cuts.
+    /// Where the network splits the bytes.
     cuts: Vec<usize>,
 }
 

@@ -1,5 +1,5 @@
-//! A browser's form: its file is stored, under the key that the form says, only if a second reading of policy, signature
-//! and fields allows it; and always then.
+//! Form uploads: the file is stored under the form's key if and only if the reference implementation accepts the
+//! policy, signature and fields.
 
 use arbitrary::Unstructured;
 use base64::Engine as _;
@@ -84,7 +84,7 @@ fn form(u: &mut Unstructured<'_>) -> arbitrary::Result<Form> {
     if u.ratio(1, 10)? {
         let whole = policy.clone();
         Edit::of(u, policy.len())?.apply(&mut policy);
-        // How an instant may be written is another question, and every reader of them has an answer of its own.
+        // Parsers disagree about timestamp formats, which is not what this target tests.
         let until = |policy: &[u8]| Some(serde_json::from_slice::<Value>(policy).ok()?["expiration"].clone());
         if until(&policy).is_some_and(|edited| Some(edited) != until(&whole)) {
             policy = whole;
@@ -93,7 +93,7 @@ fn form(u: &mut Unstructured<'_>) -> arbitrary::Result<Form> {
     let policy = STANDARD.encode(policy);
     fields.push(("x-amz-signature".to_owned(), scope.sign(&policy)));
     fields.push(("policy".to_owned(), policy));
-    // Something is changed behind the signer's back.
+    // Modify the form after signing.
     if u.ratio(1, 3)? {
         let at = u.int_in_range(0..=fields.len() - 1)?;
         match u.int_in_range(0..=4)? {
@@ -143,7 +143,7 @@ pub fn run(data: &[u8]) {
             assert_eq!(keys, [key.as_str()], "another key than the form says: {}", shown());
             assert!(stand.replica().stored(&key) == file, "other bytes than the form has: {}", shown());
         } else if allowed {
-            // Refused for something else than policy and signature.
+            // Rejected for a reason other than the policy or signature.
             let forbidden =
                 ["AccessDenied", "SignatureDoesNotMatch", "InvalidPolicyDocument"].contains(&&*answer.code());
             assert!(!forbidden, "a form is refused that its policy allows: {}", shown());

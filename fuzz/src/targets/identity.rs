@@ -1,5 +1,5 @@
-//! Web identity tokens: arbitrary text is never accepted, a signed token is accepted exactly when its claims are right, and
-//! no change to it leaves it valid.
+//! Web identity tokens: arbitrary text is never accepted, a signed token is accepted exactly when its claims are right,
+//! and no change to it leaves it valid.
 
 use std::sync::LazyLock;
 

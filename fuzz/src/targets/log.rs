@@ -1,6 +1,6 @@
-//! A log on a simulated disk, damaged, and opened again: what is read back is what was written, up to a batch behind which
-//! nothing intact stands; anything else is refused as corrupt. Damage in what a later segment has restated may go unnoticed:
-//! then nothing is missing, and every entry is read.
+//! Damages a log on a simulated disk and reopens it. It must return what was written, up to a batch after which nothing
+//! is intact, or be rejected as corrupt. Damage in a part that a later segment supersedes may go unnoticed, but then
+//! every entry must be readable.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const OPTIONS: LogOptions = LogOptions { segment_bytes: 16 << 10, cache_bytes: 0
 /// Bytes that opening may hold: the window in which files are read, and what the writer prepares.
 const MEMORY: usize = 16 << 20;
 
-/// What is asked of a log, each waited for.
+/// An operation on the log. Each is awaited.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Append { group: u32, len: usize },
@@ -31,7 +31,7 @@ enum Step {
     Reopen,
 }
 
-/// What the disk does afterwards.
+/// The damage to the disk after the steps.
 #[derive(Clone, Copy, Debug)]
 enum Damage {
     Flip { file: usize, at: usize, by: u8 },
@@ -39,7 +39,7 @@ enum Damage {
     Misplace { file: usize, from: usize, to: usize },
 }
 
-/// What a group has: votes, marks and entries.
+/// The votes, marks and entries of each group.
 type State = Vec<(Option<Ballot>, Option<Position>, Vec<LogEntry>)>;
 
 fn step(u: &mut Unstructured<'_>) -> arbitrary::Result<Step> {
@@ -55,7 +55,7 @@ fn step(u: &mut Unstructured<'_>) -> arbitrary::Result<Step> {
 
 fn damage(u: &mut Unstructured<'_>) -> arbitrary::Result<Damage> {
     let (file, at) = (u.int_in_range(0..=5)?, u.int_in_range(0..=16_383)?);
-    // Near the front of a block is where heads are.
+    // Headers are near the start of a block.
     let at = if u.ratio(2, 3)? { at / 4096 * 4096 + at % 64 } else { at };
     Ok(match u.int_in_range(0..=5)? {
         0 => Damage::Zero { file, at, len: *one(u, &[1, 16, 512, 4096])? },
@@ -91,12 +91,12 @@ fn state(log: &Log) -> Option<State> {
     [1, 2].into_iter().map(one).collect()
 }
 
-/// Writes what the steps say; gives back what the log held after each batch that reached the disk.
+/// Performs the steps, and returns the log's state after each batch that reached the disk.
 async fn write(files: &SimulatedFiles, steps: &[Step]) -> (Log, Vec<State>) {
     let mut log = open(files).await.expect("an empty disk");
     let mut history = vec![state(&log).expect("a sound log")];
     let mut terms = 0;
-    // Raft writes another entry to a place only in another term.
+    // Raft overwrites an index only in a different term.
     let mut era = 1;
     for step in steps {
         match *step {
@@ -135,7 +135,7 @@ async fn write(files: &SimulatedFiles, steps: &[Step]) -> (Log, Vec<State>) {
             }
         }
         let now = state(&log).expect("a sound log");
-        // What changed nothing may have written nothing.
+        // A step that changes nothing may write nothing.
         if history.last() != Some(&now) {
             history.push(now);
         }
@@ -172,7 +172,7 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         let after: Vec<Vec<u8>> = paths.iter().map(|path| bytes(&files, path)).collect();
         let hurt =
             |(file, from, to): &(usize, usize, usize)| after[*file].get(*from..*to) != before[*file].get(*from..*to);
-        // How many batches at the end are damaged, one behind the other: those alone may be taken for what was never written.
+        // The number of consecutive damaged batches at the end. Only these may be treated as never written.
         let torn = intact.iter().rev().take_while(|batch| hurt(batch)).count();
         let any = intact.iter().any(hurt);
         let shown = || format!("{steps:?} {damages:?} closed {closed}, batches {intact:?}, torn {torn}");
@@ -196,8 +196,8 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
                 let last = history.last().expect("it began with something");
                 assert!(any || found == *last, "nothing is damaged, and something is missing: {}", shown());
                 assert!(torn > 0 || found == *last, "something is missing in front of what is intact: {}", shown());
-                // Every change takes one batch at least; a start of a segment may come on top. One that is damaged
-                // with all behind it takes everything along, for what stood before it is given up.
+                // Every change takes at least one batch, and starting a segment may add one. If that batch and all
+                // after it are damaged, everything is lost, because the earlier segments were released.
                 let started = intact.iter().rev().take(torn).any(|(_, from, _)| *from == 0);
                 let least = if started { 0 } else { history.len().saturating_sub(torn + 1) };
                 assert!(history[least..].contains(&found), "it holds what it never held: {}", shown());

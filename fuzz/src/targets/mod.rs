@@ -16,16 +16,14 @@ mod xml;
 
 use arbitrary::Unstructured;
 
-/// Something that takes bytes and panics when they break a promise.
+/// A function of bytes that panics if they violate a property.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
     /// Its name, and that of its corpus.
     pub name: &'static str,
-    /// What it does with an input.
     pub run: fn(&[u8]),
 }
 
-/// All of them.
 pub const TARGETS: [Target; 13] = [
     Target { name: "sigv4", run: sigv4::run },
     Target { name: "chunked", run: chunked::run },
@@ -47,7 +45,7 @@ pub fn target(name: &str) -> Option<Target> {
     TARGETS.into_iter().find(|target| target.name == name)
 }
 
-/// One of several things.
+/// Picks an arbitrary element.
 fn one<'a, T>(u: &mut Unstructured<'_>, of: &'a [T]) -> arbitrary::Result<&'a T> {
     u.choose(of)
 }
@@ -60,18 +58,18 @@ fn word(u: &mut Unstructured<'_>, most: usize, not: &str) -> arbitrary::Result<S
     Ok(printable.filter(|c| !not.contains(*c)).collect())
 }
 
-/// Something wrong with bytes.
+/// A corruption of a byte string.
 #[derive(Clone, Copy, Debug)]
 enum Edit {
-    /// A byte is another.
+    /// Changes a byte.
     Change(usize, u8),
-    /// A byte is gone.
+    /// Removes a byte.
     Remove(usize),
-    /// A byte is too much.
+    /// Inserts a byte.
     Insert(usize, u8),
-    /// Everything behind is gone.
+    /// Truncates the bytes.
     Cut(usize),
-    /// A stretch stands twice.
+    /// Duplicates a range.
     Repeat(usize, usize),
 }
 

@@ -1,5 +1,5 @@
-//! Policies: arbitrary text is read or refused within bounds, and what is read again is the same; structured ones are
-//! decided alike by two evaluators.
+//! Policies: arbitrary text is parsed or rejected within resource limits, and parsing is stable. Two evaluators agree
+//! on structured policies.
 
 use std::collections::BTreeMap;
 
@@ -153,7 +153,7 @@ pub fn run(data: &[u8]) {
     let _ = if u.ratio(1, 3).unwrap_or(true) { texts(&mut u) } else { decisions(&mut u) };
 }
 
-/// Text that may be a policy: read within bounds, and decided about within bounds.
+/// Parses and evaluates arbitrary text within resource limits.
 fn texts(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let bucket = u.arbitrary()?;
     let mut text = match u.int_in_range(0..=9)? {
@@ -180,7 +180,7 @@ fn texts(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let (policy, held) = measured(read);
     assert!(held <= (256 << 10) + 256 * text.len(), "{held} bytes for {}: {text}", text.len());
     if let Ok(policy) = &policy {
-        // What is taken is JSON to everybody, and an object.
+        // An accepted policy is a valid JSON object.
         let json: Value = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"));
         assert!(json["Statement"].is_object() || json["Statement"].is_array(), "{text}");
         let named = [("p", policy)];
@@ -228,7 +228,7 @@ fn decisions(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         ("p", read.unwrap_or_else(|error| panic!("{error}: {policy}")))
     };
     let (ours, limits): (Vec<_>, Vec<_>) = (identity.iter().map(parse).collect(), session.iter().map(parse).collect());
-    // A bucket's policy may be refused for reasons that the other implementation does not know: then there is none.
+    // A bucket policy may be rejected for reasons that the reference does not know. The bucket then has none.
     let compiled = bucket.as_ref().and_then(|policy| Policy::bucket(&policy.to_string(), "b").ok());
     let bucket = bucket.filter(|_| compiled.is_some());
     let named = |policies: &[(&'static str, Policy)]| policies.to_vec();

@@ -1,4 +1,4 @@
-//! Reads with a range, entity tags and dates, against a plain reading of RFC 9110 §13 and §14.
+//! Compares reads with ranges, ETags and dates against a reference implementation of RFC 9110 §13 and §14.
 
 use arbitrary::Unstructured;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use crate::second::sigv4::sha256;
 use crate::stand::Stand;
 
 const TEXTS: [&str; 3] = ["", "h", "holdfast-holdfast"];
-/// What the replica says of what was put there without a time.
+/// The modification time that the replica reports for objects stored without one.
 const MODIFIED: i64 = 1_000_000_000;
 
 fn number(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {

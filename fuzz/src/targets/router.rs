@@ -1,5 +1,5 @@
-//! Method, host, path, query and headers: what the guard lets through is to s3s the operation, the bucket and the key that
-//! a plain reading finds, and nothing with a sub-resource is a plain operation.
+//! Request routing: for each request that the guard accepts, s3s finds the same operation, bucket and key as a
+//! reference parser, and a request with a subresource is never a plain operation.
 
 use std::sync::Arc;
 
@@ -93,7 +93,7 @@ const HEADERS: [(&str, &str); 6] = [
     ("x-amz-tagging", "a=b"),
 ];
 
-/// What s3s took a request for.
+/// The operation, bucket and key that s3s selected.
 type Seen = (String, Option<String>, Option<String>);
 
 #[derive(Clone, Default)]
@@ -121,7 +121,7 @@ impl S3Access for Recorder {
     }
 }
 
-/// s3s as the gateway sets it up, but for what comes behind the choice of an operation.
+/// s3s configured as in the gateway, up to the selection of an operation.
 fn protocol(recorder: &Recorder, domains: &Domains) -> S3Service {
     let mut rules = S3Config::default();
     rules.enable_sig_v2 = false;
@@ -172,7 +172,7 @@ fn request(u: &mut Unstructured<'_>) -> arbitrary::Result<Option<http::Request<(
     Ok(request.body(()).ok())
 }
 
-/// Bucket and key as a plain reading has them.
+/// The bucket and key according to the reference parser.
 fn named(host: &str, path: &str) -> (Option<String>, Option<String>) {
     let text = String::from_utf8_lossy(&decoded(path)).into_owned();
     let rest = text.strip_prefix('/').unwrap_or(&text).to_owned();
@@ -205,7 +205,7 @@ pub fn run(data: &[u8]) {
         let host = parts.headers["host"].to_str().expect("it was made so").to_owned();
         let plain = named(&host, parts.uri.path());
         *recorder.0.lock() = None;
-        // What it answers does not matter: it refuses everything.
+        // The response is irrelevant, because the recorder rejects everything.
         let _ = wait(service.call(http::Request::from_parts(parts, s3s::Body::empty())));
         let Some((theirs, their_bucket, their_key)) = recorder.0.lock().take() else { return };
         assert_eq!(operation.name(), theirs, "{shown}");

@@ -1,5 +1,5 @@
-//! Requests signed by a second implementation, and then changed anywhere: the gateway acts only on what that implementation
-//! finds rightly signed, and refuses no right signature.
+//! Signs requests with the reference implementation and then modifies them. The gateway accepts a signature if and only
+//! if the reference does.
 
 use arbitrary::Unstructured;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use crate::second::reading::stamp;
 use crate::second::sigv4::{Scope, canonical, encode, sha256, verify};
 use crate::stand::{ACCESS_KEY, DOMAIN, SECRET_KEY, Stand, now};
 
-/// Seconds from now: within what is forgiven, and clearly beyond; older ones for presigned URLs.
+/// Signature ages in seconds: within the allowed skew, clearly beyond it, and older ones for presigned URLs.
 const AGES: [i64; 8] = [0, 0, 0, 840, -840, 960, -960, 86_000];
 const HEADERS: [&str; 8] = [
     "x-amz-meta-a",
@@ -23,7 +23,7 @@ const HEADERS: [&str; 8] = [
     "x-amz-tagging",
 ];
 const QUERIES: [&str; 8] = ["prefix", "x-id", "response-content-type", "marker", "delimiter", "versionId", "A", "a"];
-/// What a refusal for the signature's sake is called.
+/// The error codes of signature failures.
 const FORGED: [&str; 5] = [
     "SignatureDoesNotMatch",
     "XAmzContentSHA256Mismatch",
@@ -90,11 +90,11 @@ fn case(u: &mut Unstructured<'_>) -> arbitrary::Result<Case> {
     let mut joint = '?';
     for _ in 0..u.int_in_range(0..=3)? {
         let (name, value) = (one(u, &QUERIES)?, word(u, 12, " &#\"<>\\^`{|}")?);
-        // Names that stand twice s3s sorts by name alone, and so refuses what is signed as AWS says.
+        // s3s sorts repeated names by name alone, and so rejects requests that are signed as AWS specifies.
         if request.target.contains(&format!("?{name}")) || request.target.contains(&format!("&{name}")) {
             continue;
         }
-        // What is not UTF-8 s3s reads with replacement characters, and refuses.
+        // s3s replaces invalid UTF-8, and then rejects the signature.
         if std::str::from_utf8(&decoded(&value)).is_err() {
             continue;
         }

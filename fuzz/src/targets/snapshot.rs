@@ -1,5 +1,5 @@
-//! Snapshots on their way in. Sound, they give the same state. Broken, in any way that a plain reading of the chunks sees,
-//! they are refused, and leave the group as it was; no length in them makes anybody allocate.
+//! Receiving snapshots. A valid one reproduces the state. One that a reference parser finds corrupt is rejected and
+//! leaves the group unchanged. No declared length causes an allocation.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Continuation tokens: every place in a listing comes back from its token; whatever else is no token, or another place's.
+//! Continuation tokens: every listing position round-trips through its token, and any other text is invalid or denotes
+//! another position.
 
 use arbitrary::Unstructured;
 use holdfast_gateway::s3::{token, untoken};
@@ -25,7 +26,7 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let mut bytes = if kind == 3 { text.into_bytes() } else { made.clone().into_bytes() };
     edits.iter().for_each(|edit| edit.apply(&mut bytes));
     let changed = String::from_utf8_lossy(&bytes);
-    // Whatever is read is what would be written: no two tokens mean the same.
+    // Tokens are canonical: no two denote the same position.
     if let Some(read) = untoken(&changed) {
         assert_eq!(token(&read), changed, "it is not the token of what it means");
     }

@@ -1,6 +1,6 @@
-//! What travels between nodes: frames of shared connections, heads of HTTP bodies, framed uploads, and the heads themselves.
-//! What was put is taken however it is cut; what was changed is refused or is another whole frame; nobody allocates for
-//! bytes that did not come.
+//! The peer protocol: frames of shared connections, heads of HTTP bodies, framed uploads, and the heads themselves.
+//! Data round-trips however it is split. Modified data is rejected or is another valid frame, and no memory is
+//! allocated for bytes that have not arrived.
 
 use arbitrary::Unstructured;
 use bytes::{Bytes, BytesMut};
@@ -15,7 +15,7 @@ use holdfast_wire::transport::{decode, encode};
 use super::{Edit, one, wait};
 use crate::bounds::measured;
 
-/// The longest that a frame may say it is (`SHARED_MAX` and what stands around it), and room to grow into.
+/// The maximum declared length of a frame (`SHARED_MAX` plus overhead), with room for buffer growth.
 const FRAME: usize = 1 << 20;
 
 fn some(u: &mut Unstructured<'_>, most: usize) -> arbitrary::Result<Bytes> {
@@ -86,7 +86,7 @@ fn shared(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         bytes != sound || taken == frames && !broken && left.is_empty(),
         "sound frames do not come back: {bytes:?}"
     );
-    // Whatever was taken is exactly what stood there, byte for byte.
+    // The decoded data matches the input byte for byte.
     let mut again = BytesMut::new();
     taken.iter().for_each(|frame| frame.put(&mut again));
     assert!(bytes.starts_with(&again), "a frame is not what stood there: {bytes:?}");
@@ -142,7 +142,7 @@ fn uploads(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let (came, held) = measured(|| wait(Unframer::new(stream).collect::<Vec<_>>()));
     assert!(held <= (64 << 10) + 64 * bytes.len(), "{held} bytes for {}", bytes.len());
     match came.into_iter().collect::<Result<Vec<_>, _>>() {
-        // Bytes behind the end frame are another matter: the connection's.
+        // Bytes after the end frame belong to the connection.
         Ok(came) => {
             assert!(bytes.starts_with(&sound) || came.concat() != chunks.concat(), "taken, though changed: {bytes:?}")
         }
@@ -151,7 +151,7 @@ fn uploads(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     Ok(())
 }
 
-/// Whatever bytes: what is decoded is encoded and decoded to the same.
+/// Any bytes that decode must round-trip.
 fn heads(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     fn round<T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
         let (decoded, held) = measured(|| decode::<T>(bytes));

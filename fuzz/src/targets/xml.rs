@@ -1,6 +1,6 @@
-//! Documents: as clients send them, as nobody does, and bombs. Every answer comes within bounded time and memory and is no
-//! error of ours; a document that refers to an entity it declares is refused; what is deleted or tagged is what a second
-//! reader reads.
+//! XML documents: typical ones, malformed ones and bombs. Every response takes bounded time and memory and is not an
+//! internal error. A document that references its own entity is rejected, and deletions and tags match those of a
+//! reference parser.
 
 use arbitrary::Unstructured;
 use base64::Engine as _;
@@ -17,7 +17,7 @@ use crate::second::reading::texts;
 use crate::second::sigv4::sha256;
 use crate::stand::Stand;
 
-/// Method, target and the names of elements that mean something there; the first is the root's.
+/// A method, a target, and the element names that are valid for it, starting with the root.
 type Kind = (&'static str, &'static str, &'static [&'static str]);
 
 const KINDS: [Kind; 18] = [
@@ -125,7 +125,7 @@ const TEXTS: [&str; 20] = [
 ];
 /// CPU time that a document may take, in microseconds. Code that is not optimised has ten times as much.
 const CPU: u64 = if cfg!(debug_assertions) { 500_000 } else { 50_000 };
-/// Bytes that a request may take, besides so many for each byte of it.
+/// The fixed memory allowance of a request, in addition to an allowance per byte.
 const MEMORY: usize = 4 << 20;
 const MEMORY_EACH: usize = 64;
 
@@ -156,7 +156,7 @@ fn element(
         let from = xml.len();
         element(u, child, names, depth + 1, xml)?;
         if u.ratio(1, 12)? {
-            // The same again, many times.
+            // Repeat the same content many times.
             let times = *one(u, &[2, 10, 1001])?;
             let piece = xml[from..].to_owned();
             *xml += &piece.repeat(if piece.len() * times < 256 << 10 { times } else { 2 });
@@ -229,7 +229,7 @@ pub fn run(data: &[u8]) {
         let ours = answer.status >= 500 && answer.status != 501;
         assert!(answer.status >= 200 && !ours, "an error of ours: {}", shown());
         let declares = [&b"<!DOCTYPE"[..], b"<!ENTITY"].iter().any(|mark| xml.starts_with(mark));
-        // Both readers pass over a declaration to which nothing refers.
+        // Both parsers ignore an unreferenced declaration.
         let refers = texts(&xml, &[]).is_none();
         assert!(!declares || !refers || answer.status >= 400, "a declaration was taken: {}", shown());
         if answer.status >= 300 {

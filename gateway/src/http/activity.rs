@@ -18,8 +18,8 @@ use crate::limits::Limits;
 /// disconnected now cannot know whether the request was received.
 const FIRST_REQUEST: Duration = Duration::from_secs(1);
 
-/// A client that transfers less than this, in bytes per millisecond, falls behind. The one that is furthest behind is the
-/// first to be shed, so that a trickle of bytes cannot hold resources that others need.
+/// A client that transfers less than this, in bytes per millisecond, falls behind. The one that is furthest behind is
+/// the first to be shed, so that a trickle of bytes cannot hold resources that others need.
 const BRISK_RATE: u64 = 32;
 
 /// The activity of a connection.
@@ -138,7 +138,8 @@ impl ConnectionActivity {
         self.write_blocked.store(bytes.is_none(), Ordering::Relaxed);
     }
 
-    /// What the connection is waiting for from its client, and since when it is idle or behind. `None` while the gateway is working.
+    /// What the connection is waiting for from its client, and since when it is idle or behind. `None` while the
+    /// gateway is working.
     pub fn waiting(&self) -> Option<(ClientWait, Instant)> {
         let wait = if self.awaits_reader() {
             ClientWait::Download
@@ -179,7 +180,8 @@ pub struct ActiveRequest {
 }
 
 impl ActiveRequest {
-    /// Records the result of a poll of the response body: after a chunk, the next poll shows that the client is reading.
+    /// Records the result of a poll of the response body: after a chunk, the next poll shows that the client is
+    /// reading.
     pub fn polled(&mut self, gave_chunk: bool) {
         if gave_chunk && !self.pulse.awaits_reader() {
             // The time that the gateway took for this chunk does not count against the client.

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! raise_barrier ──▶ raised ── the new voters report ──▶ change_voters ──▶ sealed ──▶ joint membership
-//!                     │ a blob misses a new voter                           │ blobs need a majority of the new voters too
+//!                     │ a blob misses a new voter                           │ blobs also need a new-voter majority
 //!                     ▼
 //!                   none
 //! ```

@@ -1,13 +1,15 @@
-//! When a replica stops its Raft timers, so that an idle group costs no CPU. This file has the rules; `timers.rs` applies them.
+//! When a replica stops its Raft timers, so that an idle group costs no CPU. This file has the rules; `timers.rs`
+//! applies them.
 //!
 //! ```text
-//! leader:    Active ── idle, everything committed everywhere ──► Offering ── every follower is quiescent ──► Quiescent
-//! follower:  Active ── the leader's node heartbeat lists the group ──► Following ── not listed for a timeout ──► Active
+//! leader:    Active ── idle, all committed everywhere ──► Offering ── every follower is quiescent ──► Quiescent
+//! follower:  Active ── listed in the leader's node heartbeat ──► Following ── not listed for a timeout ──► Active
 //! ```
 //!
-//! Node heartbeats list the groups that are not `Active`, and take the place of those groups' Raft heartbeats: a follower starts
-//! an election as long after the last one as it would after the last Raft heartbeat. A release that lists no groups keeps its
-//! leader in `Offering`, which still sends Raft heartbeats. Timers only affect liveness: no read or commit relies on a lease.
+//! Node heartbeats list the groups that are not `Active`, and take the place of those groups' Raft heartbeats: a
+//! follower starts an election as long after the last one as it would after the last Raft heartbeat. A release that
+//! lists no groups keeps its leader in `Offering`, which still sends Raft heartbeats. Timers only affect liveness: no
+//! read or commit relies on a lease.
 
 use std::time::Duration;
 
@@ -79,9 +81,9 @@ impl Quiescence {
         matches!(self.phase, QuiescencePhase::Active | QuiescencePhase::Offering)
     }
 
-    /// Whether a leader without a quorum is withholding its heartbeats. It does so in every other period, so that the followers
-    /// that still hear it can vote for a candidate that has a quorum. openraft's `quorum_loss_probe_interval` does the same,
-    /// but it would take quiescence for a loss of quorum and delay the next write by up to a period.
+    /// Whether a leader without a quorum is withholding its heartbeats. It does so in every other period, so that the
+    /// followers that still hear it can vote for a candidate that has a quorum. openraft's `quorum_loss_probe_interval`
+    /// does the same, but it would take quiescence for a loss of quorum and delay the next write by up to a period.
     pub fn is_silent(&self) -> bool {
         self.silent
     }
@@ -91,7 +93,8 @@ impl Quiescence {
         *self = Self::new(self.timings, now);
     }
 
-    /// Notes that the leader is about to propose. Returns since when a quorum must have answered before it can, if it has to wait.
+    /// Notes that the leader is about to propose. Returns since when a quorum must have answered before it can, if it
+    /// has to wait.
     pub fn propose(&mut self, now: Instant) -> Option<Instant> {
         self.used = now;
         if matches!(self.phase, QuiescencePhase::Offering | QuiescencePhase::Quiescent) {
@@ -105,8 +108,9 @@ impl Quiescence {
         self.lease_lapsed &= sent < self.resumed;
     }
 
-    /// Whether a candidate is turned away because the leader is known to be alive. This stands in for openraft's own check, whose
-    /// leases have run out in a quiescent group. The leader resumes its heartbeats, which the candidate has evidently missed.
+    /// Whether a candidate is turned away because the leader is known to be alive. This stands in for openraft's own
+    /// check, whose leases have run out in a quiescent group. The leader resumes its heartbeats, which the candidate
+    /// has evidently missed.
     pub fn refuses_candidate(&mut self, now: Instant) -> bool {
         match self.phase {
             QuiescencePhase::Following { listed } => now < listed + self.lease(),

@@ -1,5 +1,5 @@
-//! Sizes the commands of background work by looking at the rows that they will change. A command blocks its shard while it is
-//! applied, and its cost follows the number of pieces that it releases, of which one object can have 10,000.
+//! Sizes the commands of background work by looking at the rows that they will change. A command blocks its shard while
+//! it is applied, and its cost follows the number of pieces that it releases, of which one object can have 10,000.
 
 use super::IndexError;
 use super::apply::BATCH_SIZE;
@@ -37,8 +37,8 @@ fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexE
     rows.get(suffix)?.map(|value| Ok(read(suffix, record::decode_object(&value))?.detail.pieces.len())).transpose()
 }
 
-/// The time before which one command may forget deleted objects, at most `before_ms`; `None` if there are none. Objects that
-/// were deleted in the same millisecond cannot be separated.
+/// The time before which one command may forget deleted objects, at most `before_ms`; `None` if there are none. Objects
+/// that were deleted in the same millisecond cannot be separated.
 pub fn forget(rows: GroupRows<'_>, before_ms: u64) -> Result<Option<u64>, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let (mut end_ms, mut pieces) = (None, 0);

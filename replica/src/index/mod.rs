@@ -371,7 +371,8 @@ impl Index {
         self.0.state.read().resident.kept
     }
 
-    /// Whether many remembered requests are old enough to be forgotten. Only a new request makes the state machine forget any.
+    /// Whether many remembered requests are old enough to be forgotten. Only a new request makes the state machine
+    /// forget any.
     pub fn has_stale_requests(&self, now_ms: u64) -> bool {
         self.0.writer.lock().requests.leaving(now_ms).count() == requests::EVICT_BATCH_SIZE
     }

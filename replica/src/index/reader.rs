@@ -112,7 +112,8 @@ impl IndexReader {
         batch::expiry(self.rows(), now_ms, limit)
     }
 
-    /// The time for the next `Forget` command, at most `before_ms`; `None` if there is nothing to forget. See [`batch`].
+    /// The time for the next `Forget` command, at most `before_ms`; `None` if there is nothing to forget. See
+    /// [`batch`].
     pub fn forget_batch(&self, before_ms: u64) -> Result<Option<u64>, IndexError> {
         batch::forget(self.rows(), before_ms)
     }

@@ -70,8 +70,8 @@ pub async fn drained(cluster: &Cluster, node: &str) -> Result<DrainProgress, Ope
     Ok(drain::of_draining(&status, &node, Some(handover(cluster, &status, node.id, false).await)))
 }
 
-/// Takes the next step in removing a node, named by id or name. Call it again until it returns [`DrainProgress::Removed`];
-/// after [`DrainProgress::Leaving`], call [`removed`] instead.
+/// Takes the next step in removing a node, named by id or name. Call it again until it returns
+/// [`DrainProgress::Removed`]; after [`DrainProgress::Leaving`], call [`removed`] instead.
 ///
 /// The node is drained first. If too few nodes would be left for that, the remaining voters must have everything first.
 pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> Result<DrainProgress, OperationError> {

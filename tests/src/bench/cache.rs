@@ -1,5 +1,5 @@
-//! What a read takes with and without a cache, from shards on this machine and from another store 20 ms away. Each cache belongs to a gateway that keeps
-//! nothing else, and is warm.
+//! Measures read latency with and without a cache, from local shards and from a remote store 20 ms away. Each cache is
+//! warm and belongs to a standalone gateway.
 
 use std::error::Error;
 use std::path::Path;
@@ -17,14 +17,14 @@ use crate::proxy::{GATEWAY, Proxy, Weather};
 use crate::redis::RedisServer;
 use crate::wait;
 
-/// Sizes, with how many reads make a cache warm and how many are measured.
+/// Object sizes, each with its number of warm-up reads and of measured reads.
 const SIZES: [(u64, u64, u64); 3] = [(4 << 10, 5, 50), (1 << 20, 5, 25), (64 << 20, 4, 5)];
-/// One way to the other store.
+/// One-way latency to the remote store.
 const AWAY: Duration = Duration::from_millis(10);
-/// The buckets: what stands above the figures of each.
+/// The buckets and their chart titles.
 const BUCKETS: [(&str, &str); 2] = [("near", "local shards"), ("far", "a store 20 ms away")];
 
-/// Measures, prints a line for each figure, and gives the picture of them all.
+/// Prints a line for each measurement, and returns the chart.
 pub async fn run() -> Result<String, Box<dyn Error>> {
     let here = Cluster::start().await?;
     let there = Cluster::start_with(Options { nodes: 1, shards: 1, ..Options::default() }).await?;
@@ -63,7 +63,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
     Ok(bars::svg(&groups, &format!("{build}Median of GETs by one client, caches warm; everything on one machine.")))
 }
 
-/// A bucket here and one that is there, behind `endpoint`, with an object of each size.
+/// Creates a local bucket and a remote bucket behind `endpoint`, with an object of each size.
 async fn buckets(here: &Cluster, there: &Cluster, endpoint: &str) -> Result<(), Box<dyn Error>> {
     elsewhere(here, there, endpoint, "far", &[]).await?;
     let mut client = Raw::new(&here.gateways()[0], here.keys().clone(), READY_WITHIN);
@@ -77,7 +77,7 @@ async fn buckets(here: &Cluster, there: &Cluster, endpoint: &str) -> Result<(), 
     Ok(())
 }
 
-/// A remote at `endpoint` and a bucket on it, both of this name.
+/// Creates a remote at `endpoint` and a bucket on it, both with this name.
 async fn elsewhere(
     here: &Cluster,
     there: &Cluster,
@@ -99,7 +99,8 @@ async fn elsewhere(
     Ok(())
 }
 
-/// Prints what a gateway without a cache costs: the same objects from the other store directly and through it, with no delay between them.
+/// Prints the overhead of a gateway without a cache, by reading the same objects from the remote store directly and
+/// through the gateway, with no added latency.
 async fn overhead(here: &Cluster, there: &Cluster) -> Result<(), Box<dyn Error>> {
     elsewhere(here, there, &there.gateways()[0], "beside", &["--existing", "far"]).await?;
     for (size, warm, measured) in SIZES {
@@ -127,7 +128,7 @@ async fn started(gateway: &mut Node) -> Result<(), Box<dyn Error>> {
     Ok(wait::until("the gateway", READY_WITHIN, ready).await?)
 }
 
-/// Of what the reads of one object take, ms.
+/// The median read latency of one object, in milliseconds.
 async fn median(
     cluster: &Cluster,
     address: String,
@@ -156,7 +157,7 @@ fn sound(outcome: &load::Outcome) -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Measures, and puts the picture there.
+/// Runs the benchmark and writes the chart to `path`.
 pub async fn draw(path: &Path) -> Result<(), Box<dyn Error>> {
     std::fs::write(path, run().await?)?;
     println!("drawn: {}", path.display());

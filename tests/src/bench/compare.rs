@@ -1,14 +1,14 @@
-//! Two programs under the same load in turns of a second or two: what a shared machine does to one, it does to the other.
+//! Compares two binaries under the same load. They alternate every second or two, so noise on a shared machine affects
+//! both equally.
 
 use std::fmt;
 
 use crate::bench::report::Row;
 
-/// The head of the table.
 pub const HEAD: &str =
     "case                 this µs/op   other µs/op   ratio (quartiles)     p50 ms   other p50   ratio";
 
-/// One case, turn by turn.
+/// The results of one case in each round.
 #[derive(Debug)]
 pub struct Comparison {
     case: String,
@@ -16,7 +16,7 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// Of pairs of turns: this program's, and the other's next to it.
+    /// Each pair holds this binary's result and the other's from the same round.
     pub fn new(case: String, turns: Vec<(Row, Row)>) -> Self {
         Self { case, turns }
     }
@@ -42,7 +42,7 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// The quarter, the half and three quarters of what was measured; NaN of nothing.
+/// The three quartiles, or NaN if there are no measurements.
 pub(super) fn quartiles(mut figures: Vec<f64>) -> [f64; 3] {
     figures.sort_by(f64::total_cmp);
     let at = |part: usize| figures.get((figures.len().saturating_sub(1) * part + 2) / 4).copied().unwrap_or(f64::NAN);

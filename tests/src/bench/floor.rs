@@ -1,4 +1,4 @@
-//! What this machine can do at best, measured in the same run: nothing above it can be faster.
+//! The machine's baseline speeds, measured in the same run. They bound what a server can achieve.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -21,12 +21,12 @@ const ROOM: usize = 16 << 20;
 pub struct Floors {
     /// 4 KiB appends with fdatasync each, to a file that grows, per second.
     pub append_syncs_per_s: f64,
-    /// The same into space that was written before.
+    /// The same rate when overwriting preallocated space.
     pub overwrite_syncs_per_s: f64,
     /// Median of one such overwrite with its fdatasync, µs.
     pub overwrite_sync_p50_us: f64,
-    /// The same of three that begin at once, each in a file of its own, half a millisecond after the last ended: what one
-    /// write costs three nodes on one disk, µs.
+    /// The median of three concurrent overwrites in separate files, half a millisecond after the previous ones ended,
+    /// in µs. This is the cost of one write to three nodes that share a disk.
     pub three_syncs_p50_us: f64,
     /// MD5 on one core, GB/s.
     pub md5_gb_per_s: f64,
@@ -38,7 +38,7 @@ pub struct Floors {
     pub loopback_gb_per_s: f64,
 }
 
-/// Measures them all, on the file system of `dir`; takes about six seconds.
+/// Measures all baselines on the file system of `dir`, which takes about six seconds.
 pub fn measure(dir: &Path) -> std::io::Result<Floors> {
     let (append_syncs_per_s, _) = syncs(&dir.join("floor-append"), false)?;
     let (overwrite_syncs_per_s, overwrite_sync_p50_us) = syncs(&dir.join("floor-overwrite"), true)?;
@@ -104,7 +104,7 @@ fn three_syncs(dir: &Path) -> std::io::Result<f64> {
             std::thread::sleep(Duration::from_micros(500));
             Ok(took)
         };
-        // Whoever fails still meets the others.
+        // A thread that fails must still reach the barrier.
         (0..ROUNDS).map(round).collect::<Vec<std::io::Result<Duration>>>()
     };
     let took = std::thread::scope(|scope| {

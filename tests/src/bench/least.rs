@@ -1,5 +1,5 @@
-//! The least CPU time that a request can cost three nodes on this machine: the sum of the steps that it cannot do without, each
-//! measured alone. What requests can share is left out: log entries, their syncs, the question for a read index.
+//! The minimum CPU cost of a request to three nodes on this machine: the sum of its unavoidable steps, each measured in
+//! isolation. Work that requests can share is excluded: log entries, their syncs and read index queries.
 
 use std::fmt;
 use std::hint::black_box;
@@ -23,29 +23,29 @@ use crate::client::sign::Keys;
 use crate::rng::Rng;
 
 const MIB: usize = 1 << 20;
-/// Bytes that a socket or a file is asked for at once.
+/// Bytes per socket or file call.
 const PIECE: usize = 256 << 10;
-/// Mebibytes that each step is timed with: more than a processor's caches hold.
+/// MiB processed to time each step; more than fits in the CPU caches.
 const AMOUNT: usize = 128;
 /// A body up to this size is part of a log entry.
 const INLINE: u64 = 64 << 10;
 
-/// Microseconds of CPU time; but for the first, for a MiB.
+/// CPU time in microseconds: per request for the first field, and per MiB for the others.
 pub struct Steps {
-    /// A signed request to hyper and s3s with nothing behind them.
+    /// A signed request to hyper and s3s with an empty backend.
     request: f64,
     md5: f64,
     crc32c: f64,
     crc64: f64,
     send: f64,
     receive: f64,
-    /// From the page cache.
+    /// Reading from the page cache.
     read: f64,
     dir: PathBuf,
 }
 
 impl Steps {
-    /// On the file system of `dir`.
+    /// Measures the steps on the file system of `dir`.
     pub async fn measure(dir: &Path) -> Measured<Self> {
         let piece = Rng::new(1).bytes(PIECE);
         let crc = |algorithm| per_mib(|_| Ok(crc_fast::checksum(algorithm, black_box(&piece))));
@@ -66,7 +66,7 @@ impl Steps {
         })
     }
 
-    /// Microseconds for one operation; `None` where most of it is shared, or the index's.
+    /// Microseconds per operation, or `None` if most of its cost is shared or is in the index.
     pub fn least(&self, case: &Case) -> io::Result<Option<f64>> {
         let mib = case.size as f64 / MIB as f64;
         Ok(match case.kind {
@@ -80,7 +80,7 @@ impl Steps {
         })
     }
 
-    /// A file of `size` bytes and their checksums, written past the cache, with bytes and name synced.
+    /// Writes `size` bytes and their checksums, bypassing the page cache, and syncs the file and its directory.
     fn file(&self, size: usize) -> io::Result<f64> {
         let dir = tempfile::tempdir_in(&self.dir)?;
         let memory = Rng::new(2).bytes(MIB + ALIGNED);
@@ -110,7 +110,7 @@ impl fmt::Display for Steps {
     }
 }
 
-/// Of this thread.
+/// CPU time of this thread.
 fn cpu_us() -> f64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as f64 * 1e6 + time.tv_nsec as f64 / 1e3
@@ -125,7 +125,7 @@ fn per_mib<T>(mut step: impl FnMut(u64) -> io::Result<T>) -> io::Result<f64> {
     Ok((cpu_us() - began) / AMOUNT as f64)
 }
 
-/// Sending and receiving.
+/// The cost of both sending and receiving.
 fn loopback(piece: &[u8]) -> io::Result<(f64, f64)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut to = TcpStream::connect(listener.local_addr()?)?;

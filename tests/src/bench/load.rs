@@ -1,5 +1,5 @@
-//! The load: some clients, each on a connection of its own to one of the gateways, doing one kind of thing for a while.
-//! Every byte that comes back is compared.
+//! The load generator. Each client has its own connection to a gateway and repeats one kind of operation. Every byte
+//! received is verified.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,21 +15,21 @@ use crate::client::sign::Keys;
 use crate::client::xml;
 use crate::rng::Rng;
 
-/// Parts of an upload.
+/// Parts per multipart upload.
 const PARTS: usize = 4;
-/// Room for the offsets of different objects in the common bytes.
+/// Extra bytes in the shared buffer, so that objects can start at different offsets.
 const SLACK: u64 = 1 << 20;
 
-/// What clients do.
+/// The operation that clients repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Put objects over existing ones.
     Put,
     /// Put objects under new keys.
     Create,
-    /// Upload in parts: each is an operation.
+    /// Multipart uploads; each part counts as an operation.
     Parts,
-    /// Delete objects, one after the other.
+    /// Delete objects one at a time.
     Delete,
     /// Get whole objects.
     Get,
@@ -45,12 +45,12 @@ pub struct Case {
     pub kind: Kind,
     /// Bytes of an object.
     pub size: u64,
-    /// Clients at once.
+    /// Concurrent clients.
     pub clients: u32,
     /// Objects to choose from.
     pub objects: u64,
     pub span: Duration,
-    /// Ends earlier, after so many operations.
+    /// Stops the case early after this many operations.
     pub operations: Option<u64>,
 }
 
@@ -72,7 +72,7 @@ pub fn size_name(size: u64) -> String {
     }
 }
 
-/// What came of it.
+/// The result of running a case.
 #[derive(Debug)]
 pub struct Outcome {
     /// Operations that succeeded.
@@ -81,9 +81,8 @@ pub struct Outcome {
     pub bytes: u64,
     /// The number of keys that listings returned.
     pub keys: u64,
-    /// Operations that did not succeed, and the first reason.
+    /// Operations that failed.
     pub errors: u64,
-    /// The first reason.
     pub first_error: Option<String>,
     /// Bodies with wrong bytes.
     pub wrong: u64,
@@ -93,16 +92,16 @@ pub struct Outcome {
     pub latency: Histogram<u64>,
 }
 
-/// Where to send it, and the bytes that objects are made of.
+/// The endpoints and buckets that receive the load, and the buffer that object data comes from.
 #[derive(Clone)]
 pub struct Target {
     /// `host:port` of every gateway.
     pub gateways: Vec<String>,
     pub keys: Keys,
     pub bucket: String,
-    /// Objects are spread over so many buckets; from the second on their number follows the name.
+    /// The number of buckets. All but the first have their number appended to the name.
     pub buckets: u64,
-    /// And over so many top-level directories, which placement hashes.
+    /// The number of top-level prefixes, which placement hashes.
     pub directories: u64,
     /// The number of the first object that is created or deleted.
     pub first: u64,
@@ -130,13 +129,12 @@ impl Target {
         }
     }
 
-    /// Object number `number` of a size: always the same bytes.
+    /// The deterministic content of object `number`.
     fn content(&self, number: u64, size: u64) -> Bytes {
         let offset = (number.wrapping_mul(4099) % SLACK) as usize;
         self.bytes.slice(offset..offset + size as usize)
     }
 
-    /// The bucket of an object.
     pub fn bucket_of(&self, number: u64) -> String {
         match number % self.buckets {
             0 => self.bucket.clone(),
@@ -151,7 +149,7 @@ impl Target {
     }
 }
 
-/// An upload in parts that is under way.
+/// A multipart upload in progress.
 struct Upload {
     number: u64,
     id: String,
@@ -280,7 +278,7 @@ impl Client {
     }
 
     async fn list(&mut self, prefix: &str) -> Did {
-        // Of many buckets none has a second page.
+        // With many buckets, none has a second page.
         let bucket = self.target.bucket_of(self.rng.below(self.target.buckets));
         let mut call =
             Call::bucket(Method::GET, &bucket).query("list-type", 2).query("max-keys", 1000).query("prefix", prefix);
@@ -336,12 +334,13 @@ fn nothing() -> Outcome {
         first_error: None,
         wrong: 0,
         elapsed: Duration::ZERO,
-        // Up to ten minutes, in µs: one that grows by itself clamps what `saturating_record` gives it.
+        // Fixed range of ten minutes in µs, because an auto-resizing histogram clamps values passed to
+        // `saturating_record`.
         latency: Histogram::new_with_bounds(1, 600_000_000, 3).expect("sound bounds"),
     }
 }
 
-/// Puts every object that a case will read.
+/// Preloads every object that a case will read.
 pub async fn fill(target: &Target, size: u64, objects: u64) -> Outcome {
     let case = Case {
         kind: Kind::Create,
@@ -358,7 +357,6 @@ pub async fn fill(target: &Target, size: u64, objects: u64) -> Outcome {
     run(target, &case).await
 }
 
-/// Runs a case.
 pub async fn run(target: &Target, case: &Case) -> Outcome {
     let (ended, count, next) =
         (Arc::new(AtomicBool::new(false)), Arc::default(), Arc::new(AtomicU64::new(target.first)));

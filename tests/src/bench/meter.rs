@@ -1,4 +1,4 @@
-//! What processes cost, as the kernel counts it (proc(5)).
+//! Resource usage of processes, from proc(5).
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -39,9 +39,9 @@ pub fn read(pid: u32) -> io::Result<Usage> {
     })
 }
 
-/// Bytes written so far, by anybody, to the block device under `dir`; `None` where there is none (tmpfs). The figure
-/// per process (`write_bytes`) is of no use: with large folios the kernel counts a whole folio, up to megabytes, each
-/// time that a byte of it is changed.
+/// Bytes that any process has written to the block device under `dir`, or `None` if there is no device (tmpfs). The
+/// per-process `write_bytes` is unusable: with large folios, the kernel counts a whole folio of up to megabytes each
+/// time a byte of it changes.
 pub fn device_written(dir: &Path) -> Option<u64> {
     let device = std::fs::metadata(dir).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
@@ -49,12 +49,12 @@ pub fn device_written(dir: &Path) -> Option<u64> {
     Some(stat.split_whitespace().nth(6)?.parse::<u64>().ok()? * 512)
 }
 
-/// Lets [`Usage::peak_rss`] begin anew.
+/// Resets [`Usage::peak_rss`].
 pub fn reset_peak(pid: u32) -> io::Result<()> {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5")
 }
 
-/// Milliseconds that the host of a virtual machine has taken from its cores so far.
+/// Total steal time of this virtual machine, in milliseconds.
 pub fn stolen_ms() -> io::Result<u64> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     Ok(stat.split_whitespace().nth(8).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0) * 10)

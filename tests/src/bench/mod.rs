@@ -1,6 +1,6 @@
-//! The parts of the load generator: the load itself ([`load`]) on an S3 ([`subject`]), what processes cost ([`meter`]) and the table
-//! of that ([`report`]); what the machine can do at best ([`floor`]), and what a request must cost there ([`least`]). Figures: beside
-//! another build ([`compare`]), beside other stores ([`peers`]), as a cluster fills ([`scale`]), with caches ([`cache`]).
+//! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
+//! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
+//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]) and caches ([`cache`]).
 
 pub mod cache;
 pub mod compare;
@@ -14,5 +14,4 @@ pub mod scale;
 pub mod subject;
 pub mod used;
 
-/// What a measurement gives.
 pub type Measured<T> = Result<T, Box<dyn std::error::Error>>;

@@ -1,4 +1,4 @@
-//! Figures of one case, and the table of all.
+//! Benchmark results and their table.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,20 +9,20 @@ use crate::bench::floor::Floors;
 use crate::bench::load::{Case, Outcome};
 use crate::bench::meter::Usage;
 
-/// What the server processes did during a case.
+/// Resource usage of the server processes during a case.
 #[derive(Clone, Debug, Default)]
 pub struct Cost {
     /// Counters before, per process.
     pub before: Vec<Usage>,
     /// The resource counters after the case has run.
     pub after: Vec<Usage>,
-    /// Bytes that reached the block device meanwhile, from whomever.
+    /// Bytes that any process wrote to the block device during the case.
     pub written: Option<u64>,
     /// Log and blob syncs of all nodes, if they are counted.
     pub syncs: Option<f64>,
 }
 
-/// Figures of one case.
+/// The results of one case.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
     /// The name of the case, such as `put-4KiB-32`.
@@ -46,7 +46,7 @@ pub struct Row {
     pub cpu_ms_per_mib: Option<f64>,
     /// Syncs per operation and node.
     pub syncs_per_op_node: Option<f64>,
-    /// Bytes that reached the disk (all nodes, and whoever else writes to it) per byte of objects.
+    /// Bytes written to the disk by all processes, per byte of object data.
     pub written_per_byte: Option<f64>,
     /// Highest resident memory of any process, MiB.
     pub peak_rss_mib: f64,
@@ -54,12 +54,10 @@ pub struct Row {
     pub errors: u64,
     /// Bodies with wrong bytes.
     pub wrong: u64,
-    /// Why the first one failed.
     pub first_error: Option<String>,
 }
 
 impl Row {
-    /// Puts load and cost together.
     pub fn new(case: &Case, outcome: &Outcome, cost: &Cost) -> Self {
         let (ops, seconds) = (outcome.operations.max(1) as f64, outcome.elapsed.as_secs_f64().max(1e-9));
         let mib = outcome.bytes as f64 / f64::from(1 << 20);
@@ -88,7 +86,7 @@ impl Row {
     }
 }
 
-/// The cluster at rest.
+/// Resource usage of an idle cluster.
 #[derive(Clone, Debug, Serialize)]
 pub struct Idle {
     /// Resident memory of each process, MiB.
@@ -110,18 +108,15 @@ impl Idle {
     }
 }
 
-/// Everything of a run.
+/// All results of a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// The machine's floors.
     pub floors: Floors,
     /// Resource usage without any load.
     pub idle: Idle,
-    /// Case by case.
     pub rows: Vec<Row>,
 }
 
-/// The head of the table of rows.
 pub const HEAD: &str = "case                ops/s    MiB/s    p50 ms    p99 ms  CPU µs/op  ms/MiB  sync/op/node  written/B  RSS MiB  errors wrong";
 
 impl fmt::Display for Row {

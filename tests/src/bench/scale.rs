@@ -1,4 +1,5 @@
-//! Whether an operation costs more in a cluster that holds a hundred times as much: two clusters side by side, in turns.
+//! Measures whether operations cost more in a cluster with a hundred times as much data, alternating between two
+//! clusters.
 
 use futures::future::try_join;
 use hdrhistogram::Histogram;
@@ -11,31 +12,29 @@ use super::load::{self, Case, Kind, Target};
 use super::subject::Subject;
 use crate::cluster::{Cluster, Options, READY_WITHIN};
 
-/// Bytes of an object: it is rows that count.
+/// Object size in bytes. It is small because the number of rows is what matters.
 const SIZE: u64 = 100;
-/// Bytes of those that are put during a split.
+/// Size of the objects that are written during a split.
 const PUT: u64 = 4096;
 
-/// What the larger cluster holds. Each bucket has one folder, which lies in one shard: the hardest case.
+/// The contents of the larger cluster. Each bucket has one prefix and so uses one shard, which is the worst case.
 pub struct Shape {
-    /// What there is much of.
+    /// The dimension that is scaled up.
     pub name: &'static str,
     objects: u64,
     buckets: u64,
 }
 
-/// All of them.
 pub const SHAPES: [Shape; 3] = [
     Shape { name: "100,000 objects in a folder", objects: 100_000, buckets: 1 },
     Shape { name: "10,000 buckets", objects: 100_000, buckets: 10_000 },
     Shape { name: "a million objects", objects: 1_000_000, buckets: 1 },
 ];
 
-/// The head of the table.
 pub const HEAD: &str = "µs of CPU per operation: 1 % of the data → all data (ratio)\n\n\
     | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
 
-/// Prints the line of a shape, and with one bucket what a split of its shard costs.
+/// Prints the row of a shape and, if it has one bucket, the cost of splitting its shard.
 pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<()> {
     let large = Cluster::start_with(options.clone()).await?;
     let mut clusters = [Cluster::start_with(options.clone()).await?, large];
@@ -47,7 +46,7 @@ pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Option
         clients: if kind == Kind::List { 1 } else { 32 },
         objects: shape.objects / parts[at],
         span,
-        // Most of what the smaller one has.
+        // Use most of the smaller cluster's objects.
         operations: (kind == Kind::Delete).then_some(shape.objects / parts[0] / (turns as u64 + 1)),
     };
     let mut filling = [0.0; 2];
@@ -76,7 +75,7 @@ pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Option
     Ok(())
 }
 
-/// Splits the shard that holds something, while clients put into it without a pause.
+/// Splits the shard that holds the data, while clients write to it continuously.
 async fn split(cluster: &Cluster, shards: u32, target: &mut Target) -> Measured<String> {
     let command = async |words: &[&str]| -> Measured<String> {
         let (code, said) = cluster.holdfast(0, &[&["cluster", "split"], words].concat()).await?;
@@ -103,7 +102,7 @@ async fn split(cluster: &Cluster, shards: u32, target: &mut Target) -> Measured<
     ))
 }
 
-/// Of PUTs by one client at each gateway, until `event` is over.
+/// The p99 latency of PUTs from one client per gateway, until `event` completes.
 async fn p99_ms<T>(target: &mut Target, event: impl Future<Output = Measured<T>>) -> Measured<f64> {
     let (clients, span) = (target.gateways.len() as u32, Duration::from_millis(500));
     let case = Case { kind: Kind::Create, size: PUT, clients, objects: 0, span, operations: None };

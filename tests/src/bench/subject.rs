@@ -1,4 +1,4 @@
-//! An S3 whose processes are watched while it is under load.
+//! An S3 store whose processes are measured under load.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::client::raw::{Call, Raw};
 use crate::cluster::Cluster;
 use crate::cluster::node::Node;
 
-/// Buckets that are made at once.
+/// Buckets that are created concurrently.
 const MAKERS: u64 = 32;
 
-/// Where load goes, and who pays for it.
+/// The target of the load, and the processes that serve it.
 pub struct Subject {
     pub target: Target,
     /// The server processes whose resource usage is measured.
@@ -24,13 +24,12 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// A cluster, for objects of up to `largest` bytes.
+    /// Wraps a cluster, for objects of up to `largest` bytes.
     pub fn of(cluster: &Cluster, largest: u64) -> Self {
         let target = Target::new(cluster.gateways(), cluster.keys().clone(), "bench", largest);
         Self { target, pids: cluster.nodes().filter_map(Node::pid).collect() }
     }
 
-    /// Makes the target's buckets.
     pub async fn make_buckets(&self) -> Measured<()> {
         let make = async |first: u64| -> Measured<()> {
             let mut raw = Raw::new(&self.target.gateways[0], self.target.keys.clone(), Duration::from_secs(60));
@@ -50,7 +49,7 @@ impl Subject {
         self.pids.iter().map(|&pid| meter::read(pid)).collect()
     }
 
-    /// Runs a case; one that creates or deletes goes on where the last one ended.
+    /// Runs a case. A case that creates or deletes objects continues where the previous one stopped.
     pub async fn run(&mut self, case: &Case) -> Measured<Row> {
         let row = self.metered(case, load::run(&self.target, case)).await?;
         if matches!(case.kind, Kind::Create | Kind::Parts | Kind::Delete) {
@@ -59,14 +58,14 @@ impl Subject {
         Ok(row)
     }
 
-    /// Puts what a case reads.
+    /// Preloads the objects that a case reads.
     pub async fn fill(&self, case: &Case) -> Measured<Row> {
         let mut target = self.target.clone();
         target.first = 0;
         self.metered(case, load::fill(&target, case.size, case.objects)).await
     }
 
-    /// A figure counts only if every answer was right.
+    /// A result is valid only if every response was correct.
     async fn metered(&self, case: &Case, load: impl Future<Output = Outcome>) -> Measured<Row> {
         let before = self.usage()?;
         let outcome = load.await;

@@ -1,4 +1,5 @@
-//! Whether an operation costs more after many rows were deleted: a used and a fresh node with the same contents, in turns.
+//! Whether an operation costs more after many rows were deleted: a used and a fresh node with the same contents, in
+//! turns.
 //!
 //! Each side is a single node, because every replica has the same index and replication would only dilute the ratios.
 
@@ -17,7 +18,8 @@ use crate::client::xml;
 use crate::cluster::{Cluster, Options};
 
 const BUCKET: &str = "bench";
-/// All keys are in one folder, and so in one shard. The deleted ones sort first, so that every listing has to get past them.
+/// All keys are in one folder, and so in one shard. The deleted ones sort first, so that every listing has to get past
+/// them.
 const DELETED: &str = "d/a";
 const LIVE: &str = "d/b";
 const LIVE_OBJECTS: u64 = 1000;
@@ -25,7 +27,7 @@ const LIVE_OBJECTS: u64 = 1000;
 const SETTLE: Duration = Duration::from_secs(60);
 const APPLY: &str = "holdfast_apply_duration_seconds";
 
-/// What was created and deleted.
+/// The kind of row that was created and deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum History {
     /// Objects under a lifecycle rule, each of which has an expiry row.
@@ -46,7 +48,6 @@ pub const HISTORIES: [(&str, History); 4] = [
     ("aborted uploads", History::Uploads),
 ];
 
-/// The head of the table.
 pub const HEAD: &str = "µs of CPU an operation, a minute after the deletions: fresh → used (ratio)\n\n\
     | | index, KiB (peak) | idle, per second | list one key | list one version | list uploads | get | put | delete | commands over 50 ms |\n\
     |---|---|---|---|---|---|---|---|---|---|";

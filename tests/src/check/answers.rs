@@ -25,8 +25,8 @@ pub fn availability(statuses: &Statuses) -> CheckResult {
     CheckResult::of(answers, Vec::new(), odd)
 }
 
-/// Whether an answer can be right: what was asked for, what only the state of the key decides, or that a fault stands in
-/// the way (503, or no answer). The buckets of the workload are there throughout, and so is an upload until its end.
+/// Whether a response is acceptable: a success, an error that the key's state explains, or one that a fault explains
+/// (503 or no response). The workload's buckets always exist, and so does an upload until it is completed.
 fn is_explained(told: &Told) -> bool {
     let success = match told.asked {
         Asked::GetRange => 206,
@@ -35,17 +35,17 @@ fn is_explained(told: &Told) -> bool {
     };
     match (told.status, told.code.as_str()) {
         (0, _) => true,
-        // An answer to HEAD has no body that could hold a code.
+        // A HEAD response has no body, and so no error code.
         (503, "") => told.asked == Asked::Head,
         (503, code) => matches!(code, "SlowDown" | "ServiceUnavailable"),
         (status, "") if status == success => true,
-        // The 200 was sent before the outcome was known, or speaks of one key of several.
+        // The 200 was sent before the outcome was known, or the error concerns one key of several.
         (200, "SlowDown") => matches!(told.asked, Asked::Copy | Asked::CompleteUpload | Asked::DeleteMany),
         (404, "") => told.asked == Asked::Head,
         (404, "NoSuchKey") => {
             matches!(told.asked, Asked::Get | Asked::GetRange | Asked::PutIfMatch | Asked::Copy)
         }
-        // The version is gone, or a delete marker.
+        // The version was deleted or is a delete marker.
         (404, "NoSuchVersion") | (405, "MethodNotAllowed") => told.asked == Asked::GetVersion,
         (412, "PreconditionFailed") => {
             matches!(told.asked, Asked::PutIfAbsent | Asked::PutIfMatch | Asked::Copy)
@@ -96,13 +96,13 @@ mod tests {
             (Asked::Get, 500, "InternalError"),
             (Asked::Get, 503, "InternalError"),
             (Asked::Get, 503, ""),
-            // The bucket is there.
+            // The bucket exists.
             (Asked::Put, 404, "NoSuchBucket"),
             (Asked::Get, 404, "NoSuchBucket"),
             (Asked::List, 404, "NoSuchBucket"),
             (Asked::DeleteMany, 200, "NoSuchBucket"),
             (Asked::CompleteUpload, 404, "NoSuchUpload"),
-            // Nothing that was asked for can end so.
+            // No request of the workload can cause this error.
             (Asked::Put, 404, "NoSuchKey"),
             (Asked::Put, 412, "PreconditionFailed"),
             (Asked::PutIfAbsent, 409, "OperationAborted"),

@@ -1,7 +1,7 @@
 //! The *durable* check: every acknowledged write that was not superseded is present at the end, and deleted objects do
 //! not reappear.
 //!
-//! Looks at the last read of each key, which must have started after everything acknowledged had ended.
+//! It examines the last read of each key, which must have started after all acknowledged operations had ended.
 
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record, Seen};

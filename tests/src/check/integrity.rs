@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record, Written};
 
-/// The check. Reads of which none found a value that somebody is known to have written are a doubt.
+/// The result is undecided if there are reads but none returned a value from a known write.
 pub fn check(history: &History) -> CheckResult {
     let (mut checked, mut strange, mut reads, mut violations) = (0, 0, 0, Vec::new());
     let written: HashMap<u64, &Written> =

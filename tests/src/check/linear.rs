@@ -7,28 +7,28 @@ use crate::check::CheckResult;
 use crate::check::search::{self, Item, Model, Search};
 use crate::history::{Condition, History, NEVER, Op, Outcome, Record};
 
-/// The check, over all keys.
+/// Checks all keys.
 pub fn check(history: &History, steps: u64) -> CheckResult {
     let keys = history.by_key();
     search::result(keys.iter().map(|(key, records)| (*key, records.len(), Ok(of(records).run(steps)))))
 }
 
-/// What entity tag each write has, where that is known.
+/// The ETag of each write, if known.
 struct Register(HashMap<u64, Option<String>>);
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Becomes this write, if the condition holds.
+    /// Stores this write if the condition holds.
     Write(u64, Condition),
     Delete,
-    /// Must be this.
+    /// A read that must return this value.
     See(Option<u64>),
-    /// A refused condition: must not hold, with a value there.
+    /// A rejected conditional write: a value must exist, and the condition must not hold.
     Unmet(Condition),
 }
 
 impl Model for Register {
-    /// Nothing, or the write with this id.
+    /// The id of the current write, if any.
     type State = Option<u64>;
     type Step = Step;
 
@@ -53,14 +53,14 @@ impl Model for Register {
         matches!(step, Step::See(_) | Step::Unmet(_))
     }
 
-    /// Only a condition that it fulfils can have needed it: anything else replaces it.
+    /// Only a conditional write can depend on an unobserved write; any other step overwrites it.
     fn needs_unseen(&self, step: &Step) -> bool {
         matches!(step, Step::Write(_, condition) if *condition != Condition::None)
     }
 }
 
 impl Register {
-    /// `None` when the entity tag of the state is not known.
+    /// `None` if the ETag of the state is unknown.
     fn holds(&self, state: Option<u64>, condition: &Condition) -> Option<bool> {
         match (condition, state) {
             (Condition::None, _) => Some(true),
@@ -95,8 +95,8 @@ fn register(records: &[&Record]) -> Register {
     Register(etags)
 }
 
-/// An unknown write that nobody saw can only explain a refusal or a missing value; without such there is no need to try
-/// it. Neither is there of an unknown delete where nothing was ever found missing.
+/// Prunes the search. An unobserved write with unknown outcome can only explain a rejection or a missing value, so it
+/// is dropped if there is none. So is a delete with unknown outcome if no read found the key missing.
 fn drop_what_explains_nothing(register: &Register, items: &mut Vec<Item<'_, Step>>) {
     let seen: HashSet<u64> = items
         .iter()

@@ -6,7 +6,7 @@
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record};
 
-/// The check. Listings of which none was answered are a doubt.
+/// The result is undecided if there are listings but none got a response.
 pub fn check(history: &History) -> CheckResult {
     let by_key = history.by_key();
     let (mut checked, mut unanswered, mut violations) = (0, 0, Vec::new());

@@ -1,4 +1,4 @@
-//! Checkers over a recorded history. Each looks at it from another side; a run passes when all of them do.
+//! Checkers over a recorded history. Each verifies one property, and a run passes if all of them do.
 
 use std::fmt;
 
@@ -16,24 +16,23 @@ pub mod replicas;
 pub mod search;
 pub mod versions;
 
-/// What a checker found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckResult {
-    /// Nothing against it.
+    /// No violation was found.
     Passed {
-        /// Over so many things looked at.
+        /// The number of items checked.
         checked: u64,
-        /// So many more say nothing, or not all that they could.
+        /// The number of further items that were inconclusive or only partly checked.
         undecided: u64,
     },
-    /// It could not tell: not a pass.
+    /// The check was inconclusive, which is not a pass.
     Undecided(Vec<String>),
-    /// Wrong, and why.
+    /// The violations that were found.
     Violated(Vec<String>),
 }
 
 impl CheckResult {
-    /// From what was found: violations outweigh doubts, doubts outweigh a pass.
+    /// Violations take precedence over doubts, and doubts over a pass.
     pub(crate) fn of(checked: u64, doubts: Vec<String>, violations: Vec<String>) -> Self {
         match (violations.is_empty(), doubts.is_empty()) {
             (false, _) => Self::Violated(violations),
@@ -42,7 +41,7 @@ impl CheckResult {
         }
     }
 
-    /// The same, with how many things a pass says nothing of.
+    /// Adds the number of inconclusive items to a pass.
     pub(crate) fn beside(self, undecided: u64) -> Self {
         match self {
             Self::Passed { checked, .. } => Self::Passed { checked, undecided },
@@ -50,19 +49,17 @@ impl CheckResult {
         }
     }
 
-    /// Whether it passed.
     pub fn passed(&self) -> bool {
         matches!(self, Self::Passed { .. })
     }
 }
 
-/// The results of all checkers, first of those over a history.
+/// The results of all checkers, starting with those over the history.
 #[derive(Clone, Debug)]
 pub struct Report(pub Vec<(&'static str, CheckResult)>);
 
 impl Report {
-    /// Runs them all. `last` are the reads of the scan after healing: every key of the history, read once, after
-    /// everything else had ended; they are part of `history` too.
+    /// Runs all history checkers. The history must include the final scan, which reads every key once after recovery.
     pub fn of(history: &History) -> Self {
         Self(vec![
             ("durable", durable::check(history)),
@@ -75,19 +72,18 @@ impl Report {
         ])
     }
 
-    /// Adds those that look at the replicas once everything has calmed down.
+    /// Adds the checks of the replicas, which run after the cluster has converged.
     pub fn and_replicas(&mut self, replicas: &[replicas::Replica]) {
         self.0.push(("agreement", replicas::agreement(replicas)));
         self.0.push(("sound", replicas::sound(replicas)));
     }
 
-    /// Adds those that look at what clients were told, and at what could not be read `of` so many keys after healing.
+    /// Adds the checks of the responses to clients, and of the keys that were unreadable after recovery.
     pub fn and_answers(&mut self, statuses: &Statuses, of: u64, unread: &[String]) {
         self.0.push(("liveness", answers::liveness(of, unread)));
         self.0.push(("availability", answers::availability(statuses)));
     }
 
-    /// Whether all passed.
     pub fn passed(&self) -> bool {
         self.0.iter().all(|(_, result)| result.passed())
     }
@@ -117,7 +113,7 @@ impl fmt::Display for Report {
 
 #[cfg(test)]
 pub(crate) mod example {
-    //! Short ways to write histories down.
+    //! Helpers for writing histories concisely.
     use holdfast_wire::id::{GroupId, Seq};
 
     use crate::check::CheckResult;

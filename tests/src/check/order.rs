@@ -1,10 +1,10 @@
 //! The *order by index* check: log order respects real time. `x-holdfast-seq` is the log index (the "place") of a write
 //! or delete, or the applied index of the replica that served a read. This allows checking in O(n log n) that:
 //!
-//! - one place belongs to one write, and a key lives in one group, or later in one that was split off it;
-//! - whatever ended before an operation started has a lower place in the group than a write, and none above a read;
-//! - a read shows the newest change of its key up to its place, be it a value or none (404). A delete whose own place is
-//!   not known explains a 404 as far as time allows that it stands between the newest write and the read's place.
+//! - each index belongs to one write, and a key lives in one group, or later in one that was split off it;
+//! - a write has a higher index than all operations of its group that ended before it started, and a read no lower one;
+//! - a read returns the newest change of its key up to its index, which is a value or a 404. A delete with an unknown
+//!   index explains a 404 if its timing allows an index between the newest write's and the read's.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +13,7 @@ use holdfast_wire::id::{GroupId, Seq};
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Record};
 
-/// The check. A history in which nothing carries a place is undecided.
+/// The result is undecided if no record has a log index.
 pub fn check(history: &History) -> CheckResult {
     let placed: Vec<(&Record, Seq)> = history
         .records
@@ -51,7 +51,7 @@ fn uniqueness(placed: &[(&Record, Seq)], violations: &mut Vec<String>) {
     }
     for (key, mut places) in homes {
         places.sort_unstable();
-        // Where a shard is split the younger one goes on with higher places.
+        // After a split, the child shard continues with higher indexes.
         let moved = |pair: &&[(u64, GroupId)]| pair[0].1 != pair[1].1;
         let torn = |pair: &&[(u64, GroupId)]| pair[1].1 < pair[0].1 || pair[0].0 == pair[1].0;
         if let Some([(at, from), (_, to)]) = places.windows(2).filter(moved).find(torn) {
@@ -60,7 +60,7 @@ fn uniqueness(placed: &[(&Record, Seq)], violations: &mut Vec<String>) {
     }
 }
 
-/// Sweeps starts and ends in order of time, keeping the highest place that anybody knows of.
+/// Sweeps over starts and ends in time order, tracking the highest index observed so far.
 fn real_time(group: GroupId, mut records: Vec<(&Record, u64)>, violations: &mut Vec<String>) {
     let mut by_end = records.clone();
     by_end.sort_by_key(|(record, _)| record.end);
@@ -88,7 +88,7 @@ fn real_time(group: GroupId, mut records: Vec<(&Record, u64)>, violations: &mut 
     }
 }
 
-/// Compares what reads saw with the changes of the key whose places are known. How many reads that leaves open.
+/// Compares reads with the key's changes whose indexes are known. Returns the number of reads that remain undecided.
 fn values(key: &str, records: &[&Record], violations: &mut Vec<String>) -> u64 {
     let changes: BTreeMap<u64, &Record> = records
         .iter()
@@ -119,7 +119,7 @@ fn values(key: &str, records: &[&Record], violations: &mut Vec<String>) -> u64 {
             }
             continue;
         };
-        // Of a write whose outcome is unknown, the place is too.
+        // A write with an unknown outcome also has an unknown index.
         let Some(&written) = place.get(&seen.write) else {
             undecided += 1;
             continue;
@@ -139,8 +139,8 @@ fn values(key: &str, records: &[&Record], violations: &mut Vec<String>) -> u64 {
     undecided
 }
 
-/// Whether a delete may have a place above the write's and not above the read's: not if it had ended before the write began,
-/// nor if it began after the read had ended. One of unknown outcome never ends.
+/// Whether a delete may have an index above the write's and at most the read's. It cannot if it ended before the write
+/// began, or began after the read ended. A delete with unknown outcome never ends.
 fn may_stand_between(write: &Record, delete: &Record, read: &Record) -> bool {
     delete.end >= write.start && delete.start <= read.end
 }
@@ -183,7 +183,7 @@ mod tests {
             // A replica that is behind.
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(put("k", 2, (2, 3)), 1, 12), seq(get("k", 1, (4, 5)), 1, 11)],
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(put("j", 2, (2, 3)), 1, 12), seq(get("k", 1, (4, 5)), 1, 11)],
-            // A replica that lies about how far it is.
+            // A replica that reports a wrong applied index.
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(put("k", 2, (2, 3)), 1, 12), seq(get("k", 1, (4, 5)), 1, 12)],
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(delete("k", (2, 3)), 1, 11), seq(get("k", 1, (4, 5)), 1, 11)],
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(get("k", 1, (0, 5)), 1, 9)],
@@ -192,7 +192,7 @@ mod tests {
             // Writes.
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(put("k", 2, (2, 3)), 1, 9)],
             vec![seq(put("k", 1, (0, 1)), 1, 10), seq(put("j", 2, (0, 3)), 1, 10)],
-            // Back in time between clients.
+            // Indexes go backwards between clients.
             vec![
                 seq(put("k", 1, (0, 1)), 1, 10),
                 seq(put("k", 2, (0, 20)), 1, 12),
@@ -207,7 +207,7 @@ mod tests {
         }
     }
 
-    /// Write 1 is at place 10, from 10 to 11 ns, and nothing is found at place 12, from 20 to 21 ns.
+    /// Write 1 has index 10 and runs from 10 to 11 ns. A read at index 12, from 20 to 21 ns, finds nothing.
     fn missing(delete: Record) -> CheckResult {
         check(&history([seq(put("k", 1, (10, 11)), 1, 10), delete, seq(none("k", (20, 21)), 1, 12)]))
     }
@@ -216,11 +216,11 @@ mod tests {
     fn a_delete_without_a_place_explains_a_404_where_time_allows_it() {
         for explains in [
             delete("k", (12, 13)),
-            // They overlap: it may be the later one.
+            // They overlap, so the delete may be the later one.
             delete("k", (9, 10)),
             delete("k", (11, 30)),
             delete("k", (21, 22)),
-            // Nobody knows how late it was carried out.
+            // It may have been applied at any later time.
             delete_unknown("k", 0),
             delete_unknown("k", 15),
         ] {

@@ -9,7 +9,7 @@ use holdfast_wire::id::{GroupId, Seq};
 use crate::check::CheckResult;
 use crate::history::{History, Op, Outcome, Page, Record};
 
-/// The check. Pages of which nothing is known, or that are not of one shard, are counted as undecided.
+/// Pages with no known changes, or that span several shards, count as undecided.
 pub fn check(history: &History) -> CheckResult {
     let mut floors: BTreeMap<GroupId, Floor> = BTreeMap::new();
     for record in &history.records {
@@ -41,17 +41,17 @@ pub fn check(history: &History) -> CheckResult {
     CheckResult::of(checked, Vec::new(), violations).beside(undecided)
 }
 
-/// The place that its answer states.
+/// The log index in the record's response.
 fn place(record: &Record) -> Option<Seq> {
     record.seq.filter(|_| matches!(record.outcome, Outcome::Done | Outcome::Saw(_)))
 }
 
-/// What is known of a group's places at a time.
+/// Bounds on a group's log index over time.
 #[derive(Default)]
 struct Floor {
-    /// Ends of operations, and the highest place known by then.
+    /// End times of operations, each with the highest index known by then.
     ended: Vec<(u64, u64)>,
-    /// Beginnings of changes, and the lowest place of any that begins then or later.
+    /// Start times of changes, each with the lowest index of any change that starts then or later.
     begun: Vec<(u64, u64)>,
 }
 
@@ -71,42 +71,42 @@ impl Floor {
         }
     }
 
-    /// The highest place that somebody had an answer from before `start`.
+    /// The highest index that any client received before `start`.
     fn before(&self, start: u64) -> u64 {
         let count = self.ended.partition_point(|(end, _)| *end < start);
         count.checked_sub(1).map_or(0, |at| self.ended[at].1)
     }
 
-    /// The lowest place of a change that began after `end`; what is shown is below.
+    /// The lowest index of a change that began after `end`. The page must show an earlier state.
     fn after(&self, end: u64) -> u64 {
         let at = self.begun.partition_point(|(start, _)| *start <= end);
         self.begun.get(at).map_or(u64::MAX, |(_, place)| *place)
     }
 }
 
-/// A key whose shard is known: what it holds from which place on.
+/// A key whose shard is known, with its value from each index on.
 struct Key<'a> {
     group: GroupId,
     changes: BTreeMap<u64, Option<&'a str>>,
     unplaced: Vec<Unplaced<'a>>,
 }
 
-/// A change whose place is not known.
+/// A change whose log index is unknown.
 struct Unplaced<'a> {
     start: u64,
-    /// It is behind this place, if it is anywhere.
+    /// If it was applied, its index is above this one.
     behind: u64,
-    /// And before this one.
+    /// Its index is below this one.
     before: u64,
     left: Left<'a>,
 }
 
-/// What a change leaves.
+/// The key's state after a change.
 #[derive(Clone, Copy)]
 enum Left<'a> {
     Nothing,
     Value(&'a str),
-    /// One whose entity tag is not known.
+    /// A value whose ETag is unknown.
     SomeValue,
 }
 
@@ -152,7 +152,7 @@ impl<'a> Key<'a> {
         Some(key)
     }
 
-    /// Where it may hold this as it was shown by `end`: ranges of places, the first included, the last not.
+    /// The half-open ranges of indexes at which the key may have had the value that was returned by `end`.
     fn places_of(&self, wanted: Option<&str>, end: u64) -> Vec<(u64, u64)> {
         let mut places = Vec::new();
         let (mut from, mut holds) = (0, None);
@@ -170,7 +170,7 @@ impl<'a> Key<'a> {
     }
 }
 
-/// `None`: not of one shard, or nothing is known of it.
+/// Returns `None` if the page spans several shards or nothing is known about it.
 fn judge(
     listing: &Record,
     page: &Page,
@@ -200,7 +200,7 @@ fn judge(
     Some(Ok(()))
 }
 
-/// What lies in both.
+/// The intersection of two lists of ranges.
 fn both(a: &[(u64, u64)], b: &[(u64, u64)]) -> Vec<(u64, u64)> {
     let pairs = a.iter().flat_map(|one| b.iter().map(move |other| (one.0.max(other.0), one.1.min(other.1))));
     pairs.filter(|(from, to)| from < to).collect()
@@ -230,7 +230,7 @@ mod tests {
         record
     }
 
-    /// `a` is 1, from place 30 on 3; `b` is 2, from 40 on gone.
+    /// `a` is 1, and 3 from index 30 on. `b` is 2, and deleted from index 40 on.
     fn base() -> Vec<Record> {
         vec![
             seq(put("a", 1, (0, 1)), 1, 10),
@@ -250,16 +250,16 @@ mod tests {
             assert_eq!(with(paged(&[(shown, 5, 15)])), passed(1), "{shown:?}");
         }
         assert_eq!(with(paged(&[(&[("a", 3)], 21, 22)])), passed(1));
-        // One key a page: each is of a place of its own, and says nothing alone.
+        // With one key per page, each page has its own index and proves nothing alone.
         let apart = paged(&[(&[("a", 1)], 5, 6), (&[("b", 2)], 7, 8)]);
         assert_eq!(with(apart), CheckResult::Passed { checked: 0, undecided: 2 });
     }
 
     #[test]
     fn catches_what_it_never_was_and_what_it_was_before_or_after() {
-        // `b` was gone only after `a` had changed.
+        // `b` was deleted only after `a` had changed.
         assert!(matches!(with(paged(&[(&[("a", 1)], 5, 15)])), CheckResult::Violated(_)));
-        // Too old, and not yet.
+        // A stale state, and a future one.
         assert!(matches!(with(paged(&[(&[("a", 1), ("b", 2)], 21, 22)])), CheckResult::Violated(_)));
         assert!(matches!(with(paged(&[(&[("a", 3)], 3, 3)])), CheckResult::Violated(_)));
     }
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn a_change_without_a_place_may_stand_wherever_time_allows() {
-        // As long as `a` is 1, `b` is there.
+        // `b` exists as long as `a` is 1.
         let gone = paged(&[(&[("a", 1)], 5, 15)]);
         assert!(matches!(with(gone.clone()), CheckResult::Violated(_)));
         for explains in [delete("b", (4, 5)), delete("b", (3, 30)), delete_unknown("b", 0), delete_unknown("b", 15)] {
@@ -281,14 +281,14 @@ mod tests {
         for explains in [put("b", 9, (4, 5)), put_unknown("b", 9, 2)] {
             assert_eq!(without_a_place(explains.clone(), overwritten.clone()), passed(1), "{explains:?}");
         }
-        // A copy tells its entity tag only in its answer.
+        // The ETag of a copy is known only from its response.
         let mut copied = put_unknown("b", 8, 2);
         if let Op::Write(write) = &mut copied.op {
             write.etag = None;
         }
         assert_eq!(without_a_place(copied.clone(), overwritten.clone()), passed(1));
         assert!(matches!(without_a_place(copied, gone.clone()), CheckResult::Violated(_)));
-        // It leaves something else, was overwritten before, comes later, or is of another key.
+        // It writes another value, was overwritten earlier, comes later, or concerns another key.
         for other in [put_unknown("b", 9, 2), delete("b", (0, 1)), delete_unknown("b", 16), delete("a", (4, 5))] {
             let result = without_a_place(other.clone(), gone.clone());
             assert!(matches!(result, CheckResult::Violated(_)), "{result:?} {other:?}");

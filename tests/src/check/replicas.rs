@@ -6,19 +6,18 @@ use holdfast_replica::verify::{ReplicaDigest, VerifyReport};
 
 use super::CheckResult;
 
-/// What a node holds.
+/// The stored state of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
-    /// The node's name.
     pub node: String,
-    /// What is wrong with its data directory, a sentence each.
+    /// The problems of its data directory, one sentence each.
     pub problems: Vec<String>,
-    /// What its members have applied.
+    /// The applied state of each of its replicas.
     pub states: Vec<ReplicaDigest>,
 }
 
 impl Replica {
-    /// From a check of its data directory.
+    /// Converts the verification report of a data directory.
     pub fn new(node: &str, report: VerifyReport) -> Self {
         Self { node: node.to_owned(), problems: report.problems, states: report.states }
     }

@@ -1,8 +1,8 @@
-//! The search of Wing and Gong as Lowe improved it ("Testing for linearizability", 2017), over what a [`Model`] says
-//! that operations do: take any operation that nothing unfinished precedes, if the model allows it, until all known
-//! outcomes are explained; remember every pair (operations taken, state) that led nowhere. What changes nothing is taken
-//! as soon as it fits, which loses nothing. Changes of unknown outcome may be taken at any point after their start, or
-//! never.
+//! The linearizability search of Wing and Gong, as improved by Lowe ("Testing for linearizability", 2017), over a
+//! [`Model`]. It repeatedly takes an operation that no pending one precedes and that the model allows, until all known
+//! outcomes are explained, and memoizes each dead-end pair of operations taken and state. Read-only operations are
+//! taken as soon as they fit, which is safe. Changes with unknown outcome may be taken at any point after their start,
+//! or never.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -14,23 +14,22 @@ use crate::history::NEVER;
 /// Steps of the search per key after which the result is "undecided".
 pub const STEPS: u64 = 3_000_000;
 
-/// What is promised of a key.
+/// The sequential specification of a key.
 pub(super) trait Model {
-    /// What a key holds.
     type State: Clone + Debug + Default + Eq + Hash;
-    /// What an operation did, or saw.
+    /// The effect or observation of an operation.
     type Step;
 
-    /// Whether this may come next.
+    /// Whether the step is valid in this state.
     fn allows(&self, state: &Self::State, step: &Self::Step) -> bool;
 
     /// Applies the step to the state.
     fn change(&self, state: &mut Self::State, step: &Self::Step);
 
-    /// Whether it changes nothing, whatever the state.
+    /// Whether the step is read-only in every state.
     fn only_looks(step: &Self::Step) -> bool;
 
-    /// Whether this may have needed the change of unknown outcome just before it, which nothing saw while it was newest.
+    /// Whether this step may depend on the preceding change, whose outcome is unknown and which no read observed.
     fn needs_unseen(&self, step: &Self::Step) -> bool;
 }
 
@@ -40,13 +39,13 @@ pub(super) struct Item<'a, Step> {
     /// [`NEVER`] where its outcome is not known.
     pub end: u64,
     pub known: bool,
-    /// Unknown, and as good as any other such item of this class.
+    /// Items with unknown outcome and the same class are interchangeable.
     pub any: Option<u8>,
-    /// The record, for those who read of it.
+    /// The record, for error messages.
     pub said: &'a dyn Debug,
 }
 
-/// What it came to.
+/// The result of a search.
 pub(super) enum Found {
     Order,
     None(String),
@@ -76,9 +75,9 @@ impl Taken {
 struct Frame<State> {
     taken: Taken,
     state: State,
-    /// Known operations left.
+    /// Operations with known outcome that have not been taken yet.
     left: usize,
-    /// What may be tried next, last one first.
+    /// Candidates for the next step, tried from the end.
     options: Vec<usize>,
 }
 
@@ -141,8 +140,8 @@ impl<'a, M: Model> Search<'a, M> {
         self.model.change(&mut frame.state, &item.step);
     }
 
-    /// Takes all that only looks and fits, and lists the changes that may come next: unknown ones are tried last, and of
-    /// those that stand for one another only one. Says whether anything looked.
+    /// Takes all read-only operations that fit, and lists the changes that may come next. Those with unknown outcome
+    /// are tried last, and only one of each class. Returns whether a read-only operation was taken.
     fn settle(&self, frame: &mut Frame<M::State>) -> bool {
         let mut settled = false;
         loop {
@@ -176,7 +175,7 @@ impl<'a, M: Model> Search<'a, M> {
         settled
     }
 
-    /// The earliest end of what is not yet taken: nothing that starts later can come before it.
+    /// The earliest end of the operations not yet taken. No operation that starts later can precede it.
     fn bound(&self, taken: &Taken) -> u64 {
         let mut bound = NEVER;
         for (at, item) in self.items.iter().enumerate() {
@@ -213,10 +212,10 @@ pub(super) fn result<'k>(found: impl Iterator<Item = (&'k str, usize, Result<Fou
 
 #[cfg(test)]
 pub(super) mod brute {
-    //! Every order of every subset that holds all known outcomes, tried one after the other.
+    //! A brute-force search over every order of every subset that contains all known outcomes.
     use super::*;
 
-    /// Whether there is one.
+    /// Whether a valid order exists.
     pub fn finds<M: Model>(model: &M, items: &[Item<'_, M::Step>]) -> bool {
         extend(model, items, &mut Vec::new(), &M::State::default())
     }

@@ -10,7 +10,7 @@ use crate::check::search::{self, Item, Model, Search};
 use crate::history::versioned::{Listing, Op, Outcome, Shown, Versioned, by_key};
 use crate::history::{History, NEVER};
 
-/// The check, over all keys.
+/// Checks all keys.
 pub fn check(history: &History, steps: u64) -> CheckResult {
     let keys = by_key(&history.versioned);
     search::result(keys.iter().map(|(key, records)| {
@@ -19,46 +19,46 @@ pub fn check(history: &History, steps: u64) -> CheckResult {
     }))
 }
 
-/// A version, whatever its id.
+/// A version, independent of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Version {
     /// The object of this write.
     Object(u64),
-    /// The delete marker of the acknowledged record at this place.
+    /// The delete marker of the acknowledged record at this position.
     Marker(usize),
-    /// A delete marker of unknown outcome, as good as any other.
+    /// A delete marker with unknown outcome. These are interchangeable.
     SomeMarker,
 }
 
 #[derive(Clone, Debug)]
 enum Step {
     Add(Version),
-    /// Its outcome is known: it may have been gone before.
+    /// An acknowledged removal. The version may already have been removed.
     Remove(Version),
-    /// Its outcome is not known: it matters only where it takes something away.
+    /// A removal with unknown outcome, which matters only if the version exists.
     Take(Version),
-    /// This is the newest.
+    /// A read of the newest version.
     Newest(Seen),
-    /// This one is there, or not.
+    /// Whether this version exists.
     There(Version, bool),
-    /// These objects and markers are all there is, newest first, and which of all is the newest.
+    /// A complete listing: objects and markers, newest first, and the latest version.
     All(Vec<Seen>, Vec<Seen>, Option<Seen>),
 }
 
-/// What an answer names.
+/// The version that a response refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Seen {
     Nothing,
     Version(Version),
-    /// A marker of some delete: the answer has no id.
+    /// Any delete marker, because the response has no id.
     AnyMarker,
 }
 
-/// Which version has which id.
+/// Maps version ids to versions.
 struct Names<'a> {
     ids: HashMap<&'a str, Version>,
     etags: HashMap<&'a str, u64>,
-    /// Pairs of versions the first of which some listing shows as older.
+    /// Pairs of versions, of which some listing shows the first as older.
     older: HashSet<(Version, Version)>,
 }
 
@@ -99,14 +99,14 @@ impl Model for Names<'_> {
         !matches!(step, Step::Add(_) | Step::Remove(_) | Step::Take(_))
     }
 
-    /// What was covered may be listed, and be the newest again once what covers it is gone.
+    /// A superseded version may be listed, and becomes the newest again when the versions above it are removed.
     fn needs_unseen(&self, _: &Step) -> bool {
         true
     }
 }
 
 impl<'a> Names<'a> {
-    /// An error where an id has two versions, or a version two ids.
+    /// Fails if an id has two versions, or a version has two ids.
     fn of(records: &[&'a Versioned]) -> Result<Self, String> {
         let mut names = Self { ids: HashMap::new(), etags: HashMap::new(), older: HashSet::new() };
         for record in records {
@@ -163,7 +163,7 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// A version that an answer names: a marker of unknown outcome where nobody was told this id.
+    /// The version with this id. An id that no client received is a marker with unknown outcome.
     fn version(&self, id: &str) -> Seen {
         Seen::Version(self.ids.get(id).copied().unwrap_or(Version::SomeMarker))
     }
@@ -188,7 +188,7 @@ impl<'a> Names<'a> {
                 (_, Outcome::Failed(_)) => continue,
                 (Op::Put { write, .. }, _) => Step::Add(Version::Object(*write)),
                 (Op::Mark, _) => Step::Add(if known { Version::Marker(at) } else { Version::SomeMarker }),
-                // Clients remove what has an id that is known.
+                // Clients remove only versions whose id they know.
                 (Op::Remove(id), _) => {
                     let version = *self.ids.get(id.as_str()).ok_or(format!("no write created {id}"))?;
                     if known { Step::Remove(version) } else { Step::Take(version) }
@@ -228,7 +228,7 @@ impl<'a> Names<'a> {
 }
 
 impl Step {
-    /// What it shows to be there.
+    /// The versions that this step proves to exist.
     fn shows(&self) -> Vec<Seen> {
         match self {
             Self::Newest(seen) => vec![*seen],
@@ -239,11 +239,11 @@ impl Step {
     }
 }
 
-/// Takes away orders that cannot be: what was seen has come before it was seen, whether acknowledged or not, and went
-/// after that, since nobody can remove what has yet to get its id. An unknown put, or marker, of which nothing was ever seen can be left out: whatever looked while it was the
-/// newest, or listed, would have shown it.
+/// Prunes impossible orders. An observed version was created before it was observed, whether acknowledged or not, and
+/// removed after that, because a removal needs its id. A put or marker with unknown outcome that was never observed can
+/// be dropped: any listing, or any read while it was the newest, would have shown it.
 fn narrow(items: &mut Vec<Item<'_, Step>>) {
-    // When it was first seen at the latest, and last seen at the earliest.
+    // The latest time of its first observation, and the earliest time of its last.
     let mut seen: HashMap<Version, (u64, u64)> = HashMap::new();
     let mut markers = false;
     for item in items.iter() {

@@ -1,5 +1,5 @@
 //! Bodies in signed chunks with a trailer (S3 API reference, "Signature calculations for the Authorization header:
-//! transferring payload in multiple chunks"), sound or tampered with after they were signed.
+//! transferring payload in multiple chunks"), either intact or tampered with after signing.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -11,10 +11,10 @@ use super::sign::{REGION, Signer, mac, stamp};
 /// The payload hash of such a body.
 pub const CHUNKED: &str = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER";
 
-/// Bytes of a chunk; more than the 8 KiB that S3 asks for.
+/// The chunk size in bytes; S3 requires at least 8 KiB.
 const CHUNK: usize = 16 << 10;
 
-/// What somebody on the way does to a body.
+/// A modification of a body in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tamper {
     /// Leaves the body unchanged.
@@ -34,7 +34,7 @@ pub enum Tamper {
 }
 
 impl Tamper {
-    /// All that must be noticed.
+    /// All modifications that the server must detect.
     pub const ALL: [Self; 6] =
         [Self::Data, Self::ChunkSignature, Self::LostChunk, Self::Order, Self::Trailer, Self::TrailerSignature];
 }

@@ -1,5 +1,5 @@
-//! Form uploads as a browser sends them, signed as the S3 API reference says ("Authenticating requests in browser-based
-//! uploads using POST"), so that it is independent of the server's reading.
+//! Browser form uploads, signed according to the S3 API reference ("Authenticating requests in browser-based uploads
+//! using POST"), independently of the server's implementation.
 
 use std::time::SystemTime;
 
@@ -12,8 +12,8 @@ use serde_json::json;
 use super::plain::{self, HttpError};
 use super::sign::{Keys, REGION, derive, mac, stamp};
 
-/// Posts `file` with these fields to a bucket. With `keys` a policy names every field as it is, and is signed; without,
-/// the form is anonymous.
+/// Posts `file` with these fields to a bucket. With `keys`, a signed policy requires the exact value of every field.
+/// Without, the form is anonymous.
 pub async fn post(
     authority: &str,
     bucket: &str,

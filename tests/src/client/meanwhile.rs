@@ -1,4 +1,4 @@
-//! Small requests one after the other while something happens, each with the time that it took.
+//! Measures the latency of sequential small requests while an event takes place.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -9,31 +9,31 @@ use http::Method;
 use super::raw::{Call, Raw};
 use super::sign::Keys;
 
-/// How long a client waits: longer than a gateway may make it wait.
+/// The client timeout, which is longer than a gateway's own deadline.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// Between two requests of a client.
+/// The pause between a client's requests.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Keys in turn, each in a directory of its own: some of every shard's.
+/// The number of keys. Each has its own prefix, so that every shard gets some.
 const KEYS: usize = 16;
 
-/// What was asked.
+/// The timings and failures of the requests.
 #[derive(Debug, Default)]
 pub struct Asked {
-    /// When each request was begun.
+    /// The start time of each request.
     pub began: Vec<Instant>,
-    /// How long it took, answered or not.
+    /// The duration of each request, with or without a response.
     pub took: Vec<Duration>,
-    /// Those that failed, with the answer.
+    /// The responses of the failed requests.
     pub failed: Vec<String>,
 }
 
 impl Asked {
-    /// How long the PUTs took: each is followed by a GET.
+    /// The durations of the PUTs, each of which is followed by a GET.
     pub fn puts(&self) -> Vec<Duration> {
         self.took.iter().step_by(2).copied().collect()
     }
 
-    /// Adds what somebody else asked.
+    /// Adds the requests of another client.
     pub fn extend(&mut self, other: Self) {
         self.began.extend(other.began);
         self.took.extend(other.took);
@@ -41,8 +41,7 @@ impl Asked {
     }
 }
 
-/// Puts and gets objects of 4 KiB in a bucket, by one client at each of these gateways, until `event` is over and everything is
-/// answered.
+/// Puts and gets 4 KiB objects with one client per gateway, until `event` and all requests have completed.
 pub async fn meanwhile<T>(
     gateways: &[String],
     keys: &Keys,

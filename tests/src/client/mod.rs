@@ -1,5 +1,5 @@
-//! Clients: the AWS SDK as users have it ([`sdk`]), and a lean one ([`raw`]) that signs for itself ([`sign`]), costs
-//! little CPU and says exactly what is known about an outcome; [`meanwhile`] measures with it.
+//! S3 clients: the AWS SDK ([`sdk`]), and a lightweight client ([`raw`]) that signs its own requests ([`sign`]) and
+//! reports exactly what is known about an outcome. [`meanwhile`] uses it to measure latency.
 
 pub mod checked;
 pub mod chunked;

@@ -11,19 +11,19 @@ use tokio::net::TcpStream;
 
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// Nobody listens, or the connection broke.
+    /// The connection was refused or broke.
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Protocol(#[from] hyper::Error),
-    /// Not a request.
+    /// The request is invalid.
     #[error(transparent)]
     Request(#[from] http::Error),
     #[error("nothing within {0:?}")]
     TimedOut(Duration),
 }
 
-/// One request on a connection of its own; `token` as a bearer token, within ten seconds.
+/// Sends one request on a new connection, with `token` as the bearer token and a timeout of ten seconds.
 pub async fn request(
     method: Method,
     authority: &str,
@@ -50,9 +50,9 @@ async fn send(authority: &str, request: Request<Full<Bytes>>) -> Result<(StatusC
     Ok((response.status(), response.into_body()))
 }
 
-/// One request as it stands, on a connection of its own, within ten seconds.
+/// Sends one request unchanged on a new connection, with a timeout of ten seconds.
 pub async fn exchange(authority: &str, request: Request<Full<Bytes>>) -> Result<Response<String>, HttpError> {
-    // A transfer of a leadership may take two elections.
+    // A leadership transfer may take two elections.
     const LIMIT: Duration = Duration::from_secs(10);
     let whole = async {
         let stream = TcpStream::connect(authority).await?;

@@ -1,5 +1,5 @@
-//! One HTTP/1.1 connection to one gateway, with our own signatures. Tells "never sent" from "no answer": after the
-//! first the request was certainly not carried out, after the second it may have been.
+//! One HTTP/1.1 connection to a gateway, with its own request signing. It distinguishes "never sent", after which the
+//! request certainly had no effect, from "no response", after which it may have had one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,14 +27,13 @@ pub struct Call {
     pub path: String,
     /// Query, not yet encoded.
     pub query: Vec<(String, String)>,
-    /// Headers beside those of the signature; `host` only to pretend another one.
+    /// Headers in addition to the signature's. Set `host` only to override it.
     pub headers: Vec<(HeaderName, HeaderValue)>,
     pub body: Bytes,
     /// Whether the body's SHA-256 is part of the signature.
     pub sign_body: bool,
-    /// Whether it goes in signed chunks with a trailer, and what is done to them on the way.
+    /// Sends the body in signed chunks with a trailer, modified in this way.
     pub chunked: Option<Tamper>,
-    /// Where the signature goes.
     pub signing: Signing,
 }
 
@@ -50,7 +49,7 @@ pub enum Signing {
 }
 
 impl Call {
-    /// Of a bucket.
+    /// A request for a bucket.
     pub fn bucket(method: Method, bucket: &str) -> Self {
         Self {
             method,
@@ -64,7 +63,7 @@ impl Call {
         }
     }
 
-    /// Of an object.
+    /// A request for an object.
     pub fn object(method: Method, bucket: &str, key: &str) -> Self {
         let mut call = Self::bucket(method, bucket);
         call.path.push('/');
@@ -72,27 +71,24 @@ impl Call {
         call
     }
 
-    /// With a query parameter.
     pub fn query(mut self, name: &str, value: impl ToString) -> Self {
         self.query.push((name.into(), value.to_string()));
         self
     }
 
-    /// With a header.
     pub fn header(mut self, name: &'static str, value: impl ToString) -> Self {
         let value = HeaderValue::from_str(&value.to_string()).expect("a header value of printable ASCII");
         self.headers.push((HeaderName::from_static(name), value));
         self
     }
 
-    /// With a body.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
     }
 }
 
-/// A complete answer.
+/// A complete response.
 #[derive(Clone, Debug)]
 pub struct Reply {
     pub status: StatusCode,
@@ -112,13 +108,13 @@ impl Reply {
     }
 }
 
-/// No complete answer.
+/// Why there is no complete response.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NoReply {
-    /// Nothing of the request left this process: certainly not carried out.
+    /// No part of the request was sent, so it certainly had no effect.
     #[error("not sent: {0}")]
     NotSent(String),
-    /// It was sent, wholly or in part; nobody knows.
+    /// The request was sent in whole or in part, and its outcome is unknown.
     #[error("no answer: {0}")]
     Lost(String),
 }
@@ -128,7 +124,7 @@ pub enum NoReply {
 pub struct Wire(pub Arc<dyn Net>);
 
 impl Wire {
-    /// The real one.
+    /// The real network.
     pub fn tcp() -> Self {
         Self(Arc::new(TcpNet))
     }
@@ -140,7 +136,7 @@ impl fmt::Debug for Wire {
     }
 }
 
-/// The client. One request at a time; connects when it must.
+/// A client that sends one request at a time and connects on demand.
 pub struct Raw {
     net: Wire,
     authority: String,
@@ -161,7 +157,7 @@ impl Drop for Connection {
 }
 
 impl Raw {
-    /// A client of the gateway at `authority` (`host:port`) that waits `timeout` for each whole answer.
+    /// A client of the gateway at `authority` (`host:port`) that waits up to `timeout` for each complete response.
     pub fn new(authority: impl Into<String>, keys: Keys, timeout: Duration) -> Self {
         Self::over(Wire::tcp(), authority, keys, timeout)
     }
@@ -171,25 +167,25 @@ impl Raw {
         Self { net, authority: authority.into(), signer: Signer::new(keys), timeout, connection: None }
     }
 
-    /// Turns to another gateway, leaving the connection.
+    /// Drops the connection and switches to another gateway.
     pub fn turn_to(&mut self, authority: impl Into<String>) {
         self.authority = authority.into();
         self.connection = None;
     }
 
-    /// Where it talks to.
+    /// The gateway's address.
     pub fn authority(&self) -> &str {
         &self.authority
     }
 
-    /// Sends a request and reads the whole answer.
+    /// Sends a request and reads the whole response.
     pub async fn call(&mut self, call: Call) -> Result<Reply, NoReply> {
         let mut body = Vec::new();
         let (status, headers) = self.stream(call, |chunk| body.extend_from_slice(chunk)).await?;
         Ok(Reply { status, headers, body: body.into() })
     }
 
-    /// Sends a request and gives the answer's bytes to `take` as they arrive.
+    /// Sends a request and passes the response body to `take` as it arrives.
     pub async fn stream(
         &mut self,
         call: Call,
@@ -218,7 +214,7 @@ impl Raw {
         result
     }
 
-    /// The head of a signed request as it goes over the wire, for tests that send less than what they promise.
+    /// The wire form of a signed request head, for tests that send a shorter body than they declare.
     pub fn head(&mut self, call: Call, content_length: u64) -> String {
         let request = self.request(call.header("content-length", content_length));
         let mut head = format!("{} {} HTTP/1.1\r\n", request.method(), request.uri());
@@ -242,7 +238,7 @@ impl Raw {
             headers.insert("x-amz-decoded-content-length", call.body.len().into());
             headers.insert("x-amz-trailer", HeaderValue::from_static("x-amz-checksum-sha256"));
         } else if matches!(call.method, Method::PUT | Method::POST) {
-            // hyper leaves it out when there is no body, and S3 wants it.
+            // hyper omits it when there is no body, but S3 requires it.
             headers.entry(CONTENT_LENGTH).or_insert_with(|| call.body.len().into());
         }
         let hash = if call.sign_body { hex::encode(Sha256::digest(&call.body)) } else { UNSIGNED.into() };
@@ -275,7 +271,7 @@ impl Raw {
         request
     }
 
-    /// Sends on the kept connection if it still takes requests, else on a new one. What hyper hands back was not sent.
+    /// Reuses the connection if it is still open, and otherwise reconnects. A request that hyper returns was not sent.
     async fn send(&mut self, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, NoReply> {
         loop {
             let kept = self.connection.is_some();

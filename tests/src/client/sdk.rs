@@ -9,19 +9,18 @@ use aws_sdk_s3::config::{BehaviorVersion, Credentials, Region};
 
 use crate::client::sign::Keys;
 
-/// How a client is made.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Path style (`http://host/bucket/key`) rather than virtual-host style.
     pub path_style: bool,
     /// Attempts per call; 1 = no retries.
     pub attempts: u32,
-    /// Limit of one attempt.
+    /// The timeout of one attempt.
     pub timeout: Duration,
 }
 
 impl Default for Options {
-    /// As a user would have it.
+    /// A typical user's configuration.
     fn default() -> Self {
         Self { path_style: true, attempts: 5, timeout: Duration::from_secs(30) }
     }

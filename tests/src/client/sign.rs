@@ -24,7 +24,7 @@ pub struct Keys {
     pub secret: String,
 }
 
-/// Signs requests; keeps the day's derived key.
+/// Signs requests, and caches the day's derived key.
 #[derive(Clone, Debug)]
 pub struct Signer {
     keys: Keys,
@@ -33,7 +33,6 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// A signer for these keys.
     pub fn new(keys: Keys) -> Self {
         Self { keys, day: String::new(), key: [0; 32] }
     }

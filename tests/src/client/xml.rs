@@ -1,6 +1,6 @@
-//! Just enough XML to read S3's answers: the text of elements by name, in order.
+//! Minimal XML parsing for S3 responses: the text of elements by name, in order.
 
-/// The texts of all elements `name`, wherever they stand, with entities resolved.
+/// The texts of all elements `name` at any depth, with entities resolved.
 pub fn texts(xml: &str, name: &str) -> Vec<String> {
     elements(xml, name).into_iter().map(unescape).collect()
 }
@@ -10,7 +10,7 @@ pub fn text(xml: &str, name: &str) -> Option<String> {
     elements(xml, name).first().map(|inner| unescape(inner))
 }
 
-/// What stands inside all elements `name`, markup included. Elements of one name must not be nested.
+/// The contents of all elements `name`, including markup. Elements of the same name must not be nested.
 pub fn elements<'a>(xml: &'a str, name: &str) -> Vec<&'a str> {
     let (close, empty) = (format!("</{name}>"), format!("<{name}/>"));
     let open = format!("<{name}");
@@ -42,7 +42,7 @@ fn unescape(text: &str) -> String {
         .replace("&amp;", "&")
 }
 
-/// Text made fit for an element.
+/// Escapes text for use in an element.
 pub fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

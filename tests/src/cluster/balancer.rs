@@ -1,4 +1,4 @@
-//! What stands in front of gateways in real life: each connection goes to one that says that it is ready, in turn.
+//! A round-robin TCP load balancer over the gateways that report ready.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::client::plain;
 use crate::cluster::ports::NodePorts;
 
-/// Between two looks at who is ready, as a Service of Kubernetes would hear of it.
+/// The interval of readiness checks, similar to that of a Kubernetes Service.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Balances until it is dropped.
@@ -22,7 +22,7 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// In front of the gateways with these ports.
+    /// Starts a load balancer for the gateways with these ports.
     pub async fn start(nodes: Vec<NodePorts>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();

@@ -1,4 +1,4 @@
-//! Where the `holdfast` binary is.
+//! Locates the `holdfast` binary.
 
 use std::path::{Path, PathBuf};
 

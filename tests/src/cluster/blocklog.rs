@@ -1,6 +1,6 @@
-//! A disk whose every write is kept, in order, with its flushes: `qemu-storage-daemon` stands between a loop device and
-//! its image and writes a log in the format of the kernel's dm-log-writes. From that, what a power cut would have left
-//! at any moment can be made anew.
+//! A disk that records every write and flush in order. `qemu-storage-daemon` sits between a loop device and its image,
+//! and writes a log in the format of the kernel's dm-log-writes. The log can reconstruct the state after a power cut at
+//! any moment.
 //!
 //! ```text
 //! sector 0: magic u64 | version u64 | entries u64 | bytes of a sector u32           all little-endian
@@ -23,7 +23,7 @@ const FLUSH: u64 = 1;
 const DISCARD: u64 = 4;
 const READY_WITHIN: Duration = Duration::from_secs(10);
 
-/// The disk, mounted. Dropping it unmounts it and ends the program behind it.
+/// The mounted disk. Dropping it unmounts it and stops the daemon.
 pub struct Recorder {
     daemon: Child,
     log: PathBuf,
@@ -35,7 +35,7 @@ impl Recorder {
     /// Makes a file system of `bytes` under `dir` and mounts it.
     ///
     /// # Errors
-    /// Where that is not allowed, or a tool is missing: the fault cannot be installed on this machine.
+    /// If that is not permitted or a tool is missing, so that this machine cannot inject the fault.
     pub fn make(dir: &Path, kind: Kind, bytes: u64) -> io::Result<Self> {
         let [disk, log, export, pid, mount] =
             ["disk.img", "log.img", "export", "pid", "mount"].map(|name| dir.join(name));
@@ -70,19 +70,19 @@ impl Recorder {
         Ok(own)
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.mount
     }
 
-    /// How many entries the log has: whatever was flushed before the call lies within them.
+    /// The number of log entries, which include everything flushed before the call.
     pub fn entries(&self) -> io::Result<u64> {
         let mut count = [0; 8];
         File::open(&self.log)?.read_exact_at(&mut count, 16)?;
         Ok(u64::from_le_bytes(count))
     }
 
-    /// Takes the disk off; what was recorded.
+    /// Unmounts the disk and returns the recording.
     pub fn finish(self) -> io::Result<Recording> {
         run("umount", &[&self.mount.display().to_string()])?;
         Recording::read(&self.log)
@@ -92,7 +92,7 @@ impl Recorder {
 impl Drop for Recorder {
     fn drop(&mut self) {
         for path in [&self.mount, &self.export] {
-            // Off already after `finish`; the processes that used it have ended.
+            // `finish` may have unmounted it already. The processes that used it have exited.
             let _ = Command::new("umount").arg("-l").arg(path).stderr(Stdio::null()).status();
         }
         let _ = self.daemon.kill();
@@ -103,7 +103,7 @@ impl Drop for Recorder {
 /// One write, flush or discard.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    /// Where its data goes on the disk, and where it lies in the log; bytes.
+    /// The byte offsets of its data on the disk and in the log.
     to: u64,
     from: u64,
     len: u64,
@@ -141,27 +141,24 @@ impl Recording {
         Ok(Self { log, entries })
     }
 
-    /// How many entries there are.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether nothing was recorded.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// How many flushes there are.
     pub fn flushes(&self) -> usize {
         self.entries.iter().filter(|entry| entry.flags & FLUSH != 0).count()
     }
 
-    /// The place right behind the last flush among the first `upto` entries: all before is safe from a power cut.
+    /// The position just after the last flush in the first `upto` entries. Everything before it survives a power cut.
     pub fn safe(&self, upto: usize) -> usize {
         self.entries[..upto].iter().rposition(|entry| entry.flags & FLUSH != 0).map_or(0, |at| at + 1)
     }
 
-    /// Does to a disk what these entries did, as far as `choose` (asked for each) wants it.
+    /// Applies those of these entries to a disk for which `choose` returns true.
     pub fn replay(
         &self,
         disk: &File,

@@ -1,10 +1,9 @@
-//! A bound on the memory of a process, its page cache included, by a control group of version 1 or 2, whichever the
-//! machine has. Takes root.
+//! Limits the memory of a process, including its page cache, with a cgroup (v1 or v2). Requires root.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The files of a version.
+/// The file names of one cgroup version.
 #[derive(Clone, Copy)]
 struct Layout {
     root: &'static str,
@@ -22,21 +21,21 @@ const V1: Layout = Layout {
 };
 const V2: Layout = Layout { root: "/sys/fs/cgroup", limit: "memory.max", peak: "memory.peak", kills: "memory.events" };
 
-/// The group. Dropping it removes it; its processes must have ended.
+/// Dropping the cgroup removes it, so its processes must have exited.
 pub struct Cgroup {
     dir: PathBuf,
     layout: Layout,
 }
 
 impl Cgroup {
-    /// A group of this name whose processes together may have so many bytes.
+    /// Creates a cgroup whose processes may use `limit` bytes in total.
     ///
     /// # Errors
     /// Where there are none or they may not be made: the fault cannot be installed on this machine.
     pub fn make(name: &str, limit: u64) -> io::Result<Self> {
         let layout = if Path::new(V1.root).join(V1.limit).exists() { V1 } else { V2 };
         if layout.root == V2.root {
-            // Refused where it is on already, or where the group's making is refused as well.
+            // This fails if the controller is already enabled, or if creating the cgroup will fail too.
             let _ = std::fs::write(Path::new(V2.root).join("cgroup.subtree_control"), "+memory");
         }
         let dir = Path::new(layout.root).join(name);
@@ -46,26 +45,26 @@ impl Cgroup {
         Ok(own)
     }
 
-    /// What puts a node's process into it.
+    /// The command prefix that moves a node's process into the cgroup.
     pub fn wrap(&self) -> Vec<String> {
         let enter = format!("echo $$ > '{}/cgroup.procs' && exec \"$@\"", self.dir.display());
         ["sh", "-c", &enter, "sh"].map(str::to_owned).to_vec()
     }
 
-    /// The most memory that it has had, bytes.
+    /// Peak memory usage in bytes.
     pub fn peak(&self) -> io::Result<u64> {
         let text = std::fs::read_to_string(self.dir.join(self.layout.peak))?;
         text.trim().parse().map_err(io::Error::other)
     }
 
-    /// How many processes were killed for want of memory.
+    /// The number of OOM kills.
     pub fn kills(&self) -> io::Result<u64> {
         let text = std::fs::read_to_string(self.dir.join(self.layout.kills))?;
         let count = text.lines().find_map(|line| line.strip_prefix("oom_kill ")?.trim().parse().ok());
         count.ok_or_else(|| io::Error::other("no count of kills"))
     }
 
-    /// How many processes it has.
+    /// The number of processes in the cgroup.
     pub fn members(&self) -> io::Result<usize> {
         Ok(std::fs::read_to_string(self.dir.join("cgroup.procs"))?.lines().count())
     }

@@ -1,23 +1,23 @@
-//! A wall clock of a process's own that jumps while it runs, by libfaketime; its monotonic clock is left alone.
+//! A per-process wall clock that can jump at run time, using libfaketime. The monotonic clock is unaffected.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where distributions put it.
+/// The library's paths in common distributions.
 const PLACES: [&str; 3] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
     "/usr/lib64/faketime/libfaketimeMT.so.1",
 ];
 
-/// The clock, of whatever process has its environment.
+/// The clock of every process that is started with its environment.
 pub struct Clock {
     library: &'static str,
     file: PathBuf,
 }
 
 impl Clock {
-    /// One that is right, kept in a file under `dir`.
+    /// Creates a clock without an offset, stored in a file under `dir`.
     ///
     /// # Errors
     /// Where the library is missing: the fault cannot be installed on this machine.
@@ -29,7 +29,7 @@ impl Clock {
         Ok(own)
     }
 
-    /// What a process needs to live by it.
+    /// The environment that makes a process use this clock.
     pub fn env(&self) -> Vec<(String, String)> {
         let file = self.file.display().to_string();
         [
@@ -43,9 +43,9 @@ impl Clock {
         .to_vec()
     }
 
-    /// From now on it is so many seconds ahead of the real one.
+    /// Sets the offset from the real clock.
     pub fn jump(&self, seconds: i64) -> io::Result<()> {
-        // Whoever reads meanwhile sees the old file or the new one.
+        // A concurrent reader sees either the old file or the new one.
         let next = self.file.with_extension("next");
         std::fs::write(&next, format!("{seconds:+}\n"))?;
         std::fs::rename(next, &self.file)

@@ -1,4 +1,4 @@
-//! Disks of a node's own that can lose their power: a file system in a file, mounted through a loop device.
+//! Per-node disks that can lose power: a file system in a file, mounted through a loop device.
 
 use std::fs::File;
 use std::io;
@@ -10,10 +10,10 @@ use crate::cluster::tool::run;
 
 /// `FS_IOC_SHUTDOWN`: `_IOR('X', 125, __u32)` in the kernel's xfs_fs.h and ext4.h.
 const FS_IOC_SHUTDOWN: u32 = 0x8004_587d;
-/// Without writing the journal out: what was not synced is lost.
+/// Shuts down without flushing the journal, so unsynced data is lost.
 const NO_LOG_FLUSH: u32 = 2;
 
-/// A file system that knows the call.
+/// A file system that supports the ioctl.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Ext4,
@@ -29,7 +29,7 @@ pub struct Disk {
 }
 
 impl Kind {
-    /// As the kernel calls it.
+    /// The kernel's name for the file system.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ext4 => "ext4",
@@ -37,8 +37,7 @@ impl Kind {
         }
     }
 
-    /// Makes a file system of it in a file or on a device. Nothing is discarded first: whoever records the writes would
-    /// take that for content.
+    /// Formats a file or device. Nothing is discarded first, because a recorder of writes would treat that as content.
     pub fn format(self, path: &Path) -> io::Result<()> {
         let path = path.display().to_string();
         match self {
@@ -53,7 +52,7 @@ impl Disk {
     /// Makes a file system of `bytes` under `dir` and mounts it.
     ///
     /// # Errors
-    /// Where that is not allowed, or a tool is missing: the fault cannot be installed on this machine.
+    /// If that is not permitted or a tool is missing, so that this machine cannot inject the fault.
     pub fn make(dir: &Path, name: &str, kind: Kind, bytes: u64) -> io::Result<Self> {
         let (image, mount) = (dir.join(format!("{name}.img")), dir.join(name));
         File::create(&image)?.set_len(bytes)?;
@@ -64,7 +63,7 @@ impl Disk {
         Ok(disk)
     }
 
-    /// A disk with this image, which has a file system already, mounted at `mount`.
+    /// Mounts an image that already has a file system at `mount`.
     pub fn of(image: PathBuf, mount: PathBuf, kind: Kind) -> io::Result<Self> {
         std::fs::create_dir_all(&mount)?;
         let mut disk = Self { image, mount, kind, mounted: false };
@@ -72,12 +71,12 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.mount
     }
 
-    /// Cuts its power: what was not synced is gone, and every later call fails.
+    /// Simulates a power cut: unsynced data is lost, and every later call fails.
     pub fn cut(&self) -> io::Result<()> {
         let root = File::open(&self.mount)?;
         // SAFETY: the kernel reads one u32 for this call, and knows it by this number.
@@ -85,13 +84,13 @@ impl Disk {
         Ok(())
     }
 
-    /// Takes it off and mounts it again, which replays its journal. Nobody may have a file of it open.
+    /// Remounts the disk, which replays its journal. No file on it may be open.
     pub fn restore(&mut self) -> io::Result<()> {
         self.unmount()?;
         self.mount()
     }
 
-    /// Takes it off for good. Nobody may have a file of it open.
+    /// Unmounts the disk permanently. No file on it may be open.
     pub fn take_off(mut self) -> io::Result<()> {
         self.unmount()
     }
@@ -99,7 +98,8 @@ impl Disk {
     fn mount(&mut self) -> io::Result<()> {
         let options = match self.kind {
             Kind::Ext4 => "loop",
-            // Images of one disk have its UUID all, and another process' mount namespace may keep an earlier one for a while.
+            // All images of a disk share its UUID, and another process's mount namespace may keep an earlier one
+            // mounted.
             Kind::Xfs => "loop,nouuid",
         };
         run("mount", &["-o", options, &self.image.display().to_string(), &self.mount.display().to_string()])?;
@@ -117,7 +117,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         if self.mounted {
-            // The processes that used it have ended; if not, it goes when they do.
+            // The processes that used it have exited; otherwise it is unmounted when they do.
             let _ = run("umount", &["-l", &self.mount.display().to_string()]);
         }
     }

@@ -1,5 +1,5 @@
-//! A cluster of real `holdfast` processes on loopback, in a temporary directory, with its own ports. Dropping it ends
-//! its processes and, after a failed test, prints the ends of their logs.
+//! A cluster of real `holdfast` processes on loopback, with a temporary directory and its own ports. Dropping it kills
+//! its processes and, after a failed test, prints the tails of their logs.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -37,38 +37,34 @@ use status::Status;
 /// How long a node may take until it is ready, in a debug build on a busy machine.
 pub const READY_WITHIN: Duration = Duration::from_secs(30);
 
-/// How long a change of members may take.
+/// The timeout of a membership change.
 pub const CHANGE_WITHIN: Duration = Duration::from_secs(60);
 const BOOTSTRAP_WAIT: &str = "HOLDFAST_BOOTSTRAP_WAIT_SECONDS";
 const SECRET: &str = "a-cluster-secret-for-tests";
 const TOKEN: &str = "an-admin-token-for-tests";
 
-/// What goes wrong with a cluster as a whole.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// The binary is not there.
     #[error(transparent)]
     Binary(#[from] binary::NoBinary),
-    /// A file, a process or a port.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A condition did not come true.
     #[error(transparent)]
     TimedOut(#[from] TimedOut),
-    /// No answer from the admin API.
+    /// The admin API did not respond.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// An answer that says no.
+    /// The admin API returned an error.
     #[error("the admin API answers {status}: {body}")]
     Refused { status: u16, body: String },
-    /// `holdfast verify` could not look at a data directory.
+    /// `holdfast verify` could not read a data directory.
     #[error("the data of {node} cannot be checked: {said}")]
     Unchecked {
         node: String,
-        /// What it said.
+        /// The command's output.
         said: String,
     },
-    /// An answer of another form.
+    /// The response has an unexpected format.
     #[error("the admin API's answer is no status: {0}")]
     Status(#[from] serde_json::Error),
 }
@@ -93,7 +89,7 @@ impl Cluster {
         Self::start_of(binary::find()?, options).await
     }
 
-    /// The same of another program.
+    /// Starts a cluster of another binary.
     pub async fn start_of(binary: PathBuf, options: Options) -> Result<Self, ClusterError> {
         let mut cluster = Self::prepared(options, binary)?;
         cluster.nodes.iter_mut().try_for_each(Node::start)?;
@@ -111,7 +107,8 @@ impl Cluster {
         let keys = Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() };
         let ports = Ports::take()?;
         let mut cluster = Self { nodes: Vec::new(), options, keys, binary, ports, dir };
-        // No cluster can exist before the first start, so there is nothing to listen for. Later starts keep the default.
+        // No cluster can exist before the first start, so there is nothing to listen for. Later starts keep the
+        // default.
         let no_wait =
             binary::has_setting(&cluster.binary, BOOTSTRAP_WAIT)?.then(|| (BOOTSTRAP_WAIT.into(), "0".into()));
         for at in 0..cluster.options.nodes {
@@ -127,7 +124,6 @@ impl Cluster {
         &mut self.nodes[at]
     }
 
-    /// All nodes, running or not.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter()
     }
@@ -137,12 +133,11 @@ impl Cluster {
         self.nodes.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// The numbers of the nodes that run.
+    /// The indexes of the running nodes.
     pub fn running(&mut self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|&at| self.nodes[at].is_running()).collect()
     }
@@ -152,7 +147,6 @@ impl Cluster {
         &self.keys
     }
 
-    /// The binary that runs.
     pub fn binary(&self) -> &Path {
         &self.binary
     }
@@ -167,7 +161,7 @@ impl Cluster {
         self.nodes.iter().map(|node| node.at(node.ports.s3)).collect()
     }
 
-    /// `http://host:port` of node number `at`.
+    /// `http://host:port` of node `at`.
     pub fn endpoint(&self, at: usize) -> String {
         format!("http://{}", self.nodes[at].at(self.nodes[at].ports.s3))
     }
@@ -190,8 +184,8 @@ impl Cluster {
         Ok(wait::until("a cluster without problems", READY_WITHIN, probe).await?)
     }
 
-    /// Waits until every voter has applied the writes that were answered so, and has their blobs. An answer says that of a
-    /// majority only, and [`ready`](Self::ready) goes by heartbeats that may be older than it.
+    /// Waits until every voter has applied the writes with these responses and has their blobs. A response proves that
+    /// only for a majority, and [`ready`](Self::ready) relies on heartbeats that may be older.
     pub async fn everywhere(&self, answers: &[Reply]) -> Result<(), ClusterError> {
         for answer in answers {
             let seq = answer.header("x-holdfast-seq").and_then(|seq| seq.parse::<Seq>().ok());
@@ -210,7 +204,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until node number `at` says that it is ready; an exit of its process ends the wait at once.
+    /// Waits until node `at` reports ready, or fails as soon as its process exits.
     pub async fn node_ready(&mut self, at: usize) -> Result<(), ClusterError> {
         let ops = self.nodes[at].at(self.nodes[at].ports.ops);
         let start = std::time::Instant::now();
@@ -231,7 +225,7 @@ impl Cluster {
         Err(io::Error::other(what).into())
     }
 
-    /// The cluster as node number `at` sees it.
+    /// The cluster as node `at` sees it.
     pub async fn status(&self, at: usize) -> Result<Status, ClusterError> {
         let admin = self.nodes[at].at(self.nodes[at].ports.admin);
         let (status, body) = plain::get(&admin, "/v1/cluster", Some(TOKEN)).await?;
@@ -241,7 +235,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until some running node knows a leader of `group` that runs; its number.
+    /// Waits until a running node knows a running leader of `group`, and returns the leader's index.
     pub async fn leader(&mut self, group: u32, limit: Duration) -> Result<usize, ClusterError> {
         let running = self.running();
         let probe = || async {
@@ -260,7 +254,7 @@ impl Cluster {
         Ok(wait::until(&format!("a leader of group {group}"), limit, probe).await?)
     }
 
-    /// How many groups each node leads, by its number, as node number `at` sees it.
+    /// How many groups each node leads, by its number, as node `at` sees it.
     pub async fn leaderships(&self, at: usize) -> Result<Vec<usize>, ClusterError> {
         let status = self.status(at).await?;
         let mut count = vec![0; self.nodes.len()];
@@ -273,7 +267,7 @@ impl Cluster {
         Ok(count)
     }
 
-    /// Prepares one more node and starts nothing; its number.
+    /// Prepares another node without starting it, and returns its index.
     pub fn prepare(&mut self, name: &str) -> usize {
         let at = self.nodes.len();
         let node = self.make(at, name);
@@ -281,7 +275,7 @@ impl Cluster {
         at
     }
 
-    /// Starts one more node and waits until it is ready; its number.
+    /// Starts another node, waits until it is ready, and returns its index.
     pub async fn add(&mut self, name: &str) -> Result<usize, ClusterError> {
         let at = self.prepare(name);
         self.nodes[at].start()?;
@@ -289,15 +283,15 @@ impl Cluster {
         Ok(at)
     }
 
-    /// The id of the node called `name`, as node number `at` sees it.
+    /// The id of the node called `name`, as node `at` sees it.
     pub async fn id_of(&self, name: &str, at: usize) -> Result<u64, ClusterError> {
         let status = self.status(at).await?;
         let node = status.nodes.iter().find(|node| node.name == name);
         node.map(|node| node.id).ok_or_else(|| io::Error::other(format!("no node {name}: {:?}", status.nodes)).into())
     }
 
-    /// Waits until each group has three voters, the node called `name` among them under another id than `old`, and nobody
-    /// with that; how many groups these are, as node number `at` sees it.
+    /// Waits until each group has three voters, including `name` under a new id and excluding `old`. Returns the number
+    /// of groups, as node `at` sees it.
     pub async fn joined(&self, name: &str, old: u64, at: usize) -> Result<u64, ClusterError> {
         let probe = || async {
             let status = self.status(at).await.map_err(|error| error.to_string())?;
@@ -312,7 +306,7 @@ impl Cluster {
         Ok(wait::until("the new voters", CHANGE_WITHIN, probe).await?)
     }
 
-    /// Takes a node out of the cluster, by the admin API of node number `through`. The node's process goes on.
+    /// Removes a node through the admin API of node `through`. The removed node's process keeps running.
     pub async fn remove(&self, name: &str, through: usize) -> Result<(), ClusterError> {
         self.admin(through, "/v1/cluster/remove-node", format!("{{\"node\":\"{name}\"}}")).await
     }
@@ -332,7 +326,7 @@ impl Cluster {
         }
     }
 
-    /// Runs `holdfast ARGS…` against the admin API of node number `at`: its exit code, and all that it printed.
+    /// Runs `holdfast ARGS…` against the admin API of node `at`: its exit code, and all that it printed.
     pub async fn holdfast(&self, at: usize, args: &[&str]) -> io::Result<(Option<i32>, String)> {
         let output = tokio::process::Command::new(&self.binary)
             .args(args)
@@ -347,14 +341,15 @@ impl Cluster {
         Ok((output.status.code(), String::from_utf8_lossy(&printed).into_owned()))
     }
 
-    /// Of each split, the milliseconds from proposing its entry until the map shows it: the half that moves waits less.
+    /// For each split, the milliseconds from proposing its entry until the shard map shows it. This bounds how long
+    /// requests to the moving half wait.
     pub fn cuts(&self) -> Vec<u64> {
         let logs: String = self.nodes().map(|node| node.log_tail(usize::MAX)).collect();
         let numbers = logs.lines().filter_map(|line| line.split_once("finished splitting a shard")?.1.split_once("ms"));
         numbers.filter_map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).find_map(|n| n.parse().ok())).collect()
     }
 
-    /// The sum of the samples of a metric on node number `at`; `None` if it has none.
+    /// The sum of the samples of a metric on node `at`; `None` if it has none.
     pub async fn metric(&self, at: usize, name: &str) -> Result<Option<f64>, ClusterError> {
         self.metrics(at, |metric| metric == name).await
     }

@@ -1,7 +1,6 @@
-//! A network of the test's own: a namespace for each node, joined by a bridge that this process reaches too. The bridge has
-//! a namespace of its own: in the machine's, its packets would pass rules that are not the test's (a Docker engine lets
-//! nothing be forwarded). Packets can be dropped, slowed and cut for real. Takes root, `ip`, `nsenter`, `iptables` and `tc`; dropping
-//! it removes all of it.
+//! A private test network: one namespace per node, joined by a bridge that this process can also reach. The bridge has
+//! its own namespace, so that the host's firewall rules do not apply (Docker blocks forwarding). Packets can really be
+//! dropped and slowed. Requires root, `ip`, `nsenter`, `iptables` and `tc`. Dropping the network removes it.
 //!
 //! ```text
 //! machine            switch              one for each node
@@ -25,16 +24,17 @@ pub struct Network {
 struct Place {
     namespace: String,
     address: String,
-    /// The bridge's end of its cable.
+    /// The bridge's end of the node's veth pair.
     port: String,
 }
 
-/// Arguments as one text, for none of them has a blank.
+/// Takes the arguments as one string, because none contains a space.
 fn run(program: &str, arguments: &str) -> io::Result<String> {
     tool::run(program, &arguments.split_whitespace().collect::<Vec<_>>())
 }
 
-/// What has `nsenter` enter a namespace. `ip netns exec` would copy all mounts too, and keep disks mounted that other tests take off.
+/// The `nsenter` argument that enters a namespace. `ip netns exec` would also copy all mounts, and so keep the disks of
+/// other tests mounted.
 fn entering(namespace: &str) -> String {
     format!("--net=/run/netns/{namespace}")
 }
@@ -44,10 +44,10 @@ fn run_in(namespace: &str, program: &str, arguments: &str) -> io::Result<String>
 }
 
 impl Network {
-    /// Makes places for so many nodes.
+    /// Creates the namespaces of `nodes` nodes.
     ///
     /// # Errors
-    /// Where that is not allowed, or a tool is missing: the fault cannot be installed on this machine.
+    /// If that is not permitted or a tool is missing, so that this machine cannot inject the fault.
     pub fn make(nodes: usize) -> io::Result<Self> {
         let number = std::process::id().wrapping_add(MADE.fetch_add(1, Ordering::Relaxed)) % 16_000;
         let (switch, net) = (format!("hf{number}"), format!("10.{}.{}", 64 + number / 250, number % 250));
@@ -66,7 +66,7 @@ impl Network {
         Ok(made)
     }
 
-    /// This process's end of its own cable.
+    /// The address of this process on the network.
     fn here(&self) -> String {
         format!("{}h", self.switch)
     }
@@ -92,7 +92,7 @@ impl Network {
         self.nodes.iter().map(|node| node.address.clone()).collect()
     }
 
-    /// What makes each node's process live in its place.
+    /// The command prefixes that run each node in its namespace.
     pub fn wraps(&self) -> Vec<(usize, Vec<String>)> {
         let words = |node: &Place| vec!["nsenter".to_owned(), entering(&node.namespace)];
         self.nodes.iter().map(words).enumerate().collect()
@@ -106,24 +106,24 @@ impl Network {
         self.inside(at, "iptables", &format!("-w {arguments}"))
     }
 
-    /// Every packet from node number `from` is dropped as it arrives at node number `to`.
+    /// Every packet from node `from` is dropped as it arrives at node `to`.
     pub fn drop_from(&self, from: usize, to: usize) -> io::Result<()> {
         self.iptables(to, &format!("-I INPUT -s {} -j DROP", self.nodes[from].address)).map(drop)
     }
 
-    /// So many of 100 packets that arrive at node number `at` are lost, whoever sent them.
+    /// Drops this percentage of all packets that arrive at node `at`.
     pub fn lose(&self, at: usize, percent: u32) -> io::Result<()> {
         let share = f64::from(percent) / 100.0;
         self.iptables(at, &format!("-I INPUT -m statistic --mode random --probability {share} -j DROP")).map(drop)
     }
 
-    /// What node number `at` sends goes out at so many bits a second.
+    /// Limits the egress of node `at` to `bits` per second.
     pub fn slow(&self, at: usize, bits: u64) -> io::Result<()> {
         let shape = format!("qdisc replace dev net0 root tbf rate {bits}bit burst 32kb latency 400ms");
         self.inside(at, "tc", &shape).map(drop)
     }
 
-    /// Whether the cable of node number `at` is plugged in.
+    /// Brings the link of node `at` up or down.
     pub fn plug(&self, at: usize, plugged: bool) -> io::Result<()> {
         let state = if plugged { "up" } else { "down" };
         self.on_switch(&format!("link set {} {state}", self.nodes[at].port))
@@ -140,12 +140,12 @@ impl Network {
         Ok(sum)
     }
 
-    /// Everything gets through again, at full speed.
+    /// Removes all faults and rate limits.
     pub fn heal(&self) -> io::Result<()> {
         for at in 0..self.nodes.len() {
             self.iptables(at, "-F INPUT")?;
             self.plug(at, true)?;
-            // Not there unless it was slowed.
+            // This fails unless the link was rate-limited.
             let _ = self.inside(at, "tc", "qdisc del dev net0 root");
         }
         Ok(())
@@ -154,7 +154,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // A cable goes with either of its ends.
+        // Deleting either end of a veth pair deletes both.
         let _ = run("ip", &format!("link del {}", self.here()));
         for namespace in self.nodes.iter().map(|node| &node.namespace).chain([&self.switch]) {
             let _ = run("ip", &format!("netns del {namespace}"));

@@ -1,4 +1,4 @@
-//! One `holdfast` process and all that a test may do to it.
+//! One `holdfast` process, and the operations that tests perform on it.
 
 use std::fs::File;
 use std::io;
@@ -11,13 +11,12 @@ use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal
 
 use crate::cluster::ports::NodePorts;
 
-/// A node: its place, and its process while it runs.
+/// A node's configuration, and its process while it runs.
 pub struct Node {
     pub name: String,
-    /// Its data directory.
     pub data: PathBuf,
     pub ports: NodePorts,
-    /// Where standard output and error go, over all its starts.
+    /// The file that collects standard output and error across restarts.
     pub log: PathBuf,
     /// Arguments of the next start.
     pub args: Vec<String>,
@@ -25,9 +24,9 @@ pub struct Node {
     pub env: Vec<(String, String)>,
     /// Further environment of the next start only.
     pub env_once: Vec<(String, String)>,
-    /// A program and its arguments that becomes the node's, from the next start on.
+    /// A wrapper command that execs the node's command, from the next start on.
     pub wrap: Vec<String>,
-    /// Where it listens.
+    /// The listen address.
     pub host: String,
     binary: PathBuf,
     process: Option<Child>,
@@ -57,12 +56,12 @@ impl Node {
         format!("{}:{port}", self.host)
     }
 
-    /// Its next start is of another program.
+    /// Uses another binary from the next start on.
     pub fn becomes(&mut self, binary: &Path) {
         self.binary = binary.into();
     }
 
-    /// Starts it; a process that still runs is left alone.
+    /// Starts the process, unless it is running.
     pub fn start(&mut self) -> io::Result<()> {
         if self.is_running() {
             return Ok(());
@@ -103,7 +102,7 @@ impl Node {
         self.process.as_ref().map(Child::id)
     }
 
-    /// `SIGKILL`, and waits for its end.
+    /// Sends `SIGKILL` and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
@@ -111,13 +110,13 @@ impl Node {
         }
     }
 
-    /// `SIGTERM`, and waits for its end.
+    /// Sends `SIGTERM` and waits for the process to exit.
     pub async fn terminate(&mut self, limit: Duration) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         self.ended(limit).await
     }
 
-    /// Waits for its end.
+    /// Waits for the process to exit.
     pub async fn ended(&mut self, limit: Duration) -> io::Result<ExitStatus> {
         let start = Instant::now();
         let process = self.process.as_mut().ok_or_else(|| io::Error::other("not started"))?;
@@ -132,7 +131,7 @@ impl Node {
         }
     }
 
-    /// `SIGSTOP`: it hears and says nothing, its connections stay.
+    /// Sends `SIGSTOP`. The process stops responding, but its connections stay open.
     pub fn pause(&self) -> io::Result<()> {
         self.signal(Signal::STOP)
     }
@@ -148,7 +147,7 @@ impl Node {
         Ok(kill_process(pid, signal)?)
     }
 
-    /// Removes everything it had stored. It must not run.
+    /// Deletes all data of the node, which must be stopped.
     pub fn wipe(&mut self) -> io::Result<()> {
         assert!(!self.is_running(), "{} runs", self.name);
         std::fs::remove_dir_all(&self.data)

@@ -1,14 +1,13 @@
-//! How a cluster is made, and the command lines that follow from it.
+//! The options of a test cluster, and the command lines derived from them.
 
 use std::path::PathBuf;
 
 use crate::cluster::node::Node;
 use crate::cluster::{Cluster, SECRET, TOKEN};
 
-/// Where processes listen unless something else is asked for.
+/// The default listen address.
 const LOOPBACK: &str = "127.0.0.1";
 
-/// How a cluster is made.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Nodes at the start.
@@ -16,18 +15,17 @@ pub struct Options {
     pub shards: u32,
     /// Further environment of every node.
     pub env: Vec<(String, String)>,
-    /// What nodes are called: this and their number from 0, as a StatefulSet's pods; `n1`, `n2`, … without it.
+    /// Names nodes like StatefulSet pods, with this prefix and a number from 0. The default is `n1`, `n2`, ….
     pub series: Option<&'static str>,
     /// Further environment of node number N (from 0).
     pub env_of: Vec<(usize, String, String)>,
     /// Where node number N (from 0) keeps its data, if not in the temporary directory.
     pub data: Vec<(usize, PathBuf)>,
-    /// Where node number N is dialled by everybody else (`host:port`), if not where it listens: what stands in front
-    /// of it. Of every node or of none.
+    /// The address (`host:port`) at which peers dial each node, if it is behind a proxy. Set it for all nodes or none.
     pub dialled: Vec<String>,
-    /// The address on which node number N listens, if not loopback. Of every node or of none.
+    /// The listen address of each node, if not loopback. Set it for all nodes or none.
     pub hosts: Vec<String>,
-    /// A program and arguments before the command of node number N, which it must become: `ip netns exec n1`.
+    /// A wrapper command for node N that execs the node's command, such as `ip netns exec n1`.
     pub wraps: Vec<(usize, Vec<String>)>,
 }
 
@@ -73,14 +71,14 @@ impl Cluster {
             ("HOLDFAST_ADMIN_TOKEN".into(), TOKEN.into()),
             ("HOLDFAST_ROOT_ACCESS_KEY".into(), self.keys.access.clone()),
             ("HOLDFAST_ROOT_SECRET_KEY".into(), self.keys.secret.clone()),
-            // No balancer is in front: whoever is stopped need not wait for one.
+            // There is no load balancer to wait for at shutdown.
             ("HOLDFAST_LINGER_SECONDS".into(), "0".into()),
         ];
         env.extend(self.options.env.iter().cloned());
         env
     }
 
-    /// Prepares node number `at`. A node beyond the first ones is not in `peers` and says where it is dialled.
+    /// Prepares node `at`. A node that is added later is not in `peers`, and advertises its own address.
     pub(super) fn make(&self, at: usize, name: &str) -> Node {
         let (ports, host) = (self.ports.of(at), self.options.host(at));
         let chosen = self.options.data.iter().find(|(of, _)| *of == at).map(|(_, path)| path.clone());
@@ -94,7 +92,7 @@ impl Cluster {
             ("--s3-listen", own(ports.s3)),
             ("--admin-listen", own(ports.admin)),
             ("--ops-listen", own(ports.ops)),
-            // Beyond loopback it would have to be told its URL.
+            // Outside loopback, its URL would have to be configured.
             ("--console-listen", format!("{LOOPBACK}:{}", ports.console)),
             ("--shards", self.options.shards.to_string()),
         ] {
@@ -112,7 +110,7 @@ impl Cluster {
         node
     }
 
-    /// Prepares a gateway that keeps nothing, with the ports of node number `at`, which must not exist. Starts nothing.
+    /// Prepares a standalone gateway without starting it. It uses the ports of node `at`, which must not exist.
     pub fn gateway(&self, at: usize) -> Node {
         assert!(at >= self.nodes.len(), "node number {at} has these ports");
         let (ports, dir) = (self.ports.of(at), self.dir.path());

@@ -1,5 +1,5 @@
-//! Ports that stay ours: outside the range from which the kernel takes ports of outgoing connections, so that a node
-//! that is down finds its own again, and reserved by a lock file against other test processes.
+//! Reserved ports. They are outside the ephemeral range, so a restarted node can bind them again, and a lock file
+//! protects them from other test processes.
 
 use std::fs::File;
 use std::io;
@@ -22,7 +22,7 @@ pub struct NodePorts {
     pub console: u16,
 }
 
-/// A block of ports, ours until dropped.
+/// A block of ports that is reserved until dropped.
 pub struct Ports {
     base: u16,
     _lock: File,
@@ -48,7 +48,7 @@ impl Ports {
         free.then_some(Self { base, _lock: lock })
     }
 
-    /// The ports of node number `at`, from 0 to 7.
+    /// The ports of node `at`, from 0 to 7.
     pub fn of(&self, at: usize) -> NodePorts {
         assert!(at < 8, "a block has ports for eight nodes");
         let base = self.base + at as u16 * 5;

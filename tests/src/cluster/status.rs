@@ -1,4 +1,4 @@
-//! What `GET /v1/cluster` says, as far as tests look at it.
+//! The fields of `GET /v1/cluster` that tests use.
 
 use serde::Deserialize;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
     pub cluster: String,
-    /// What is wrong, a sentence each.
+    /// The problems, one sentence each.
     pub problems: Vec<String>,
     /// Nodes that are not removed.
     pub nodes: Vec<NodeStatus>,
@@ -20,7 +20,7 @@ pub struct NodeStatus {
     pub name: String,
     /// The version of its software.
     pub version: String,
-    /// Whether it was heard lately.
+    /// Whether it has sent a heartbeat recently.
     pub alive: bool,
 }
 

@@ -1,15 +1,15 @@
-//! Faults in a running process's system calls, and a record of them, by strace(1). Takes a kernel that lets a parent
-//! trace its children's siblings: root, or `ptrace_scope` 0.
+//! Injects faults into the system calls of a running process and records them, using strace(1). Requires root or
+//! `ptrace_scope` 0.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long it may take until it has hold of every thread.
+/// The timeout for attaching to every thread.
 const ATTACHED_WITHIN: Duration = Duration::from_secs(10);
 
-/// A tracer of one process. Dropping it lets go of the process.
+/// A tracer of one process. Dropping it detaches.
 pub struct Strace {
     tracer: Child,
     log: PathBuf,
@@ -28,7 +28,7 @@ impl Strace {
         let start = Instant::now();
         while !traced(pid) {
             if let Some(status) = own.tracer.try_wait()? {
-                // An injected SIGKILL can end the process, and with it the tracer, between two looks.
+                // An injected SIGKILL can end the process, and so the tracer, between two polls.
                 if own.lines().is_ok_and(|lines| lines.iter().any(|line| line.contains("killed by SIGKILL"))) {
                     break;
                 }
@@ -42,7 +42,7 @@ impl Strace {
         Ok(own)
     }
 
-    /// What it has written.
+    /// The trace so far.
     pub fn lines(&self) -> io::Result<Vec<String>> {
         let bytes = std::fs::read(&self.log)?;
         Ok(String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect())
@@ -55,7 +55,7 @@ impl Strace {
     }
 }
 
-/// Whether every thread of a process is traced by somebody.
+/// Whether every thread of a process is being traced.
 fn traced(pid: u32) -> bool {
     let Ok(threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return false };
     let mut threads = threads.flatten();
@@ -67,7 +67,7 @@ fn traced(pid: u32) -> bool {
 
 impl Drop for Strace {
     fn drop(&mut self) {
-        // SIGTERM makes it detach; a tracer that is killed lets go, too.
+        // SIGTERM makes strace detach, and so does being killed.
         if let Some(pid) = rustix::process::Pid::from_raw(self.tracer.id() as i32) {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         }

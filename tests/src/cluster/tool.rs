@@ -1,9 +1,9 @@
-//! Programs of the system that tests use.
+//! Runs system programs for tests.
 
 use std::io;
 use std::process::Command;
 
-/// Runs one to its end; what it printed.
+/// Runs a program to completion and returns its output.
 ///
 /// # Errors
 /// If it is not there or does not succeed, with what it said.

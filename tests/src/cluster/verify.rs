@@ -1,4 +1,4 @@
-//! What the nodes of a cluster hold, by `holdfast verify` of their data directories.
+//! Inspects the stored state of a cluster's nodes with `holdfast verify`.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::check::CheckResult;
 use crate::check::replicas::{Replica, agreement, sound};
 use crate::wait;
 
-/// What `holdfast verify -o json` prints, as far as tests look at it.
+/// The fields of `holdfast verify -o json` that tests use.
 #[derive(Debug, Deserialize)]
 struct Printed {
     problems: Vec<String>,
@@ -27,13 +27,13 @@ struct PrintedState {
     hash: String,
 }
 
-/// How often replicas are looked at before it is taken that some cannot be compared.
+/// The number of attempts before accepting that some replicas cannot be compared.
 const LOOKS: u32 = 3;
 
 /// Members of groups, by the names of their nodes.
 type Members = BTreeSet<(String, GroupId)>;
 
-/// Members that are not their group's only one, and those of them that have applied as much as another one, with which they
+/// The members of groups with several replicas, and those of them that have the same applied index as another and so
 /// can be compared.
 fn comparable(replicas: &[Replica]) -> (Members, Members) {
     let states = || replicas.iter().flat_map(|replica| replica.states.iter().map(move |state| (&replica.node, state)));
@@ -46,9 +46,9 @@ fn comparable(replicas: &[Replica]) -> (Members, Members) {
 }
 
 impl Cluster {
-    /// Waits until all members of each group have applied as much, ends the nodes that run, and checks their data. What
-    /// one of them ends with another may not have any more, or not yet: then once more, until some could be compared with
-    /// another one; if `all`, until each could be. How many could is said.
+    /// Waits until each group has converged, stops the running nodes, and verifies their data. Replicas may stop at
+    /// different applied indexes, so this repeats until some can be compared, or all if `all` is set. Prints how many
+    /// were compared.
     pub async fn verified(&mut self, all: bool) -> Result<Vec<Replica>, ClusterError> {
         let running = self.running();
         let (mut looks, mut compared, mut decided, mut held) = (0, Members::new(), false, Vec::new());
@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until all members of each group have applied as much.
+    /// Waits until all members of each group have the same applied index.
     async fn converge(&mut self) -> Result<(), ClusterError> {
         self.ready().await?;
         let Some(&first) = self.running().first() else { return Ok(()) };
@@ -97,7 +97,7 @@ impl Cluster {
 
     async fn verify(&self, at: usize) -> Result<Replica, ClusterError> {
         let node = &self.nodes[at];
-        // Where it keeps its index, if not in its directory.
+        // The location of its index, if that is not the data directory.
         let index = node.env.iter().filter(|(name, _)| name.starts_with("HOLDFAST_INDEX"));
         let output = Command::new(&self.binary)
             .args(["verify", "-o", "json", "--data"])

@@ -1,4 +1,4 @@
-//! What an answer says, in the words of a history.
+//! Converts responses into the terms of a history.
 
 use holdfast_wire::id::Seq;
 
@@ -6,7 +6,7 @@ use crate::client::raw::{NoReply, Reply};
 use crate::client::xml;
 use crate::history::Outcome;
 
-/// Whether a reply that is no success leaves doubt.
+/// The outcome of a failed request: certainly failed, or unknown.
 pub(super) fn refused(result: &Result<Reply, NoReply>) -> Outcome {
     match result {
         Ok(reply) if reply.status.is_server_error() => Outcome::Unknown(format!("{} {}", reply.status, code(reply))),
@@ -21,12 +21,12 @@ pub(super) fn code(reply: &Reply) -> String {
     xml::text(&reply.text(), "Code").unwrap_or_default()
 }
 
-/// The entity tag without its quotes.
+/// The ETag without its quotes.
 pub(super) fn etag(reply: &Reply) -> Option<String> {
     reply.header("etag").map(|etag| etag.trim_matches('"').to_owned())
 }
 
-/// The place in the log that it states.
+/// The log index in the response.
 pub(super) fn seq(reply: &Reply) -> Option<Seq> {
     reply.header("x-holdfast-seq")?.parse().ok()
 }

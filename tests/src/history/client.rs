@@ -1,4 +1,4 @@
-//! One client of the workload: does one operation at a time and records what it learnt.
+//! One client of the workload, which performs one operation at a time and records the results.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub struct Client {
     raw: Raw,
     gateway: usize,
     rng: Rng,
-    /// What it last saw under a key: value and id of the body.
+    /// The last value and body id that it observed for each key.
     known: HashMap<String, (Seen, u64)>,
     records: Vec<Record>,
     /// Ids of versions that it made or saw, per key.
@@ -141,12 +141,12 @@ impl Client {
         }
     }
 
-    /// Whether this client's writes ask for the leader's word alone.
+    /// Whether this client's writes request acknowledgement by the leader alone.
     fn asks_early(&self) -> bool {
         self.shared.plan.early && self.number % 2 == 1
     }
 
-    /// Whether a write that was acknowledged may be lost all the same: its leader alone stands for it, as was asked.
+    /// Whether an acknowledged write may still be lost, because only the leader acknowledged it, as requested.
     fn excuses(&self, reply: &Reply) -> bool {
         self.asks_early() && reply.header("x-holdfast-ack") == Some("leader")
     }
@@ -157,7 +157,7 @@ impl Client {
         if early { call.header("x-holdfast-ack", "leader") } else { call }
     }
 
-    /// Sends; afterwards turns away from a gateway that does not answer.
+    /// Sends a request, and switches gateways if there is no response.
     async fn send(&mut self, asked: Asked, call: Call) -> Result<Reply, NoReply> {
         let began = self.shared.now();
         let result = self.raw.call(call).await;
@@ -178,10 +178,10 @@ impl Client {
         self.records.push(Record { client: self.number, key: key.into(), op, start, end, outcome, seq });
     }
 
-    /// Records a write and what its answer says, and remembers the value if it is there now.
+    /// Records a write and its outcome, and remembers the value if it was stored.
     fn wrote(&mut self, key: &str, mut write: Written, body: u64, start: u64, result: Result<Reply, NoReply>) {
         let (outcome, seq) = match &result {
-            // A late error travels in a 200.
+            // A late error is sent in a 200 response.
             Ok(reply) if reply.status.is_success() && reply.body.windows(6).any(|w| w == b"<Error") => {
                 (Outcome::Unknown(code(reply)), None)
             }
@@ -231,7 +231,7 @@ impl Client {
         self.wrote(key, write, id, start, result);
     }
 
-    /// Puts in signed chunks; half of the time somebody tampers with them, which must be noticed.
+    /// Puts an object in signed chunks. Half of the bodies are tampered with, which the server must detect.
     async fn chunked(&mut self, key: &str) {
         let id = self.shared.write_id();
         let bytes = body::make(id, 40_000);
@@ -241,7 +241,7 @@ impl Client {
         call.chunked = Some(tamper);
         let start = self.shared.now();
         let call = call.body(bytes);
-        // A refusal of what was tampered with is no failure of the store.
+        // Rejecting a tampered body is not a failure of the store.
         let result = match tamper {
             Tamper::Nothing => self.send(Asked::Put, call).await,
             _ => self.raw.call(call).await,
@@ -252,13 +252,13 @@ impl Client {
         }
         let outcome = match &result {
             Ok(reply) if reply.status.is_success() => Outcome::Forged(format!("{tamper:?}")),
-            // Nothing of it may ever be seen, whatever the answer was.
+            // The body must never be visible, whatever the response was.
             _ => Outcome::Failed(format!("tampered with: {tamper:?}")),
         };
         self.record(key, Op::Write(write), start, outcome, None);
     }
 
-    /// What a read's answer shows; `None` when it shows nothing.
+    /// The value in a read's response, or `None` if the response is inconclusive.
     fn seen(&mut self, key: &str, reply: &Reply, size: u64, fault: impl FnOnce(u64) -> Option<String>) -> Outcome {
         let number = |name: &str| reply.header(name).and_then(|value| value.parse::<u64>().ok());
         let (Some(write), Some(body), Some(etag)) =
@@ -288,7 +288,7 @@ impl Client {
         }
     }
 
-    /// Reads a whole object; whether something was learnt.
+    /// Reads a whole object. Returns whether the result was conclusive.
     pub(crate) async fn get(&mut self, key: &str) -> bool {
         let start = self.shared.now();
         let result = self.send(Asked::Get, self.object(Method::GET, key)).await;
@@ -384,7 +384,7 @@ impl Client {
         }
     }
 
-    /// Copies what this client last saw under `from`, if it is still that.
+    /// Copies the value that this client last observed under `from`, if it is unchanged.
     async fn copy(&mut self, from: &str, to: &str) {
         let Some((source, body)) = self.known.get(from).cloned().filter(|_| from != to) else {
             self.head(from).await;
@@ -400,7 +400,7 @@ impl Client {
             .header("x-amz-meta-body", body);
         let start = self.shared.now();
         let result = self.send(Asked::Copy, call).await;
-        // One entity tag can belong to two bodies only when these are too short to tell apart by it.
+        // Two bodies share an ETag only if they are too short to differ.
         let short = source.size == 0;
         let write = Written { write: id, size: source.size, etag: None, condition: Condition::None };
         self.wrote(to, write, if short { id } else { body }, start, result);

@@ -1,5 +1,5 @@
-//! How long writes stop: one writer per shard group puts a small object again and again, through whatever gateway
-//! answers, and notes every success.
+//! Measures write outages. One writer per shard repeatedly puts a small object through any gateway that responds, and
+//! records every success.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -20,15 +20,15 @@ type Successes = Arc<Mutex<BTreeMap<GroupId, Vec<Instant>>>>;
 /// Which gateways the writers go through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Through {
-    /// One writer for a group, which turns to the next gateway when one does not answer: what a client sees.
+    /// One writer per group, which fails over to the next gateway. This measures what a client sees.
     OneAtATime,
-    /// One writer for a group at each gateway: what the cluster offers to clients who reach a gateway that works.
+    /// One writer per group and gateway. This measures the outage for clients that reach a working gateway.
     Every,
 }
 
-/// Between two writes of a writer that is its group's only one.
+/// The pause between writes if a group has one writer.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Likewise of one of many, which together leave the machine to those whom they measure.
+/// The pause if a group has several writers. It is longer, so that they do not starve the servers.
 const PAUSE_OF_MANY: Duration = Duration::from_millis(30);
 
 pub struct Probes {
@@ -104,8 +104,7 @@ impl Probes {
         successes.len() == self.groups && successes.values().all(|times| times.last().is_some_and(|t| *t > at))
     }
 
-    /// The longest time without a success, per group, among the pauses that were going on at some moment between
-    /// `from` and now.
+    /// For each group, the longest outage that overlaps the time from `from` until now.
     pub fn gaps(&self, from: Instant) -> BTreeMap<GroupId, Duration> {
         let successes = self.successes.lock().expect("nobody panics with it");
         let longest = |times: &[Instant]| {
@@ -122,7 +121,7 @@ impl Probes {
     }
 }
 
-/// Writes again and again until it is stopped, turning to the next gateway when one refuses.
+/// Writes repeatedly until stopped, and switches gateways after a failure.
 async fn probe(
     mut raw: Raw,
     gateways: Vec<String>,
@@ -144,7 +143,7 @@ async fn probe(
             _ => {}
         }
         let pause = if gateways.len() > 1 { PAUSE } else { PAUSE_OF_MANY };
-        // The long form reports the gaps; the short one only bounds them, beside other tests.
+        // Long runs report the gaps. Short runs share the machine with other tests and only check a limit.
         tokio::time::sleep(if rounds(1) > 1 { pause } else { 5 * pause }).await;
     }
 }

@@ -1,4 +1,4 @@
-//! What a run did: every operation with the interval in which it ran and what is known of its outcome.
+//! The history of a run: every operation, with its interval and what is known of its outcome.
 //!
 //! *Unknown is not failed*: a write without a clear answer may apply later, or never.
 
@@ -18,25 +18,23 @@ pub mod statuses;
 pub mod versioned;
 pub mod workload;
 
-/// The end of what has no answer.
+/// The end time of an operation without a response.
 pub const NEVER: u64 = u64::MAX;
 
 /// One operation on one key (or one listing).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// Who did it. Each client does one thing at a time.
+    /// Each client performs one operation at a time.
     pub client: u32,
-    /// The key; of a listing its prefix.
+    /// The key, or the prefix of a listing.
     pub key: String,
-    /// What was asked.
     pub op: Op,
     /// Nanoseconds since the run's start.
     pub start: u64,
-    /// Likewise; [`NEVER`] for an unknown write.
+    /// Nanoseconds since the run's start, or [`NEVER`] for a write with unknown outcome.
     pub end: u64,
-    /// What is known of it.
     pub outcome: Outcome,
-    /// `x-holdfast-seq` of the answer: the place in the log that a change got, or up to which a read looked.
+    /// The response's `x-holdfast-seq`: the log index of a change, or the applied index of a read.
     pub seq: Option<Seq>,
 }
 
@@ -44,27 +42,23 @@ pub struct Record {
 pub enum Op {
     /// Put, copy or complete-multipart: makes `write` the key's value.
     Write(Written),
-    /// Takes the key's value away.
+    /// Deletes the key's value.
     Delete,
     /// Get, range get or head.
     Read,
     /// All pages of a listing.
-    List {
-        /// The delimiter, if any.
-        delimiter: Option<String>,
-    },
+    List { delimiter: Option<String> },
 }
 
-/// What a write writes.
+/// The value of a write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Written {
     /// Unique over the run.
     pub write: u64,
     /// The size in bytes.
     pub size: u64,
-    /// Entity tag without quotes, where the client knows it.
+    /// ETag without quotes, where the client knows it.
     pub etag: Option<String>,
-    /// On what it depends.
     pub condition: Condition,
 }
 
@@ -74,7 +68,7 @@ pub enum Condition {
     None,
     /// The key must not exist (`If-None-Match: *`).
     Absent,
-    /// `If-Match` with this entity tag.
+    /// `If-Match` with this ETag.
     Match(String),
 }
 
@@ -83,26 +77,26 @@ pub enum Condition {
 pub enum Outcome {
     /// A write that was acknowledged.
     Done,
-    /// A read that found this.
+    /// The result of a read.
     Saw(Option<Seen>),
-    /// A conditional write: refused because of the value that was there (412).
+    /// A conditional write was rejected because of the existing value (412).
     RefusedPresent,
-    /// A conditional write: refused because no value was there (404 on `If-Match`).
+    /// A conditional write was rejected because no value exists (404 on `If-Match`).
     RefusedAbsent,
     Listed {
         /// Keys in the order given, over all pages.
         keys: Vec<String>,
-        /// Common prefixes likewise.
+        /// Common prefixes in the order given.
         prefixes: Vec<String>,
-        /// What was wrong with the pages themselves.
+        /// Problems with the pages themselves.
         faults: Vec<String>,
         /// The pages, where there is no delimiter.
         #[serde(default)]
         pages: Vec<Page>,
     },
-    /// Certainly without effect, and nothing learnt.
+    /// The operation certainly had no effect and returned no information.
     Failed(String),
-    /// A write that was tampered with on its way was acknowledged.
+    /// A write that was tampered with in transit was acknowledged.
     Forged(String),
     /// The operation may or may not have taken effect.
     Unknown(String),
@@ -115,24 +109,24 @@ pub struct Page {
     pub start: u64,
     /// Nanoseconds since the run's start.
     pub end: u64,
-    /// It begins behind this key.
+    /// The page starts after this key.
     pub after: Option<String>,
-    /// It ends with this key; `None`: nothing comes behind it.
+    /// The page's last key, or `None` on the last page.
     pub last: Option<String>,
-    /// Keys and entity tags without quotes, in the order given.
+    /// Keys and ETags without quotes, in the order given.
     pub entries: Vec<(String, String)>,
 }
 
-/// A value read.
+/// The value that a read returned.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Seen {
     /// The write that made it, by the object's metadata.
     pub write: u64,
     /// Bytes of the whole object.
     pub size: u64,
-    /// Entity tag without quotes.
+    /// ETag without quotes.
     pub etag: String,
-    /// What is wrong with its bytes.
+    /// Why the body failed verification.
     pub fault: Option<String>,
 }
 
@@ -141,7 +135,7 @@ pub struct Seen {
 pub struct History {
     /// In no particular order.
     pub records: Vec<Record>,
-    /// What was done to the bucket that keeps versions, likewise.
+    /// The operations on the versioned bucket, in no particular order.
     pub versioned: Vec<Versioned>,
 }
 
@@ -178,7 +172,7 @@ impl History {
         keys
     }
 
-    /// Writes it down, one JSON object a line.
+    /// Saves the history as JSON lines.
     pub fn save(&self, path: &Path) -> std::io::Result<()> {
         let mut file = std::io::BufWriter::new(std::fs::File::create(path)?);
         for record in &self.records {
@@ -202,12 +196,11 @@ impl Record {
         }
     }
 
-    /// Whether it may have changed its key: acknowledged, or nobody knows.
+    /// Whether it may have changed its key, because it was acknowledged or its outcome is unknown.
     pub fn may_have_applied(&self) -> bool {
         matches!(self.op, Op::Write(_) | Op::Delete) && matches!(self.outcome, Outcome::Done | Outcome::Unknown(_))
     }
 
-    /// Whether it was acknowledged.
     pub fn acknowledged(&self) -> bool {
         matches!(self.outcome, Outcome::Done)
     }

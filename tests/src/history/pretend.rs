@@ -1,5 +1,4 @@
-//! An S3 endpoint in memory, as small as the workload needs it, with faults on request: what it does wrong, the
-//! checkers must find. It checks no signatures.
+//! A minimal in-memory S3 endpoint with optional bugs, which the checkers must detect. It does not verify signatures.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
@@ -18,12 +17,12 @@ use tokio::task::JoinSet;
 use crate::client::xml;
 use crate::rng::Rng;
 
-/// What it does wrong now and then.
+/// A bug that the endpoint exhibits occasionally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     None,
-    /// Closes the connection instead of answering a write, which it has carried out or not. No fault: clients must
-    /// cope with it.
+    /// Closes the connection instead of responding to a write, which it may have applied. This is not a bug: clients
+    /// must handle it.
     NoAnswer,
     /// Acknowledges a put that it forgets.
     LostWrite,
@@ -43,7 +42,7 @@ pub enum Fault {
     ShortBody,
     /// Answers with a 500.
     InternalError,
-    /// Says that the bucket is not there.
+    /// Reports that the bucket does not exist.
     LostBucket,
 }
 
@@ -82,7 +81,7 @@ struct State {
     version: u64,
 }
 
-/// The endpoint; gone when dropped.
+/// The endpoint, which stops when dropped.
 pub struct Pretend {
     /// The address, as `host:port`.
     pub authority: String,
@@ -118,7 +117,7 @@ impl Pretend {
         Ok(Self { authority, state, _tasks: tasks })
     }
 
-    /// From now on it does this wrong.
+    /// Switches to this bug.
     pub fn turn_to(&self, fault: Fault) {
         self.state.lock().expect("nobody panics with it").fault = fault;
     }
@@ -240,7 +239,7 @@ impl State {
     }
 
     fn put(&mut self, key: String, headers: &HeaderMap, body: Bytes) -> Response<Full<Bytes>> {
-        // It cannot read signed chunks; to be asked to come back is never wrong.
+        // The endpoint cannot parse signed chunks, and asking the client to retry is always valid.
         if headers.contains_key("x-amz-trailer") {
             return error(StatusCode::SERVICE_UNAVAILABLE, "SlowDown");
         }

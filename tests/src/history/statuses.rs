@@ -1,4 +1,4 @@
-//! How often clients were answered what, by what they had asked for.
+//! Counts responses by request type, status and error code.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,37 +7,29 @@ use crate::client::raw::{NoReply, Reply};
 use crate::client::xml;
 use crate::history::Condition;
 
-/// What a client asked for, as far as it decides which answers can be right.
+/// The type of a request, which determines the valid responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Asked {
-    /// Put of an object.
     Put,
-    /// Likewise, if there is none.
+    /// PUT with `If-None-Match: *`.
     PutIfAbsent,
-    /// Likewise, in place of the one named.
+    /// PUT with `If-Match`.
     PutIfMatch,
-    /// Copy, if the source is the one named.
+    /// CopyObject with a condition on the source.
     Copy,
-    /// Begins a multipart upload.
     CreateUpload,
-    /// Put of one of its parts.
     PutPart,
-    /// Makes an object of them.
     CompleteUpload,
     AbortUpload,
-    /// Get of an object, or of its newest version.
+    /// GET without a version id.
     Get,
-    /// Get of some of its bytes.
     GetRange,
-    /// Get of the version named.
     GetVersion,
-    /// Head of an object.
     Head,
     /// A page of objects or versions.
     List,
-    /// Delete of an object or of a version.
+    /// DELETE of an object or a version.
     Delete,
-    /// Delete of several objects.
     DeleteMany,
 }
 
@@ -51,7 +43,7 @@ impl Asked {
         }
     }
 
-    /// The codes of the errors in an answer. They travel in a 200 too, unless that holds an object's bytes.
+    /// The error codes in a response. A 200 can contain them too, unless its body is object data.
     fn codes(self, reply: &Reply) -> Vec<String> {
         if reply.status.is_success() && matches!(self, Self::Get | Self::GetRange | Self::GetVersion) {
             return Vec::new();
@@ -63,22 +55,22 @@ impl Asked {
     }
 }
 
-/// A kind of answer.
+/// A kind of response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Told {
     pub asked: Asked,
-    /// HTTP status; 0 stands for no answer.
+    /// The HTTP status, or 0 if there was no response.
     pub status: u16,
     /// The error's code; empty where there is none.
     pub code: String,
 }
 
-/// How often each kind of answer was given; one with several errors counts once for each of their codes.
+/// The count of each kind of response. A response with several errors counts once per code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statuses(BTreeMap<Told, u64>);
 
 impl Statuses {
-    /// One more answer.
+    /// Counts a response.
     pub(crate) fn count(&mut self, asked: Asked, result: &Result<Reply, NoReply>) {
         let (status, mut codes) = match result {
             Ok(reply) => (reply.status.as_u16(), asked.codes(reply)),
@@ -108,7 +100,7 @@ impl Extend<(Told, u64)> for Statuses {
     }
 }
 
-/// `{200: 7, 503: 1}`, whatever was asked.
+/// Formats the totals over all request types, as in `{200: 7, 503: 1}`.
 impl fmt::Display for Statuses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut counts = BTreeMap::<u16, u64>::new();

@@ -1,5 +1,4 @@
-//! What was done to keys of a bucket that keeps versions: every change adds one or takes one away, and nothing replaces
-//! another.
+//! Operations on a versioned bucket, where every change adds or removes a version and nothing is overwritten.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +7,14 @@ use serde::{Deserialize, Serialize};
 /// One operation on one key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Versioned {
-    /// Who did it. Each client does one thing at a time.
+    /// Each client performs one operation at a time.
     pub client: u32,
     pub key: String,
-    /// What was asked.
     pub op: Op,
     /// Nanoseconds since the run's start.
     pub start: u64,
-    /// Likewise; [`NEVER`](super::NEVER) for an unknown change.
+    /// Nanoseconds since the run's start, or [`NEVER`](super::NEVER) for a change with unknown outcome.
     pub end: u64,
-    /// What is known of it.
     pub outcome: Outcome,
 }
 
@@ -27,12 +24,12 @@ pub enum Op {
     Put {
         /// Unique over the run.
         write: u64,
-        /// Entity tag without quotes, of no other write.
+        /// The ETag without quotes, which is unique to this write.
         etag: String,
     },
     /// Deletes without a version: puts a delete marker.
     Mark,
-    /// Deletes the version with this id for good.
+    /// Permanently deletes the version with this id.
     Remove(String),
     /// Reads the version with this id, or the newest.
     Read(Option<String>),
@@ -47,29 +44,26 @@ pub enum Outcome {
     Made(String),
     /// A removal was acknowledged.
     Removed,
-    /// What a read showed.
     Saw(Shown),
-    /// What a listing showed.
     Listed(Listing),
-    /// Certainly without effect, and nothing learnt.
+    /// The operation certainly had no effect and returned no information.
     Failed(String),
     /// The operation may or may not have taken effect.
     Unknown(String),
 }
 
-/// What a read shows.
+/// The result of a read.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Shown {
     /// No such key, or no such version.
     Nothing,
-    /// A delete marker.
     Marker,
     Object {
         /// The id of its version.
         version: String,
-        /// Its entity tag without quotes.
+        /// Its ETag without quotes.
         etag: String,
-        /// What is wrong with its bytes.
+        /// Why the body failed verification.
         fault: Option<String>,
     },
 }
@@ -77,11 +71,11 @@ pub enum Shown {
 /// All versions of a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Listing {
-    /// Version ids and entity tags without quotes of the objects, newest first.
+    /// Version ids and ETags without quotes of the objects, newest first.
     pub objects: Vec<(String, String)>,
     /// Version ids of the delete markers, newest first.
     pub markers: Vec<String>,
-    /// The ids of those that are called the newest.
+    /// The ids of the versions marked `IsLatest`.
     pub latest: Vec<String>,
 }
 

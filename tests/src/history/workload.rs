@@ -1,6 +1,6 @@
-//! Workload W: clients over all gateways that put, overwrite, get, list, delete and copy a few hot and many cold keys,
-//! each doing one thing at a time and remembering it. Keys come in generations, so that no key's history grows beyond
-//! what a search can judge.
+//! The standard workload. Clients on all gateways put, overwrite, get, list, delete and copy a few hot and many cold
+//! keys, and record every operation. Keys are replaced in generations, so that each key's history stays small enough to
+//! check.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use crate::history::statuses::Statuses;
 use crate::history::versioned::by_key;
 use crate::history::{History, Outcome, versioned};
 
-/// What to run against what.
+/// The parameters of a workload.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// `host:port` of every gateway.
     pub gateways: Vec<String>,
     pub keys: Keys,
-    /// A bucket that nobody else uses.
+    /// A bucket used only by this workload.
     pub bucket: String,
-    /// Another one, which keeps versions; `None`: nothing is done to versions.
+    /// A second, versioned bucket, or `None` to skip operations on versions.
     pub versions: Option<String>,
-    /// Clients at once.
+    /// Concurrent clients.
     pub clients: u32,
     /// Top-level directories over which the keys are spread.
     pub directories: u64,
@@ -37,14 +37,13 @@ pub struct Plan {
     pub generation: u64,
     /// Whether to use bodies of 1 MiB and multipart uploads of 8 MiB.
     pub large: bool,
-    /// Whether every other client asks for the word of the leader alone (`x-holdfast-ack: leader`): what it was told is
-    /// stored may be lost.
+    /// Whether every other client sends `x-holdfast-ack: leader`, so that its acknowledged writes may be lost.
     pub early: bool,
     /// Pause between a client's operations.
     pub think: Duration,
-    /// How long a client waits for an answer.
+    /// The request timeout.
     pub timeout: Duration,
-    /// Of all choices.
+    /// Seeds all random choices.
     pub seed: u64,
     /// How the gateways are reached.
     pub net: Wire,
@@ -72,7 +71,7 @@ impl Plan {
 }
 
 impl Plan {
-    /// What makes the buckets; each can be repeated until it succeeds.
+    /// The idempotent requests that create the buckets.
     pub fn preparations(&self) -> Vec<Call> {
         let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
         let keeps = |bucket: &String| {
@@ -90,12 +89,12 @@ pub(crate) struct Shared {
     pub(crate) clock: Instant,
     writes: AtomicU64,
     operations: AtomicU64,
-    /// Of the request that took longest, nanoseconds.
+    /// The duration of the slowest request, in nanoseconds.
     longest: AtomicU64,
 }
 
 impl Shared {
-    /// A write id that nobody has.
+    /// Returns an unused write id.
     pub(crate) fn write_id(&self) -> u64 {
         self.writes.fetch_add(1, Ordering::Relaxed)
     }
@@ -105,7 +104,7 @@ impl Shared {
         self.operations.fetch_add(1, Ordering::Relaxed) / self.plan.generation
     }
 
-    /// A request took so many nanoseconds, with or without an answer.
+    /// Records the duration of a request, with or without a response.
     pub(crate) fn took(&self, nanos: u64) {
         self.longest.fetch_max(nanos, Ordering::Relaxed);
     }
@@ -158,7 +157,7 @@ impl Workload {
         Duration::from_nanos(self.shared.longest.load(Ordering::Relaxed))
     }
 
-    /// Ends it: every client finishes what it is doing.
+    /// Stops the workload after every client has finished its current operation.
     pub async fn stop(mut self) -> Finished {
         let _ = self.stop.send(true);
         let (mut history, mut statuses) = (History::default(), Statuses::default());
@@ -173,14 +172,12 @@ impl Workload {
 
 /// A workload that has ended.
 pub struct Finished {
-    /// What it did.
     pub history: History,
-    /// What it was answered.
     pub statuses: Statuses,
     shared: Arc<Shared>,
 }
 
-/// What a scan reads at once.
+/// One unit of the final scan.
 enum Target {
     Object(String),
     Versions(String),
@@ -189,7 +186,7 @@ enum Target {
 }
 
 impl Target {
-    /// Whether all of it was learnt.
+    /// Returns whether all results were conclusive.
     async fn read(&self, reader: &mut Client) -> bool {
         match self {
             Self::Object(key) => reader.get(key).await,
@@ -211,9 +208,9 @@ impl fmt::Display for Target {
 }
 
 impl Finished {
-    /// Reads every key once through each of the gateways in turn and lists the bucket, adding to the history and to what
-    /// was answered. To be called when the cluster is whole again; what cannot be read is repeated for a while, then
-    /// given back.
+    /// Reads every key once, rotating through the gateways, and lists the bucket. The results are added to the history
+    /// and the statuses. Call this after the cluster has recovered. Failed reads are retried for a while, and those
+    /// that still fail are returned.
     pub async fn scan(&mut self) -> Vec<String> {
         let objects = self.history.by_key().into_keys().map(|key| Target::Object(key.to_owned()));
         let versions = by_key(&self.history.versioned).into_keys().map(|key| Target::Versions(key.to_owned()));

@@ -1,4 +1,4 @@
-//! Few figures side by side, each group with a scale of its own.
+//! Bar charts side by side, each with its own scale.
 
 use std::fmt::Write;
 
@@ -16,13 +16,13 @@ const LONGEST: f64 = 112.0;
 /// Bars with one scale.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// What is shown, with its unit.
+    /// The title, including the unit.
     pub title: String,
     /// Names and values.
     pub bars: Vec<(String, f64)>,
 }
 
-/// Groups in rows of three; `note` stands below them.
+/// Draws the groups in rows of three, with `note` below them.
 pub fn svg(groups: &[Group], note: &str) -> String {
     let bars = groups.iter().map(|group| group.bars.len()).max().unwrap_or(0);
     let row = HEAD + bars as f64 * STEP + 14.0;
@@ -50,7 +50,7 @@ pub fn svg(groups: &[Group], note: &str) -> String {
     out
 }
 
-/// Two digits that say something.
+/// Formats a value with two significant digits.
 fn shown(value: f64) -> String {
     match value {
         value if value < 1.0 => format!("{value:.2}"),

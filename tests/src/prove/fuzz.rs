@@ -9,16 +9,16 @@ use super::{HarnessError, output, text};
 
 /// The directory with one archive of inputs per target, named `TARGET.tar.gz`.
 const CORPUS: &str = "fuzz/corpus";
-/// So many run at once.
+/// The number of targets that run concurrently.
 const AT_ONCE: usize = 2;
 /// The longest input, bytes.
 const INPUT_MAX: usize = 2048;
-/// An input that takes longer hangs, seconds of a machine that may be busy. Their own bounds on CPU time are far below.
+/// Seconds after which an input counts as hung, even on a busy machine. The targets' own CPU limits are much lower.
 const HANG: u64 = 120;
-/// A program that grows beyond this leaks, MiB.
+/// Memory in MiB above which a target counts as leaking.
 const MEMORY_MIB: u64 = 1024;
 
-/// What became of a target.
+/// The result of fuzzing a target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fuzzed {
     pub target: String,
@@ -26,7 +26,7 @@ pub struct Fuzzed {
     pub executions: u64,
     /// Edges that were reached.
     pub edges: u64,
-    /// How its promise was broken, if it was.
+    /// The violated property, if any.
     pub broken: Option<String>,
 }
 
@@ -82,7 +82,7 @@ fn one(program: &Path, target: &str, seconds: u64) -> Result<Fuzzed, HarnessErro
     Ok(outcome)
 }
 
-/// What libFuzzer says.
+/// Parses libFuzzer's output.
 fn read(target: &str, sound: bool, said: &str) -> Result<Fuzzed, HarnessError> {
     let number = |text: Option<&str>| text.and_then(|text| text.split_whitespace().next()?.parse::<u64>().ok());
     let executions = number(said.lines().find_map(|line| line.strip_prefix("stat::number_of_executed_units:")));

@@ -1,5 +1,5 @@
-//! What was run already, kept beside the programs: a long gate that is ended goes on where it was, as long as it runs the
-//! very same simulator.
+//! Records completed runs beside the binaries, so that an interrupted `prove` resumes as long as the simulator is
+//! unchanged.
 //!
 //! ```text
 //! one JSON object a line: {"program": digest, "what": "seeds/8/kill/3", "result": …}
@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 
 use super::HarnessError;
 
-/// Results by what was run.
+/// Results by run name.
 pub struct Ledger {
     path: PathBuf,
     program: String,
@@ -32,7 +32,7 @@ struct Line {
 }
 
 impl Ledger {
-    /// Of this simulator, at `path`. What others left there is passed over, and so is a line that was cut off.
+    /// Opens the ledger at `path`, ignoring truncated lines and the results of other simulator builds.
     pub fn open(path: &Path, simulator: &Path) -> Result<Self, HarnessError> {
         let file = |path: &Path| {
             let path = path.display().to_string();
@@ -48,12 +48,11 @@ impl Ledger {
         Ok(Self { path: path.to_owned(), program, known })
     }
 
-    /// The result, if there is one.
     pub fn result<T: DeserializeOwned>(&self, what: &str) -> Option<T> {
         self.known.get(what).and_then(|result| serde_json::from_value(result.clone()).ok())
     }
 
-    /// Writes one down.
+    /// Appends a result.
     pub fn keep<T: Serialize>(&mut self, what: String, result: &T) -> Result<(), HarnessError> {
         let file = |source| HarnessError::File { path: self.path.display().to_string(), source };
         let result = serde_json::to_value(result).expect("results are always serializable");

@@ -1,7 +1,7 @@
-//! The long gate: runs everything that proves something and writes the figures down, with what they are worth.
+//! The long test suite, which runs all reliability tests and records their results and confidence bounds.
 //!
-//! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes and file
-//! systems), [`fuzz`] (inputs guided by coverage), [`ledger`] (what was run already), [`page`] (the table in
+//! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes
+//! and file systems), [`fuzz`] (inputs guided by coverage), [`ledger`] (what was run already), [`page`] (the table in
 //! `docs/reliability.md`).
 
 use std::fmt;
@@ -15,33 +15,34 @@ pub mod real;
 pub mod seeds;
 pub mod soak;
 
-/// Why nothing was proven: neither a pass nor a failure of the product.
+/// An error that is neither a pass nor a failure of the product.
 #[derive(Debug, thiserror::Error)]
 pub enum HarnessError {
-    /// A program of ours does not start.
+    /// A test program failed to start.
     #[error("failed to run {program}: {source}")]
     Program { program: String, source: std::io::Error },
     /// There is no program to test.
     #[error(transparent)]
     Binary(#[from] crate::cluster::binary::NoBinary),
-    /// A file of ours.
+    /// A file of the harness could not be read or written.
     #[error("{path}: {source}")]
     File { path: String, source: std::io::Error },
-    /// The page has no place for the figures.
+    /// The page lacks the markers for the results.
     #[error("{0} lacks the markers that enclose the generated results")]
     Markers(String),
-    /// There is nothing to fuzz with.
+    /// The fuzz binary is missing.
     #[error("no fuzz binary was given: `.ci/fuzz build` builds one and prints its path")]
     NoFuzzProgram,
-    /// The simulator does not do the same twice.
+    /// Two runs with the same seed differed.
     #[error("the simulator is not deterministic: two runs with the same seed differ")]
     NotDeterministic,
-    /// A run that said nothing that could be counted.
+    /// A run printed no results.
     #[error("no results in this output: {0}")]
     NoFigures(String),
 }
 
-/// Of `failed` in `of` independent runs, with 95 % confidence: the rule of three where none failed.
+/// The upper bound on the failure rate at 95 % confidence, given `failed` of `of` independent runs. With no failures,
+/// this is the rule of three.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bound {
     pub failed: u64,
@@ -58,13 +59,13 @@ impl fmt::Display for Bound {
     }
 }
 
-/// Runs a program to its end.
+/// Runs a program to completion.
 fn output(command: &mut Command) -> Result<Output, HarnessError> {
     let program = command.get_program().to_string_lossy().into_owned();
     command.output().map_err(|source| HarnessError::Program { program, source })
 }
 
-/// Standard output and error, one behind the other.
+/// Standard output followed by standard error.
 fn text(output: &Output) -> String {
     let bytes = [&output.stdout[..], &output.stderr[..]].concat();
     String::from_utf8_lossy(&bytes).into_owned()

@@ -1,4 +1,4 @@
-//! The figures as a page shows them, between two markers.
+//! Renders results into a Markdown page, between two markers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,15 +10,15 @@ use super::real::{Outcome, Status};
 use super::seeds::Sum;
 use super::{Bound, HarnessError};
 
-/// Stands before a part of the page that is written.
+/// The marker before a generated section.
 fn begin(part: &str) -> String {
     format!("<!-- prove:{part} -->")
 }
 
-/// Stands behind every such part.
+/// The marker after every generated section.
 const END: &str = "<!-- prove:end -->";
 
-/// The simulated clusters: the sum of all, and what each scenario had.
+/// The simulation results, in total and per scenario.
 pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
     let mut all = Sum::default();
     for sum in sums.values() {
@@ -46,7 +46,7 @@ pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
     text
 }
 
-/// The planted bugs: who found each, and with how many seeds.
+/// The planted bugs, with what detected each and how many seeds that took.
 pub fn teeth(bites: &[Bite]) -> String {
     let found = bites.iter().filter(|bite| bite.found.is_some()).count();
     let mut times: Vec<f64> = bites.iter().filter(|bite| bite.found.is_some()).map(|bite| bite.cpu).collect();
@@ -64,7 +64,8 @@ pub fn teeth(bites: &[Bite]) -> String {
     format!("Planted bugs caught: {found} of {}, after a median of {median:.1} s of CPU: {each}.\n", bites.len())
 }
 
-/// Real processes, as a table. What shows that each fault was there, and all other figures, are printed where they run.
+/// The table of tests with real processes. The evidence for each fault and other details are only printed during the
+/// run.
 pub fn real(outcomes: &[Outcome]) -> String {
     let mut text = "| Suite | Rounds | Result | Acknowledged writes lost | Longest write outage, p50 / p99 in ms |\n\
                     |---|---|---|---|---|\n"
@@ -94,7 +95,7 @@ pub fn real(outcomes: &[Outcome]) -> String {
     text
 }
 
-/// `a leader killed: 12 times, write gap p50 1090 ms, p99 1343 ms, longest 1343 ms` in short.
+/// Abbreviates a line such as `a leader killed: 12 times, write gap p50 1090 ms, p99 1343 ms, longest 1343 ms`.
 fn gap(figure: &str) -> Option<String> {
     let (what, rest) = figure.split_once(": ")?;
     let (_, rest) = rest.split_once(", write gap p50 ")?;

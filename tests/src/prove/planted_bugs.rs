@@ -10,7 +10,7 @@ use super::seeds::simulate;
 use super::{HarnessError, cpu_seconds, output, text};
 use crate::sim::scenario::Scenario;
 
-/// Who is to find a bug.
+/// The test that must detect a bug.
 #[derive(Clone, Copy, Debug)]
 pub enum Finder {
     /// Seeds of this scenario, from 1 on.
@@ -19,13 +19,12 @@ pub enum Finder {
     Test(&'static str),
 }
 
-/// What became of a planted bug.
+/// The result of planting a bug.
 #[derive(Clone, Debug)]
 pub struct Bite {
     pub fault: &'static str,
-    /// Who was to find it.
     pub finder: Finder,
-    /// The seed that found it, and what it said; `None`: nobody did.
+    /// The seed that detected the bug and its message, or `None` if the bug was missed.
     pub found: Option<(u64, String)>,
     /// CPU seconds until then.
     pub cpu: f64,
@@ -36,7 +35,6 @@ const SEEDS: u64 = 40;
 /// Length of the safety phase.
 const SAFETY: u64 = 8;
 
-/// Who is to find which bug.
 pub fn finder(fault: PlantedBug) -> Finder {
     match fault {
         PlantedBug::VoteUnsynced => Finder::Seeds(Scenario::Election),
@@ -47,7 +45,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
         PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
         PlantedBug::CorruptAsTorn => Finder::Seeds(Scenario::LogRot),
-        // The simulation does not see it: repair brings back what one node removed from one that has not looked yet.
+        // The simulation misses this bug, because repair restores the removed data from a node that still has it.
         PlantedBug::CollectsUploads => {
             Finder::Test("node::tests::collecting::an_upload_is_nobodys_orphan_before_its_entry_comes")
         }
@@ -106,7 +104,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
     }
 }
 
-/// Plants every bug that `wanted` names (all, if it names none) and looks who finds it.
+/// Plants each bug in `wanted`, or all if it is empty, and checks that it is detected.
 pub fn bite(
     sim: &Path,
     wanted: &[String],

@@ -1,4 +1,4 @@
-//! Real processes and file systems: runs end-to-end tests with many rounds and collects what they say.
+//! Runs end-to-end tests on real processes and file systems for many rounds, and collects their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,17 +12,17 @@ use crate::fault;
 /// A module of the end-to-end tests that installs faults.
 #[derive(Clone, Copy, Debug)]
 pub struct Suite {
-    /// What it does.
+    /// A description of the suite.
     pub what: &'static str,
     /// Its module in `tests/tests/e2e`.
     pub module: &'static str,
     /// The kinds of fault that the suite must install.
     pub kinds: &'static [&'static str],
-    /// Rounds for one of ours.
+    /// The suite's rounds per requested round.
     pub scale: f64,
-    /// Whether it does everything once: more rounds only make what it does larger.
+    /// Whether the suite runs each test once, so that more rounds only increase its size.
     pub once: bool,
-    /// Whether its servers are as optimized as this program: where they read everything again and again.
+    /// Whether its servers use this program's build profile, for suites that reread all data repeatedly.
     pub optimized: bool,
 }
 
@@ -34,7 +34,6 @@ const fn once(what: &'static str, module: &'static str, kinds: &'static [&'stati
     Suite { once: true, ..suite(what, module, kinds) }
 }
 
-/// All of them.
 pub const SUITES: [Suite; 16] = [
     suite("kills and pauses", "faults", &["leader-kill", "follower-kill", "pause", "cluster-kill"]),
     Suite {
@@ -72,22 +71,21 @@ pub const SUITES: [Suite; 16] = [
 /// Whether the tests of a suite passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// All of them.
     Passed,
     /// At least one test failed.
     Failed,
-    /// The tests themselves did not work: neither of both.
+    /// The harness failed, which is neither a pass nor a failure.
     HarnessError,
 }
 
-/// How often a fault was there.
+/// How often a fault was injected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Installed {
-    /// How often that was said.
+    /// The number of reports.
     pub times: u64,
-    /// What was counted, all in all.
+    /// The sum of the reported counts.
     pub counted: u64,
-    /// What that is; with other evidence than a number, that.
+    /// The unit of the counts, or the evidence if it is not a number.
     pub unit: String,
 }
 
@@ -113,28 +111,26 @@ impl fmt::Display for Installed {
     }
 }
 
-/// What a suite came to.
+/// The result of a suite.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     pub suite: Suite,
-    /// How many rounds it had.
     pub rounds: u64,
-    /// Whether its tests passed.
     pub status: Status,
-    /// Faults that were there.
+    /// The faults that were injected.
     pub installed: BTreeMap<String, Installed>,
     /// The kinds of the installed faults.
     pub kinds: BTreeSet<String>,
-    /// Faults that were not: what they would prove is not proven.
+    /// The faults that were not injected, and so were not tested.
     pub missing: Vec<String>,
     /// Acknowledged writes that were read again.
     pub acknowledged: u64,
-    /// Lines of figures.
+    /// Lines with measurements.
     pub figures: Vec<String>,
 }
 
 impl Outcome {
-    /// Whether everything that it is about is proven.
+    /// Whether the suite passed with all its faults injected.
     pub fn proven(&self) -> bool {
         self.status == Status::Passed && self.missing.is_empty() && self.absent().is_empty()
     }
@@ -145,7 +141,7 @@ impl Outcome {
     }
 }
 
-/// Runs the suites with so many rounds; all of them, or those of these modules. What there is so far is shown after each.
+/// Runs the suites of these modules, or all of them, and reports the results so far after each.
 pub fn run(
     rounds: u64,
     modules: &[String],
@@ -164,7 +160,7 @@ fn one(suite: Suite, rounds: u64) -> Result<Outcome, HarnessError> {
     let rounds = ((rounds as f64 * suite.scale) as u64).max(1);
     let mut command = Command::new("cargo");
     command.args(["test", "--workspace", "--locked"]);
-    // As this program was built, so that nothing is built twice.
+    // Use this program's build profile, so that nothing is built twice.
     if cfg!(feature = "planted-faults") {
         command.args(["--features", "holdfast-tests/planted-faults"]);
     }
@@ -184,7 +180,7 @@ fn one(suite: Suite, rounds: u64) -> Result<Outcome, HarnessError> {
     }
     let outcome = read(suite, if suite.once { 1 } else { rounds }, done.status.success(), &said);
     println!("{}: {:?}, {} acknowledged writes", suite.what, outcome.status, outcome.acknowledged);
-    // The page has the gaps alone.
+    // The page shows only the gaps.
     outcome.installed.iter().for_each(|(fault, times)| println!("  {fault}: {times}"));
     outcome.figures.iter().for_each(|figure| println!("  {figure}"));
     if outcome.status != Status::Passed {
@@ -226,7 +222,7 @@ fn read(suite: Suite, rounds: u64, passed: bool, said: &str) -> Outcome {
     Outcome { suite, rounds, status, installed, kinds: there, missing, acknowledged, figures }
 }
 
-/// Whether every test that failed did so because it did not work itself: that is what its own panic says.
+/// Whether every failed test reported a harness error in its panic.
 fn only_the_harness(said: &str) -> bool {
     // The last list under this heading has the names alone.
     let names = said.rsplit_once("\nfailures:\n").map_or("", |(_, after)| after);

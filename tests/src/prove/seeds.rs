@@ -1,4 +1,4 @@
-//! Many simulated clusters, and what they come to per scenario.
+//! Runs many simulated clusters and sums the results per scenario.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -11,19 +11,19 @@ use super::ledger::Ledger;
 use super::{HarnessError, cpu_seconds, output, text};
 use crate::sim::scenario::Scenario;
 
-/// What the runs of one scenario came to.
+/// The totals of one scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Sum {
     pub runs: u64,
     /// Simulated time, in seconds.
     pub simulated: f64,
-    /// Faults that were there.
+    /// Faults injected.
     pub faults: u64,
     /// Operations of clients.
     pub operations: u64,
     /// Acknowledged writes among them.
     pub acknowledged: u64,
-    /// Runs that broke a promise, with the first line of how.
+    /// The first line of each run's violation.
     pub violations: Vec<String>,
     /// CPU time, in seconds.
     pub cpu: f64,
@@ -44,7 +44,7 @@ impl Sum {
     }
 }
 
-/// What a process dies of that has used the CPU seconds that it may: the simulator's limit on itself.
+/// The signal that ends the simulator when it exceeds its own CPU limit.
 const SIGXCPU: i32 = 24;
 
 /// One run of the simulator in a process of its own; its output, and whether it passed.
@@ -64,18 +64,17 @@ pub fn simulate(
     Ok((done.status.success(), format!("{verdict}{}", text(&done))))
 }
 
-/// That a seed means something: two processes do exactly the same.
+/// Verifies that two processes with the same seed behave identically.
 pub fn prove_determinism(sim: &Path) -> Result<(), HarnessError> {
     let first = simulate(sim, Scenario::Mixed, 7, 4, &[])?;
     if first == simulate(sim, Scenario::Mixed, 7, 4, &[])? { Ok(()) } else { Err(HarnessError::NotDeterministic) }
 }
 
-/// What one run came to.
+/// The result of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Run {
-    /// The simulator's line of figures; none where it died.
+    /// The simulator's result line, which is empty if it crashed.
     line: String,
-    /// How it broke a promise, if it did.
     violation: Option<String>,
     /// CPU time, in seconds.
     cpu: f64,
@@ -88,14 +87,14 @@ pub struct Wanted {
     pub first: u64,
     /// Length of the safety phase, seconds.
     pub safety: u64,
-    /// Runs, over all scenarios; those of before are counted.
+    /// Total runs over all scenarios, including those of earlier invocations.
     pub runs: u64,
     /// CPU seconds that may be spent now.
     pub budget: f64,
 }
 
-/// All scenarios with seeds from the first on, every scenario as often, until there are runs enough or the budget is
-/// spent. Runs that the ledger has are not repeated. `shown` is told after every seed.
+/// Runs all scenarios equally often, with consecutive seeds, until there are enough runs or the budget is spent. Runs
+/// in the ledger are not repeated. `shown` is called after every seed.
 pub fn spend(
     sim: &Path,
     wanted: Wanted,
@@ -121,7 +120,7 @@ pub fn spend(
             runs += 1;
             let sum = sums.entry(scenario.to_string()).or_default();
             if sum.add(&run.line).is_none() {
-                // It died: a failure of the product, without figures.
+                // The simulator crashed, which is a product failure without a result line.
                 sum.runs += 1;
             }
             sum.cpu += run.cpu;
@@ -137,7 +136,7 @@ pub fn spend(
     Ok(sums)
 }
 
-/// How many of the wanted runs are not there, since the budget was spent before.
+/// The number of requested runs that the budget did not cover.
 pub fn missing(sums: &BTreeMap<String, Sum>, wanted: u64) -> u64 {
     wanted.saturating_sub(sums.values().map(|sum| sum.runs).sum())
 }
@@ -151,7 +150,7 @@ fn one(sim: &Path, scenario: Scenario, seed: u64, safety: u64) -> Result<Run, Ha
         (true, _) if line.is_empty() => return Err(HarnessError::NoFigures(said)),
         (true, _) => None,
         (false, Some(why)) => Some(format!("{scenario} seed {seed}: {why}")),
-        // Neither a verdict nor a panic: killed from outside, or never begun.
+        // There is neither a verdict nor a panic, so it was killed externally or never started.
         (false, None) => return Err(HarnessError::NoFigures(said)),
     };
     if let Some(why) = &violation {

@@ -1,5 +1,5 @@
-//! A network that can be made worse while it is used, without root: in front of every node's peer port stands a proxy
-//! that knows who dialled, and what becomes of bytes from one process to another is set per direction.
+//! A network whose faults can be changed at run time, without root. A proxy in front of every node's peer port
+//! identifies the dialling process, and link conditions are set per direction.
 //!
 //! ```text
 //! n1 ──▶ front of n2 ──[ link n1→n2 ]──▶ n2        a link: open or shut, latency, bandwidth, segments
@@ -25,29 +25,29 @@ mod pump;
 use origin::Origin;
 pub use origin::{GATEWAY, STRANGER};
 
-/// What a link does with bytes.
+/// The conditions of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weather {
     /// Whether anything gets through.
     pub open: bool,
     /// How long each byte takes.
     pub latency: Duration,
-    /// By how much that varies, up and down.
+    /// The latency varies by up to this much in either direction.
     pub jitter: Duration,
-    /// Bytes a second.
+    /// Bytes per second.
     pub rate: Option<u64>,
-    /// So many bytes at the beginning of whatever is read at once go on one by one, each in a segment of its own.
+    /// This many bytes at the start of each read are forwarded in single-byte segments.
     pub singly: usize,
 }
 
 impl Weather {
-    /// Nothing is wrong.
+    /// A healthy link.
     pub const FINE: Self = Self { open: true, latency: Duration::ZERO, jitter: Duration::ZERO, rate: None, singly: 0 };
-    /// Nothing gets through, and nobody is told.
+    /// A black hole: nothing gets through, and neither side is notified.
     pub const SHUT: Self = Self { open: false, ..Self::FINE };
 }
 
-/// What the proxy did, since it was made.
+/// The proxy's counters.
 #[derive(Debug, Default)]
 pub struct Counts {
     connections: AtomicU64,
@@ -61,17 +61,17 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// How often a link that was shut kept something back.
+    /// How often a blocked link held data back.
     pub fn kept(&self) -> u64 {
         self.kept.load(Ordering::Relaxed)
     }
 
-    /// Bytes handed on.
+    /// Bytes forwarded.
     pub fn moved(&self) -> u64 {
         self.moved.load(Ordering::Relaxed)
     }
 
-    /// Bytes that came before latency let them go on.
+    /// Bytes that were delayed by latency.
     pub fn delayed(&self) -> u64 {
         self.delayed.load(Ordering::Relaxed)
     }
@@ -81,23 +81,23 @@ impl Counts {
         self.held_us.load(Ordering::Relaxed) / 1000
     }
 
-    /// Bytes that went on in a segment of their own.
+    /// Bytes forwarded in single-byte segments.
     pub fn single(&self) -> u64 {
         self.single.load(Ordering::Relaxed)
     }
 
-    /// Connections reset by order.
+    /// Connections that were reset on request.
     pub fn reset(&self) -> u64 {
         self.reset.load(Ordering::Relaxed)
     }
 
-    /// Connections of processes that are nobody's: no setting applied to them.
+    /// Connections from unknown processes, to which no link conditions applied.
     pub fn strangers(&self) -> u64 {
         self.strangers.load(Ordering::Relaxed)
     }
 }
 
-/// All links, by who sends and who receives.
+/// All links, by sender and receiver.
 #[derive(Default)]
 struct Links(Mutex<BTreeMap<(String, String), watch::Sender<Weather>>>);
 
@@ -112,7 +112,7 @@ impl Links {
     }
 }
 
-/// The proxies of a cluster's nodes. They stand until this is dropped.
+/// The proxies of a cluster's nodes, which run until this is dropped.
 pub struct Proxy {
     fronts: Vec<TcpListener>,
     dialled: Vec<String>,
@@ -124,7 +124,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Proxies for so many nodes, which take no connection yet.
+    /// Binds proxies for `nodes` nodes without accepting connections yet.
     pub async fn bind(nodes: usize) -> io::Result<Self> {
         let (mut fronts, mut dialled) = (Vec::new(), Vec::new());
         for _ in 0..nodes {
@@ -155,18 +155,18 @@ impl Proxy {
         }
     }
 
-    /// What bytes from `from` to `to` meet from now on. Names are those of nodes, or [`GATEWAY`].
+    /// Sets the conditions from `from` to `to`, which are node names or [`GATEWAY`].
     pub fn set(&self, from: &str, to: &str, weather: Weather) {
         self.links.with(from, to, |link| link.send_replace(weather));
     }
 
-    /// The same both ways.
+    /// Sets the conditions in both directions.
     pub fn set_both(&self, one: &str, other: &str, weather: Weather) {
         self.set(one, other, weather);
         self.set(other, one, weather);
     }
 
-    /// The same on every link among these.
+    /// Sets the conditions of every link between these processes.
     pub fn set_all(&self, names: &[&str], weather: Weather) {
         for from in names {
             for to in names.iter().filter(|to| *to != from) {
@@ -175,25 +175,24 @@ impl Proxy {
         }
     }
 
-    /// Every link is as it should be again.
+    /// Restores every link.
     pub fn heal(&self) {
         for link in self.links.0.lock().values() {
             link.send_replace(Weather::FINE);
         }
     }
 
-    /// Resets every connection, in the middle of whatever goes over it.
+    /// Resets every connection, even in the middle of a transfer.
     pub fn reset(&self) {
         self.resets.send_modify(|order| *order += 1);
     }
 
-    /// What it did so far.
     pub fn counts(&self) -> &Counts {
         &self.counts
     }
 }
 
-/// The way to one node.
+/// The route to one node.
 #[derive(Clone)]
 struct Road {
     to: String,
@@ -216,7 +215,7 @@ async fn accept(front: TcpListener, road: Road) {
     }
 }
 
-/// One connection from its beginning to its end.
+/// Proxies one connection until it closes.
 async fn carry(near: TcpStream, mut road: Road) {
     let Ok((own, dialler)) = near.local_addr().and_then(|own| Ok((own, near.peer_addr()?))) else { return };
     let from = match tokio::task::spawn_blocking(move || origin::of(dialler, own)).await {

@@ -1,30 +1,31 @@
-//! Who dialled: the process that holds the other end of a connection on loopback, by what `/proc` says.
+//! Identifies the process at the other end of a loopback connection, using `/proc`.
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-/// A gateway that keeps nothing.
+/// The name of a standalone gateway.
 pub const GATEWAY: &str = "gateway";
-/// Somebody who is neither a node nor a gateway of this test.
+/// The name of a process that is neither a node nor a gateway of this test.
 pub const STRANGER: &str = "stranger";
 
-/// Who it was.
+/// The owner of a socket.
 pub(super) enum Origin {
-    /// The child process of this one with this name.
+    /// The child process with this name.
     Child(String),
-    /// Nobody has the socket any more: it was given up.
+    /// The socket has been closed.
     Gone,
     /// Any other process.
     Stranger,
 }
 
-/// How long, and how often, somebody is looked for: a process that was killed loses its command line and its list of
-/// files before its sockets are closed, and how soon they follow is up to a busy machine.
+/// The number of attempts to find the owner. A killed process loses its command line and file list before its sockets
+/// close, which can take a while on a busy machine.
 const LOOKS: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(40);
 
-/// Whose socket is bound to `dialler` and connected to `own`. Blocks: strangers are known for sure after 2 s.
+/// Finds the owner of the socket that is bound to `dialler` and connected to `own`. Blocks for up to 2 s if it is an
+/// unknown process.
 pub(super) fn of(dialler: SocketAddr, own: SocketAddr) -> Origin {
     for look in 0..LOOKS {
         match open(dialler, own).map(|inode| owner(&inode)) {

@@ -1,4 +1,4 @@
-//! Bytes of one connection, both ways, through the weather of their links.
+//! Forwards the bytes of one connection in both directions, subject to the conditions of their links.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -15,7 +15,7 @@ use crate::rng::Rng;
 
 type Link = watch::Receiver<Weather>;
 
-/// Bytes read in one go, and how many of such may be under way: what latency does not slow down.
+/// The size of one read, and the number of reads in flight. Together they bound throughput under latency.
 const CHUNK: usize = 16 << 10;
 const UNDER_WAY: usize = 64;
 
@@ -28,7 +28,7 @@ async fn passes(link: &mut Link, counts: &Counts) {
     }
 }
 
-/// A connection on its way through.
+/// A proxied connection.
 pub(super) struct Connection<'a> {
     near: TcpStream,
     far: Option<TcpStream>,
@@ -38,12 +38,12 @@ pub(super) struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    /// One that was taken, and the links that its bytes use.
+    /// Wraps an accepted connection and its two links.
     pub(super) fn new(near: TcpStream, there: Link, home: Link, counts: &'a Counts) -> Self {
         Self { near, far: None, there, home, counts }
     }
 
-    /// Dials on to `back`, and moves bytes until both sides have ended, one has broken, or `reset` comes.
+    /// Connects to `back` and forwards bytes until both sides have closed, one has failed, or `reset` fires.
     pub(super) async fn run(mut self, back: &str, reset: impl Future) {
         let ended = tokio::select! {
             ended = self.carry(back) => ended,
@@ -53,14 +53,15 @@ impl<'a> Connection<'a> {
             }
         };
         if ended.is_err() {
-            // Both are told that something broke.
+            // Both sides see a reset.
             for stream in [Some(self.near), self.far].into_iter().flatten() {
                 let _ = stream.set_zero_linger();
             }
         }
     }
 
-    /// A connection begins when both ways are open, as a handshake would need, and a breach is told of no earlier.
+    /// Like a handshake, a connection starts only when both directions are open. A failure is not reported before that
+    /// either.
     async fn carry(&mut self, back: &str) -> io::Result<()> {
         passes(&mut self.there, self.counts).await;
         passes(&mut self.home, self.counts).await;

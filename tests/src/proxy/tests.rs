@@ -1,4 +1,4 @@
-//! The proxy before a server that says everything twice as an echo would; who dials is this process, a stranger.
+//! Tests the proxy in front of an echo server. The client is this process, which counts as unknown.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{Proxy, STRANGER, Weather};
 const SOON: Duration = Duration::from_millis(150);
 const LATE: Duration = Duration::from_secs(20);
 
-/// A proxy before an echo, and a connection through it over which something has gone already.
+/// A proxy in front of an echo server, and a connection that has already been used.
 async fn echo() -> (Proxy, TcpStream) {
     let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = server.local_addr().unwrap().to_string();
@@ -30,7 +30,7 @@ async fn echo() -> (Proxy, TcpStream) {
     (proxy, stream)
 }
 
-/// Whether what is sent comes back in time.
+/// Whether the echo arrives in time.
 async fn said(stream: &mut TcpStream, within: Duration) -> bool {
     let mut back = [0; 5];
     stream.write_all(b"hello").await.unwrap();

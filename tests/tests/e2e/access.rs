@@ -1,5 +1,5 @@
-//! Several users on one cluster, through the real S3 port and the real commands: what each may do, what policies of buckets
-//! add and take away, how fast a revoked key stops working, what the audit log says.
+//! Tests access control with several users through the S3 port and the CLI: permissions, bucket policies, the latency
+//! of key revocation, and the audit log.
 
 use std::time::{Duration, Instant};
 
@@ -53,7 +53,7 @@ fn code(reply: &Reply) -> String {
     inner.map_or_else(|| reply.status.as_u16().to_string(), |(code, _)| code.to_owned())
 }
 
-/// Asks at every gateway until all answer so.
+/// Polls every gateway until all return the expected response.
 async fn everywhere(cluster: &Cluster, keys: &Keys, asked: impl Fn() -> Call, expected: &str) -> Test {
     for at in 0..cluster.len() {
         let probe = || async {
@@ -100,11 +100,11 @@ async fn teams_share_a_cluster_safely() {
         let users = holdfast(cluster, 0, &["user", "list"]).await?;
         must(users[0]["groups"][0] == "everyone" && users[0]["keys"][0] == *ann.access, users.to_string())?;
 
-        // What one makes is one's own: nobody else may look.
+        // A new bucket is private to its creator.
         everywhere(cluster, &ann, || Call::bucket(Method::PUT, "ann-data"), "200").await?;
         let made = call(cluster, 1, &ann, put("ann-data", "k")).await?;
         must(made.status == 200, made.text())?;
-        // The younger key: gateways may know the elder one before.
+        // Wait for the newer key, because gateways may learn of the older one first.
         everywhere(cluster, &bob, || Call::bucket(Method::GET, "no-such-bucket"), "NoSuchBucket").await?;
         for (asked, expected) in [
             (get("ann-data", "k"), "AccessDenied"),
@@ -123,7 +123,7 @@ async fn teams_share_a_cluster_safely() {
         must(!listed.text().contains("ann-data"), listed.text())?;
         must(anonymous(cluster, 0, "/ann-data/k").await? == 403, "nobody may look")?;
 
-        // The owner's policy lets one user and one prefix in, and a bulk delete judges key by key.
+        // The owner's policy admits one user to one prefix, and a bulk delete is authorized per key.
         let shared = r#"{"Version":"2012-10-17","Statement":[
           {"Effect":"Allow","Principal":{"AWS":"arn:aws:iam:::user/bob"},"Action":["s3:GetObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::ann-data/shared/*"},
           {"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::ann-data/public/*"}]}"#;
@@ -169,13 +169,13 @@ async fn teams_share_a_cluster_safely() {
         // A policy that locks its owner out is accepted; the root key repairs it.
         let locked = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::bob-data","arn:aws:s3:::bob-data/*"]}]}"#;
         must(call(cluster, 0, &bob, set_policy("bob-data", locked)).await?.status == 204, "locked")?;
-        // Reading it, for a gateway that has not heard of it yet must not remove it.
+        // Only read it, because a gateway that has not learned of it yet must not remove it.
         let look = || Call::bucket(Method::GET, "bob-data").query("policy", "");
         everywhere(cluster, &bob, look, "AccessDenied").await?;
         let drop = Call::bucket(Method::DELETE, "bob-data").query("policy", "");
         must(call(cluster, 1, cluster.keys(), drop).await?.status == 204, "repaired")?;
 
-        // Why?
+        // The decision can be explained.
         let explain = ["explain", "--key", &bob.access, "--action", "s3:GetObject", "--resource", "forbidden/k"];
         let why = holdfast(cluster, 1, &explain).await?;
         must(why["decision"] == "denied" && why["why"] == "denied by statement 1 of policy team", why.to_string())?;
@@ -241,7 +241,7 @@ tags = { team = "reports" }
         let bulk = call(cluster, 0, &cara, delete).await?;
         must(bulk.status == 200 && bulk.text().matches("AccessDenied").count() == 2, bulk.text())?;
 
-        // Buckets that were made by the file or by a command own their objects as the configuration says.
+        // Buckets created by the provision file or by a command get the configured object ownership.
         holdfast(cluster, 0, &["bucket", "create", "commanded"]).await?;
         for bucket in ["reports", "commanded"] {
             let list = Call::bucket(Method::PUT, bucket).query("acl", "").header("x-amz-acl", "authenticated-read");

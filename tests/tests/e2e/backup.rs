@@ -1,5 +1,4 @@
-//! The restore drill, as docs/disaster-recovery.md has it: a backup of a running cluster, the cluster's end, a new one made of
-//! the backup.
+//! The restore drill of docs/disaster-recovery.md: back up a running cluster, destroy it, and restore a new one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use tokio::process::Command;
 type Test = Result<(), Failure>;
 type Objects = BTreeMap<(&'static str, String), Bytes>;
 
-/// Runs `holdfast` with the environment of node number `at`.
+/// Runs `holdfast` with the environment of node `at`.
 pub async fn holdfast(cluster: &mut Cluster, at: usize, args: &[&str]) -> Result<serde_json::Value, Failure> {
     let binary = cluster.binary().to_owned();
     let (keys, endpoint) = (cluster.keys().clone(), cluster.endpoint(at));
@@ -113,7 +112,7 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
         let first = holdfast(cluster, 0, &["backup", "create", &place]).await?;
         assert_eq!(first["copied_blobs"], 4, "{first}");
 
-        // The next one copies only what is new, and the store itself is a place for backups, too.
+        // The next backup is incremental, and the store itself can be a backup location.
         put(&mut s3, &mut objects, "photos", "d9/large".to_owned(), rng.bytes(700_000)).await?;
         let head = s3.call(Call::object(Method::HEAD, "photos", "d0/large")).await?;
         let version = head.header("x-amz-version-id").unwrap_or_default();
@@ -129,7 +128,7 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
         assert_eq!(in_s3["copied_blobs"], 4, "{in_s3}");
         let in_s3 = holdfast(cluster, 2, &["backup", "list", "s3://kept-here/holdfast"]).await?;
         assert_eq!(in_s3.as_array().map(Vec::len), Some(1));
-        // Old ones go, with what only they named; of the newest everything stays, as the restore below shows.
+        // Old backups are removed with their unreferenced blobs. The restore below shows that the newest is complete.
         let pruned = holdfast(cluster, 2, &["backup", "prune", &place, "--keep", "1"]).await?;
         assert_eq!(
             (&pruned["backups"], &pruned["blobs"]),
@@ -165,7 +164,7 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
         let lost = s3.call(Call::object(Method::GET, "photos", "lost")).await?;
         assert_eq!(lost.status, 404, "it came behind the cut");
         put(&mut s3, &mut objects, "photos", "small/1".to_owned(), b"new".to_vec()).await?;
-        // Every node has everything: any one may go.
+        // Every node has all data, so any one may fail.
         cluster.node(0).kill();
         check(&mut client(cluster, 1), &objects).await
     })
@@ -198,13 +197,13 @@ async fn a_damaged_backup_is_not_restored() {
     .await;
 }
 
-/// The keys of encryption are not in a backup: without them what was encrypted stays closed, with them it is as it was.
+/// A backup does not contain the encryption keys, so encrypted objects are readable only if the keys are supplied.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn encrypted_objects_come_back_with_their_keys_alone() {
     let keys = |ring: &str| vec![("HOLDFAST_ENCRYPTION_KEYS".to_owned(), ring.to_owned())];
     const OLD: &str = "old:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
     const NEW: &str = "new:AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=";
-    // A cluster that is restored wants as many copies as are configured, whatever it was founded with.
+    // A restored cluster uses the configured replication factor, not the original one.
     let env = [keys(OLD), vec![("HOLDFAST_REPLICAS".to_owned(), "1".to_owned())]].concat();
     let options = Options { nodes: 1, shards: 1, env, ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
@@ -220,7 +219,7 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
         }
         let place = cluster.dir().join("backups");
         holdfast(cluster, 0, &["backup", "create", &place.display().to_string()]).await?;
-        // What is kept there shows nothing.
+        // The backup contains no plaintext.
         for file in walk(&place) {
             let bytes = std::fs::read(&file)?;
             let seen = objects.values().any(|body| bytes.windows(64).any(|window| window == &body[..64]));
@@ -237,7 +236,7 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
             &["backup", "restore", &place, "--name", "n1", "--data", &data, "--peer-address", &address],
         )
         .await?;
-        // Rotated since: the old key stays behind the new one.
+        // After a rotation, the old key is listed after the new one.
         for (ring, opens) in [(NEW.to_owned(), false), (format!("{NEW}\n{OLD}"), true)] {
             let node = cluster.node(0);
             node.env.retain(|(name, _)| name != "HOLDFAST_ENCRYPTION_KEYS");

@@ -18,17 +18,17 @@ use http::Method;
 
 type Test = Result<(), Failure>;
 
-/// A look of the planner every 10 seconds, and one copy into each node at once.
+/// The planner runs every 10 seconds, and each node receives one replica at a time.
 const EVEN_WITHIN: Duration = Duration::from_secs(180);
 const NODES: usize = 6;
-/// A node's disk, and what is on it before others join.
+/// The size of a node's disk, and its usage before other nodes join.
 const DISK: u64 = 640 << 20;
 const OBJECTS: usize = 96;
 const OBJECT: usize = 2 << 20;
-/// Nodes end so close to the mean use of disks, percentage points.
+/// The allowed deviation from the mean disk usage, in percentage points.
 const CLOSE: f64 = 10.0;
 
-/// What was seen while the cluster grew.
+/// The measurements taken while the cluster grew.
 #[derive(Default)]
 struct Seen {
     /// By node: seconds and percent of its disk.
@@ -105,7 +105,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
                 let far = used.iter().any(|used| (used - mean).abs() > CLOSE);
                 if far { Err(format!("disks are used to {used:.0?} %")) } else { Ok(used) }
             };
-            // Who gave a copy away removes it bit by bit.
+            // A node deletes a moved replica gradually.
             let used = wait::until("disks to be used alike", EVEN_WITHIN, close).await?;
             println!("FIGURE three nodes become six: disks are used to {used:.0?} %");
         }
@@ -140,7 +140,7 @@ impl Seen {
     }
 }
 
-/// Use of disks, and what a request takes: the 99th percentile of each second, and the median.
+/// Plots disk usage, and the p99 and median request latency of each second.
 fn draw(seen: &Seen, began: Instant, asked: &[Asked]) -> String {
     let mut seconds: Vec<Vec<Duration>> = Vec::new();
     for (at, took) in asked.iter().flat_map(|asked| asked.began.iter().zip(&asked.took)) {
@@ -160,8 +160,8 @@ fn draw(seen: &Seen, began: Instant, asked: &[Asked]) -> String {
     plot::svg(&panels, &seen.joined)
 }
 
-/// Waits until so many nodes have as many replicas each, but for one, and lead as many groups; how many replicas those have that
-/// were not among the first three.
+/// Waits until the replica and leader counts of `nodes` nodes are balanced to within one. Returns the number of
+/// replicas on the added nodes.
 async fn even(cluster: &Cluster, nodes: usize) -> Result<u64, Failure> {
     let probe = || async {
         let status = cluster.status(0).await.map_err(|error| error.to_string())?;

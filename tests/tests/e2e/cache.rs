@@ -1,4 +1,4 @@
-//! A cache in a folder and a Redis, and all that can become of them: clients read what was written.
+//! Tests failures of the directory and Redis cache tiers: clients must always read what was written.
 
 use std::fs::File;
 use std::io;
@@ -18,7 +18,7 @@ use http::Method;
 type Test = Result<(), Failure>;
 
 const LEN: usize = (3 << 20) + 12_345;
-/// Longer than a tier is left alone after failures.
+/// Longer than a tier's circuit breaker stays open.
 const WITHIN: Duration = Duration::from_secs(60);
 
 fn client(cluster: &Cluster) -> Raw {
@@ -30,7 +30,7 @@ async fn put(cluster: &Cluster, body: &Bytes) -> Test {
     if reply.status.is_success() { Ok(()) } else { Err(Failure::new(reply.text())) }
 }
 
-/// Reads the object, which must be this one.
+/// Reads the object and checks that it has this body.
 async fn read(cluster: &Cluster, body: &Bytes) -> Test {
     let reply = client(cluster).call(Call::object(Method::GET, "bkt", "k")).await?;
     match reply.status.is_success() && reply.body == *body {
@@ -48,12 +48,13 @@ async fn count(cluster: &mut Cluster, what: &str, tier: &str) -> Result<u64, Fai
     value.ok_or_else(|| Failure::new(format!("no {line}")))
 }
 
-/// Reads again and again until a counter rises: blocks are stored behind clients' backs, and slow tiers are left alone for a while.
+/// Reads repeatedly until a counter rises, because blocks are stored asynchronously and slow tiers are bypassed for a
+/// while.
 async fn read_until(cluster: &mut Cluster, body: &Bytes, what: &str, tier: &str) -> Test {
     harm_until(cluster, body, what, tier, || Ok(())).await
 }
 
-/// The same with harm before each read: a block that was on its way into a tier undoes it.
+/// The same, but damages the cache before each read, because a block in flight to a tier would repair it.
 async fn harm_until(cluster: &mut Cluster, body: &Bytes, what: &str, tier: &str, harm: impl Fn() -> Test) -> Test {
     let (before, began) = (count(cluster, what, tier).await?, Instant::now());
     while count(cluster, what, tier).await? == before {
@@ -104,12 +105,12 @@ async fn whatever_becomes_of_the_tiers_clients_read_what_was_written() {
         };
         wait::until("every block in the folder", WITHIN, whole).await?;
 
-        // Files are damaged: what they hold is not believed, and Redis has it, too.
+        // Corrupt files are rejected, and Redis has the blocks too.
         let damage = || each_block(&folder, |path| File::options().write(true).open(path)?.set_len(1000));
         harm_until(cluster, &first, "unopened", "folder", damage).await?;
         harm_until(cluster, &first, "hits", "redis", damage).await?;
 
-        // The folder is emptied, and somebody writes into Redis.
+        // The directory is emptied, and Redis is overwritten.
         let empty = || each_block(&folder, |path| std::fs::remove_file(path));
         let forge = || {
             let script = b"local keys = redis.call('KEYS', '*') for _, key in ipairs(keys) do redis.call('APPEND', key, 'x') end return #keys";

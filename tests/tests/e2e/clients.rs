@@ -1,5 +1,5 @@
-//! Clients that vanish, stall or crawl, and gateways that die in the middle of uploads: nothing partial is ever seen,
-//! nothing of it stays, and others are served. `TEST_ROUNDS=20` runs the figures of the report.
+//! Tests clients that disconnect, stall or are slow, and gateways that die during uploads. Partial objects are never
+//! visible or left behind, and other clients are served. `TEST_ROUNDS=20` produces the published results.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,8 +24,8 @@ type Test = Result<(), Failure>;
 const SIZE: usize = 8 << 20;
 /// Per mille of a body that was sent when the gateway dies; -1 stands for one byte.
 const SENT: [i64; 6] = [0, -1, 250, 500, 990, 1000];
-/// Copies that a gateway may leave without a name: a body that was sent whole, of a put and of a part, may be on all three
-/// nodes when it dies, its entry not yet asked for.
+/// The number of orphaned blobs that a dying gateway may leave: the complete body of a put and of a part may be on all
+/// three nodes before its entry is proposed.
 const NAMELESS: u64 = 2 * 3;
 
 fn raw(cluster: &Cluster, at: usize) -> Raw {
@@ -46,7 +46,7 @@ fn part_of(body: &Bytes, sent: i64) -> Bytes {
     body.slice(..len.min(body.len()))
 }
 
-/// Sends the head of a request and some of its body to whoever listens at `address`, and leaves it at that.
+/// Sends the head of a request and part of its body to `address`, and then stops.
 async fn begin(signer: &mut Raw, address: &str, call: Call, body: &Bytes, sent: i64) -> Result<TcpStream, Failure> {
     let head = signer.head(call, body.len() as u64);
     let mut stream = TcpStream::connect(address).await?;
@@ -68,14 +68,14 @@ fn complete(key: &str, upload: &str) -> Call {
     Call::object(Method::POST, "cut", key).query("uploadId", upload)
 }
 
-/// All under way at once when the gateway dies.
+/// The uploads in flight when the gateway dies.
 struct Wave {
     puts: Vec<(String, u64)>,
     parts: Vec<(String, String, u64)>,
     completes: Vec<(String, String, u64, Bytes)>,
 }
 
-/// Objects of which nothing or everything may be seen; how many are there.
+/// Checks that each object is complete or absent, and returns how many exist.
 async fn judge(s3: &mut Raw, wave: &Wave) -> Result<u64, Failure> {
     let mut there = 0;
     for (key, id) in
@@ -104,7 +104,7 @@ async fn judge(s3: &mut Raw, wave: &Wave) -> Result<u64, Failure> {
     Ok(there)
 }
 
-/// The same again, through a gateway that lives: a retry works, whatever became of the first try.
+/// Retries the uploads through a live gateway, which must succeed whatever the first attempt did.
 async fn retry(s3: &mut Raw, wave: &Wave) -> Test {
     for (key, id) in &wave.puts {
         expect(s3, Call::object(Method::PUT, "cut", key).body(body::make(*id, SIZE)), StatusCode::OK).await?;
@@ -127,7 +127,7 @@ async fn retry(s3: &mut Raw, wave: &Wave) -> Test {
     Ok(())
 }
 
-/// Everything that is there is taken away.
+/// Deletes everything that the uploads created.
 async fn clear(s3: &mut Raw, wave: &Wave) -> Test {
     let keys = wave.puts.iter().map(|(key, _)| key).chain(wave.completes.iter().map(|(key, ..)| key));
     for key in keys {
@@ -142,8 +142,8 @@ fn unfinished(cluster: &mut Cluster) -> Vec<PathBuf> {
     files.filter(|path| path.extension().is_some_and(|extension| extension == "part")).collect()
 }
 
-/// Blobs that nothing names, on all nodes, by `holdfast verify`. The nodes are ended for that, in order, so that the index
-/// has on disk what it names, and started again.
+/// Counts orphaned blobs on all nodes with `holdfast verify`. The nodes are stopped gracefully for that, so that their
+/// indexes are flushed, and then restarted.
 async fn orphans(cluster: &mut Cluster) -> Result<u64, Failure> {
     for at in 0..cluster.len() {
         cluster.node(at).terminate(Duration::from_secs(30)).await?;
@@ -210,8 +210,8 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
             unsent += open.len() - 3;
             drop(open);
             whole += judge(&mut s3, &wave).await?;
-            // What ends early takes its bytes along at once: nothing of it is left to the collector, which would wait for
-            // a day. What is deleted below would be in the trash for a while, so it is looked at before.
+            // An aborted upload deletes its data immediately, without waiting a day for garbage collection. Check that
+            // first, because the objects deleted below stay in the trash for a while.
             let none = async || match unfinished(cluster) {
                 left if left.is_empty() => Ok(()),
                 left => Err(format!("{left:?}")),
@@ -223,7 +223,7 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
             retry(&mut s3, &wave).await?;
             clear(&mut s3, &wave).await?;
             if round + 1 < rounds(1) {
-                // What was deleted has no name either, for as long as it is kept.
+                // Deleted objects also count as orphans while they are retained.
                 before = orphans(cluster).await?;
             }
         }
@@ -235,7 +235,7 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
     .await;
 }
 
-/// How a client leaves.
+/// How a client disconnects.
 #[derive(Clone, Copy, Debug)]
 enum Leaves {
     WithReset,
@@ -250,7 +250,8 @@ async fn held(cluster: &Cluster) -> Result<(f64, f64), Failure> {
     Ok((connections, requests))
 }
 
-/// Leaves in the middle of uploads and downloads, in every way; how many clients did, and those that only stall.
+/// Disconnects during uploads and downloads in every way. Returns the number of clients that did, and the connections
+/// that only stall.
 async fn leave(signer: &mut Raw, address: &str, body: &Bytes) -> Result<(u64, Vec<TcpStream>), Failure> {
     let (mut stalled, mut left) = (Vec::new(), 0);
     for round in 0..4 * rounds(1) {
@@ -271,7 +272,7 @@ async fn leave(signer: &mut Raw, address: &str, body: &Bytes) -> Result<(u64, Ve
             }
         }
     }
-    // Bodies whose length is not the one that was promised, and chunks that end early.
+    // Bodies whose length differs from the declared one, and truncated chunks.
     for (name, value, sent) in
         [("content-length", "100000", &b"short"[..]), ("transfer-encoding", "chunked", b"5\r\nhel")]
     {
@@ -291,7 +292,7 @@ async fn leave(signer: &mut Raw, address: &str, body: &Bytes) -> Result<(u64, Ve
     Ok((left, stalled))
 }
 
-/// Heads, bodies and answers that go on by a byte now and then; so many of each.
+/// Opens connections whose heads, bodies or responses advance only by an occasional byte.
 async fn crawl(signer: &mut Raw, address: &str, body: &Bytes, each: usize) -> Result<Vec<TcpStream>, Failure> {
     let mut crawling = Vec::with_capacity(3 * each);
     for number in 0..each {
@@ -351,14 +352,14 @@ async fn clients_that_leave_stall_or_crawl_hold_nobody_up_and_take_everything_wi
             well.as_millis()
         );
         for stream in &mut crawling {
-            // A byte more is no sign of life.
+            // One more byte does not count as progress.
             let _ = stream.write_all(b"x").await;
         }
         let began = Instant::now();
         let freed = async || {
             let now = held(cluster).await.map_err(|failure| failure.to_string())?;
             let parts = unfinished(cluster);
-            // A few connections more are those that the last questions came over.
+            // A few extra connections come from the last queries.
             match now.0 <= idle.0 + 4.0 && now.1 <= idle.1 && parts.is_empty() {
                 true => Ok(()),
                 false => Err(format!("connections and requests {now:?}, idle {idle:?}; {parts:?}")),

@@ -1,5 +1,5 @@
-//! Everything that is wrong at a start ends in one clear line and the right exit code: a table of wrong inputs, each
-//! given to the real binary.
+//! Passes a table of invalid inputs to the real binary, and checks that each causes one clear error line and the right
+//! exit code.
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -40,7 +40,7 @@ fn run(dir: &Path, env: &[(&str, &str)], args: &[&str]) -> Result<Output, Failur
     Ok(child.wait_with_output()?)
 }
 
-/// What is wrong, and what must be said about it.
+/// An invalid input and its expected error.
 struct Row {
     env: &'static [(&'static str, &'static str)],
     args: &'static str,
@@ -54,7 +54,7 @@ const fn row(env: &'static [(&'static str, &'static str)], args: &'static str, c
 
 /// `SERVER` stands for `server` with a data directory and listeners on loopback, `PORT` for a port that is taken.
 const TABLE: &[Row] = &[
-    // Keys that there are not.
+    // Unknown settings.
     row(&[("HOLDFAST_SHARD", "4")], "SERVER", 2, "unknown environment variable HOLDFAST_SHARD"),
     row(&[("HOLDFAST_shards", "4")], "SERVER", 2, "HOLDFAST_shards"),
     row(&[], "SERVER --shard 4", 2, "'--shard'"),
@@ -135,14 +135,14 @@ const TABLE: &[Row] = &[
     row(&[], "certs init certs", 2, "never overwritten"),
     row(&[], "certs issue directory n1", 2, "ca.key"),
     row(&[], "certs init elsewhere --name ../x", 2, "../x"),
-    // What stands in the way on this machine.
+    // Problems with the machine.
     row(&[], "server --data data --s3-listen 127.0.0.1:PORT", 2, "for S3: the port is in use"),
     row(&[], "server --data data --s3-listen 192.0.2.1:0", 2, "this machine does not have that address"),
     row(&[], "server --data binary.toml/data", 2, "binary.toml/data"),
     row(&[], "server --data taken", 2, "in use by another process"),
     row(&[], "server --data newer", 2, "a newer version of Holdfast wrote it"),
     row(&[], "server --data damaged", 2, "identity is damaged"),
-    // The command line's own side.
+    // Invalid command lines.
     row(&[], "cluster status --admin nonsense", 2, "is not a valid admin URL"),
     row(&[], "cluster status --admin https://127.0.0.1:1", 2, "--ca"),
     row(&[], "cluster status --admin https://127.0.0.1:1 --ca nowhere.crt", 2, "nowhere.crt"),
@@ -234,7 +234,7 @@ fn every_wrong_input_ends_in_one_clear_line_and_the_right_code() {
     }
 }
 
-/// A clock that was never set, and a disk without any room: each needs a means that not every machine has.
+/// Tests an unset clock and a full disk. Each needs a facility that not every machine has.
 #[test]
 fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
     let test = || -> Test {
@@ -295,7 +295,7 @@ fn fill(path: &Path) -> std::io::Result<u64> {
     Ok(filled)
 }
 
-/// Secrets stand in the environment and in files; whatever is printed, they are not.
+/// Secrets from the environment and from files never appear in any output.
 #[test]
 fn no_secret_is_ever_printed() {
     let test = || -> Test {

@@ -1,4 +1,4 @@
-//! The web console as browsers see it, and what no browser would send.
+//! Tests the web console with browsers, and with requests that no browser would send.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,13 +23,13 @@ use crate::tools::python;
 type Test = Result<(), Failure>;
 
 const SPREAD: Duration = Duration::from_secs(5);
-/// For all that a browser is let do.
+/// The timeout of a browser script.
 const LIMIT: Duration = Duration::from_secs(900);
 /// The first opens no window for each session, which is most of the CPU time of the others.
 const BROWSERS: [&str; 4] =
     ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
 
-/// Somebody's browser.
+/// A simulated browser session.
 #[derive(Clone, Default)]
 struct Browser {
     authority: String,
@@ -138,7 +138,7 @@ async fn user(cluster: &Cluster, name: &str, policy: &str) -> Result<Keys, Failu
     Ok(Keys { access: text("access_key"), secret: text("secret_key") })
 }
 
-/// What policies said before there was a console.
+/// A typical policy from before the console existed.
 const EVERYTHING: &str =
     r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["*","admin:*"],"Resource":"*"}]}"#;
 const READS: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"admin:Read","Resource":"*"}]}"#;
@@ -167,7 +167,7 @@ async fn what_no_browser_would_send_is_refused() {
         assert_eq!(answer.headers()["content-security-policy"], "default-src 'none'; sandbox");
         assert_eq!(answer.headers()["cache-control"], "no-store");
 
-        // Half of what a call needs, or another half.
+        // Requests with missing or mismatched credentials.
         assert_eq!(root.with(Method::GET, read, "x-holdfast-console", "").await?, 401, "the cookie without the header");
         assert_eq!(root.with(Method::GET, read, "x-holdfast-console", "guessed").await?, 401, "another header");
         assert_eq!(root.with(Method::GET, read, "cookie", "").await?, 401, "the header without the cookie");
@@ -186,13 +186,13 @@ async fn what_no_browser_would_send_is_refused() {
         .await;
         let mut other = other?;
         let stranger = Browser::sign_in(at(&mut other, 0), other.keys()).await?;
-        // Cookies are named by port, which says nothing of whose they are.
+        // Cookies are named by port, which does not identify their owner.
         let name = root.cookie.split('=').next().unwrap_or_default();
         let value = stranger.cookie.split_once('=').map_or("", |(_, value)| value);
         let forged = Browser { cookie: format!("{name}={value}"), header: stranger.header.clone(), ..root.clone() };
         assert_eq!(forged.status(Method::GET, read).await?, 401, "a cookie of another cluster");
 
-        // A ticket is for one object and one session; whatever is in it, a page of HTML is a file to save.
+        // A ticket is valid for one object and one session. HTML is always served as a download.
         let ticket = root.ticket("page.html").await?;
         let saved = root.follow(&ticket).await?;
         assert_eq!((saved.status().as_u16(), saved.body().as_str()), (200, page));
@@ -202,7 +202,7 @@ async fn what_no_browser_would_send_is_refused() {
         assert_eq!(root.follow(&format!("{ticket}&key=other")).await?.status(), 401, "a ticket for another object");
         assert_eq!(root.follow(&root.ticket("none").await?).await?.status(), 404);
 
-        // The token service hands out secrets, faults and backups are not for browsers.
+        // STS returns secrets, and faults and backups are not available to browsers.
         assert_eq!(root.status(Method::POST, "s3?Action=AssumeRole").await?, 400);
         assert_eq!(root.status(Method::POST, "v1/fault").await?, 403);
         assert_eq!(root.status(Method::GET, "v1/backup/groups/0").await?, 403);
@@ -230,7 +230,7 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
         assert_eq!(listed(all.call(Method::GET, "buckets", Value::Null).await?)?, 1);
         assert_eq!(listed(reads.call(Method::GET, "buckets", Value::Null).await?)?, 0);
 
-        // Why: one's own refusals, and what decides about oneself.
+        // Users can see their own denials and the policies that apply to them.
         let refused = reads.call(Method::GET, "s3?bucket=made&list-type=2", Value::Null).await?;
         assert_eq!(refused.status(), 403);
         let id = refused.headers()["x-amz-request-id"].to_str()?.to_owned();
@@ -244,7 +244,7 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
         let zip = format!("file?ticket={}", body(&made)?["ticket"].as_str().unwrap_or_default());
         assert_eq!(reads.follow(&zip).await?.status(), 403, "a ticket gives no right");
 
-        // Signed out everywhere: S3 clients notice nothing.
+        // Signing out everywhere does not affect S3 clients.
         let done = all.call(Method::POST, "sign-out", json!({ "user": "reads" })).await?;
         assert_eq!(done.status(), 403, "only with the right to change users");
         let done = all.call(Method::POST, "sign-out", json!({ "user": "all" })).await?;

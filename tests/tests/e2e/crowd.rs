@@ -1,4 +1,4 @@
-//! Crowds: thousands of clients that say nothing, too little or never read do no harm to the others.
+//! Thousands of clients that send nothing, send too little or never read must not affect other clients.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ type Test = Result<(), Failure>;
 
 const IDLE: usize = 5_000;
 const SLOW: usize = 300;
-/// What a node may take, MiB of resident memory: a debug build with one shard group each, far from a leak of so many.
+/// The limit on a node's resident memory in MiB, for a debug build with one shard. A leak per client would far exceed
+/// it.
 const MEMORY: u64 = 600;
 
 /// The most memory that a node has had, MiB.
@@ -81,7 +82,7 @@ async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
         assert!(quiet >= IDLE as u64, "{quiet} of {IDLE} connections are open");
         fault::counted("low-resources", "idle connections", quiet, "connections open")?;
 
-        // Heads that never end: cut after ten seconds, with an answer or without one.
+        // Incomplete request heads are closed after ten seconds, with or without a response.
         let mut slow = Vec::with_capacity(SLOW);
         for _ in 0..SLOW {
             let mut stream = TcpStream::connect(&address).await?;
@@ -94,7 +95,7 @@ async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
         let cut = async {
             for stream in &mut slow {
                 let mut rest = Vec::new();
-                // A reset is an end, too.
+                // A reset also counts as closed.
                 let _ = stream.read_to_end(&mut rest).await;
             }
         };

@@ -1,5 +1,4 @@
-//! What people do every day, as they do it: with files that their editors saved, with misspelt names, and with commands in place
-//! of policies.
+//! Tests everyday use: files as editors save them, misspelt names, and commands instead of policies.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -135,7 +134,7 @@ async fn people_are_let_in_without_a_policy_to_write() {
         must(done(cluster, &["bucket", "list"]).await?.contains("public"), "the list says so")?;
         done(cluster, &["bucket", "publish", "reports", "--prefix", "q", "--undo"]).await?;
         anonymous(403).await?;
-        // Whoever changes a policy at the same time loses nothing.
+        // Concurrent changes to a policy are not lost.
         let prefixes: Vec<String> = (0..8).map(|at| format!("p{at}/")).collect();
         let publish =
             async |prefix: &String| done(cluster, &["bucket", "publish", "reports", "--prefix", prefix]).await;
@@ -185,7 +184,7 @@ async fn what_did_not_happen_is_an_error() {
             must(!there.contains("ann") && !there.contains("first"), mistake + &there)?;
         }
 
-        // A file that is too long for one request says how far it came.
+        // A file that is too long for one request reports how much was applied.
         let long = DENY.replace("/*", &"x".repeat(900));
         let policies = (0..80).map(|at| format!("[[policies]]\nname = 'p{at}'\ndocument = '''{long}'''\n"));
         let file = policies.collect::<String>() + &bucket("on = 'far'");
@@ -194,7 +193,7 @@ async fn what_did_not_happen_is_an_error() {
     .await;
 }
 
-/// What `dev` prints is pasted into a shell that was used for other things before.
+/// The commands that `dev` prints must work in a shell that has other AWS settings.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_dev_prints_works_in_any_shell() {
     let test = async || -> Test {
@@ -226,7 +225,7 @@ async fn what_dev_prints_works_in_any_shell() {
     }
 }
 
-/// Runs a script where a profile and a session of somebody else are set.
+/// Runs a script with an unrelated AWS profile and session in its environment.
 async fn shell(dir: &Path, script: &str) -> Result<String, Failure> {
     let output = Command::new("bash")
         .args(["-e", "-c", script])

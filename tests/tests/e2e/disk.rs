@@ -1,4 +1,4 @@
-//! Disks that lie, rot and run full.
+//! Tests disks that corrupt data or fill up.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -18,10 +18,10 @@ use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;
 
-/// From space on a full disk until it takes writes again.
+/// The time from freeing space on a full disk until it accepts writes.
 const WRITABLE: Duration = Duration::from_secs(20);
-/// From a full disk until its node leads nothing: it looks at its disk twice a second, and one transfer that fails may
-/// take 2 s and is tried again.
+/// The time from a full disk until its node leads no groups. It checks the disk twice a second, and a failed transfer
+/// may take 2 s before it is retried.
 const HANDED_OVER: Duration = Duration::from_secs(10);
 /// How long writes may stop because of one full disk.
 const GAP: Duration = Duration::from_secs(5);
@@ -110,7 +110,8 @@ async fn a_node_with_a_corrupt_log_refuses_to_start_and_the_others_go_on() {
         for number in 0..60 {
             let call = Call::object(Method::PUT, "logs", &format!("d{number}/k")).body(body::make(number, 4096));
             let put = expect(&mut s3, call, StatusCode::OK).await?;
-            // What is damaged below, and a later batch: damage in the last one would be a torn end.
+            // Write the entry that is damaged below, and a later batch, because damage in the last batch looks like a
+            // torn write.
             if matches!(number, 5 | 59) {
                 cluster.everywhere(&[put]).await?;
             }
@@ -147,7 +148,7 @@ async fn a_node_with_a_corrupt_log_refuses_to_start_and_the_others_go_on() {
             assert_eq!(body::verify(number, &got.body), Ok(()));
         }
         expect(&mut s3, Call::object(Method::PUT, "logs", "d/after").body("x"), StatusCode::OK).await?;
-        // What it says to do: an empty directory, and the node is replaced.
+        // Follow the error's advice, and replace the node with an empty directory.
         cluster.node(2).wipe()?;
         cluster.node(2).start()?;
         cluster.ready().await?;
@@ -264,7 +265,7 @@ async fn a_disk_without_inodes_is_full_and_deleting_makes_room() {
     .await;
 }
 
-/// Waits until `cluster status` and `health --cluster` end with `code`, and the first says `text`.
+/// Waits until `cluster status` and `health --cluster` exit with `code`, and the former prints `text`.
 async fn told(cluster: &Cluster, code: i32, text: &str) -> Test {
     let ops = cluster.nodes().next().map(|node| format!("127.0.0.1:{}", node.ports.ops)).unwrap_or_default();
     let probe = || async {
@@ -289,7 +290,7 @@ async fn one_full_disk_stops_nobody() {
         let ballast = disk.0.path().join("ballast");
         let (mut gaps, mut filled) = (Vec::new(), 0);
         for round in 0..rounds(1) {
-            // Whose disk is full leads the group at first.
+            // The node with the full disk initially leads the group.
             cluster.transfer(1 + round as u32 % 4, "n1", 1).await?;
             led(cluster, "n1 to lead a group", |count| count > 0).await?;
             let began = Instant::now();
@@ -322,7 +323,7 @@ async fn led(cluster: &Cluster, what: &str, right: impl Fn(usize) -> bool) -> Te
     Ok(wait::until(what, HANDED_OVER, probe).await?)
 }
 
-/// Writes until nothing more fits; how many bytes that were.
+/// Writes until the disk is full, and returns the number of bytes written.
 pub fn fill(path: &Path) -> std::io::Result<u64> {
     let mut file = std::fs::File::create(path)?;
     for size in [1 << 20, 4096] {
@@ -344,12 +345,12 @@ async fn a_rotten_index_is_noticed_and_never_believed() {
             expect(&mut s3, call, StatusCode::OK).await?;
         }
         cluster.ready().await?;
-        // All over: it reads some of that as soon as it starts.
+        // Damage everywhere, so that the node reads some of it at startup.
         let said = rot(cluster, |bytes| (1000..bytes.len()).step_by(5000).collect()).await?;
         let said = said.ok_or_else(|| Failure::new("it goes on with a rotten index"))?;
         println!("it refuses to start: {said}");
         replaced(cluster).await?;
-        // In one body: nothing may ask for that before a client does.
+        // Damage in one body, which nothing may read before a client does.
         let piece = body::make(7, 4096).slice(1000..1064);
         let in_one = |bytes: &[u8]| bytes.windows(piece.len()).position(|window| window == piece).into_iter().collect();
         if let Some(said) = rot(cluster, in_one).await? {
@@ -376,11 +377,11 @@ async fn a_rotten_index_is_noticed_and_never_believed() {
     .await;
 }
 
-/// Ends n3, flips a bit at these places of each file of its index, by the file's bytes, and starts it again. What it
-/// says if it refuses to, or does not go on.
+/// Stops n3, flips bits at these offsets of each index file, and restarts it. Returns its error if it fails to start or
+/// exits.
 async fn rot(cluster: &mut Cluster, places: impl Fn(&[u8]) -> Vec<usize>) -> Result<Option<String>, Failure> {
     let node = cluster.node(2);
-    // Ended in order, so that what it has in memory is in its files.
+    // Stop gracefully, so that its memory is flushed to its files.
     node.terminate(Duration::from_secs(20)).await?;
     let index = node.data.join("index");
     let mut flipped = 0;
@@ -398,7 +399,7 @@ async fn rot(cluster: &mut Cluster, places: impl Fn(&[u8]) -> Vec<usize>) -> Res
     Ok(Some(said))
 }
 
-/// n3 with an empty directory in its old one's stead, whole again.
+/// Replaces n3 with an empty directory, and waits until it has recovered.
 async fn replaced(cluster: &mut Cluster) -> Test {
     let old = cluster.id_of("n3", 0).await?;
     cluster.node(2).kill();

@@ -316,8 +316,8 @@ pub async fn moto() -> Result<(Child, String), Failure> {
         .map_err(|error| Failure::harness(format!("{}: {error} (`make tools`)", program.display())))?;
     let listens = async || TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string());
     wait::until("moto to listen", Duration::from_secs(60), listens).await?;
-    // moto listens first and imports its S3 backend during the first request. That takes a second of CPU time, which on a
-    // busy machine is longer than `remote add` waits.
+    // moto listens first and imports its S3 backend during the first request. That takes a second of CPU time, which on
+    // a busy machine is longer than `remote add` waits.
     let keys = Keys { access: "anybody".to_owned(), secret: SECRET.to_owned() };
     done(&mut Raw::new(address.to_string(), keys, Duration::from_secs(60)), Call::bucket(Method::GET, "")).await?;
     Ok((server, format!("http://{address}")))

@@ -1,5 +1,5 @@
-//! The fault API for testers: a "crashed" node answers everything with an error and changes nothing, stays visible, and
-//! comes back without loss; writes wait for a majority as long as they may; nothing of it works unless asked for.
+//! Tests the fault injection API. A "crashed" node fails every request, changes nothing, stays visible, and recovers
+//! without loss. Writes wait for a quorum until their deadline. The API works only if it is enabled.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ async fn order(cluster: &Cluster, through: usize, args: &[&str]) -> Result<Strin
 
 async fn status(cluster: &Cluster, through: usize) -> Result<serde_json::Value, Failure> {
     match cluster.holdfast(through, &["cluster", "status", "-o", "json"]).await? {
-        // Well, degraded, unavailable.
+        // The exit codes for ok, degraded and unavailable.
         (Some(0 | 3 | 4), printed) => {
             serde_json::from_str(&printed).map_err(|error| Failure::new(format!("{error}: {printed}")))
         }
@@ -84,7 +84,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
             written.push(expect(&mut s3, put(number), StatusCode::OK).await?);
         }
         cluster.everywhere(&written).await?;
-        // It leads something, or it follows: both end.
+        // It stops both leading and following.
         order(cluster, 0, &["crash", "n2"]).await?;
         assert!(cluster.node(1).log_tail(1000).contains("FAULT INJECTION: executing"), "nobody was told");
         let before = everything(cluster, 1);
@@ -110,7 +110,7 @@ async fn a_crashed_node_changes_nothing_stays_visible_and_comes_back_whole() {
         wait::until("the crashed node to be seen as such", Duration::from_secs(10), visible).await?;
         let shown = order(cluster, 2, &["status"]).await?;
         assert!(shown.contains("n1: no faults") && shown.contains("n2: crashed, logs end at 0-"), "{shown}");
-        // It still knows its versions, also of what was replaced since.
+        // It still reports its versions, even of objects that were overwritten since.
         let first = expect(&mut s3, Call::object(Method::GET, "bkt", "d2/k"), StatusCode::OK).await?;
         expect(&mut s3, Call::object(Method::PUT, "bkt", "d2/k").body("other"), StatusCode::OK).await?;
         let shown = order(cluster, 0, &["version", "n2", "s3://bkt/d2/k"]).await?;
@@ -246,7 +246,7 @@ async fn a_leader_with_a_slow_disk_hands_over_and_gets_nothing_back_while_it_is_
             number += 1;
             expect(&mut s3, call, StatusCode::OK).await?;
             let now = status(cluster, asked).await?;
-            // Why is told by a heartbeat, which may come a little later.
+            // The reason arrives in a heartbeat, which may be slightly later.
             if led(&now, slow) == 0 && now["doing"].to_string().contains("slow") {
                 break;
             }
@@ -254,7 +254,7 @@ async fn a_leader_with_a_slow_disk_hands_over_and_gets_nothing_back_while_it_is_
         }
         let sync = cluster.metric(slow as usize - 1, "holdfast_disk_slow_microseconds").await?.unwrap_or(0.0);
         fault::counted("slow-disk", "a leader's disk slow by order", (sync / 1000.0) as u64, "ms for a sync (p99)")?;
-        // Nothing goes to and fro. What writes take then depends on the machine: it is told, not judged.
+        // Leadership must not flap. Write latency depends on the machine, so it is reported but not checked.
         let quick = Instant::now();
         for number in 0..20 {
             let call = Call::object(Method::PUT, "bkt", &format!("d{}/quick", number % 16)).body("quick");

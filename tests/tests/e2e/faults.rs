@@ -1,5 +1,5 @@
 //! Nodes killed and paused under load: nothing acknowledged is lost, nothing stale or wrong is read, writes resume.
-//! `TEST_ROUNDS=20` runs the figures of the report.
+//! `TEST_ROUNDS=20` produces the published results.
 
 use std::time::{Duration, Instant};
 
@@ -20,9 +20,9 @@ use tokio::net::TcpStream;
 type Test = Result<(), Failure>;
 
 const SHARDS: u32 = 4;
-/// What a request may take on a busy machine though nothing is wrong.
+/// The latency that a healthy cluster may have on a busy machine.
 const USUAL: Duration = Duration::from_millis(50);
-/// What the product promises.
+/// The documented limit on a write outage.
 const GAP: Duration = Duration::from_secs(3);
 
 fn raw(cluster: &Cluster, at: usize) -> Raw {
@@ -133,7 +133,8 @@ async fn a_node_that_leads_nothing_is_killed_and_no_request_fails_or_waits() {
             p99[0].as_millis()
         );
         assert!(before.failed.is_empty() && after.failed.is_empty(), "{:?} {:?}", before.failed, after.failed);
-        // Beside other tests the two cannot be compared. A node is given up after a second of silence: nobody may wait for that.
+        // The two are not comparable while other tests run. A node is considered down after a second of silence, and no
+        // request may wait for that.
         let bound = if rounds(1) > 1 { 2 * p99[0].max(USUAL) } else { Duration::from_secs(1) };
         assert!(p99[1] <= bound, "{p99:?}");
         fault::counted("follower-kill", "followers killed that lead nothing", rounds(2) as u64, "nodes killed")
@@ -297,7 +298,7 @@ async fn a_client_that_vanishes_leaves_nothing_behind() {
                 stream.shutdown().await?;
             }
         }
-        // Sent whole, the same is an object: it is the vanishing that prevents it.
+        // The same body sent completely becomes an object, so the disconnect is what prevents it.
         let whole = body::make(2, 8 << 20);
         let head = raw(cluster, 0).head(Call::object(Method::PUT, "gone", "whole"), 8 << 20);
         let mut stream = TcpStream::connect(&cluster.gateways()[0]).await?;

@@ -1,5 +1,5 @@
-//! Form uploads, and what is said of objects besides their bytes, through the real S3 port of three nodes: fields of forms,
-//! `x-amz-expiration`, renames under a client's token, and conditions on the tags of old versions.
+//! Tests form uploads and object metadata through the S3 port of three nodes: form fields, `x-amz-expiration`, renames
+//! with a client token, and conditions on the tags of old versions.
 
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ async fn post(
     Ok(form::post(&cluster.gateways()[0], BUCKET, keys, fields, file).await?)
 }
 
-/// Holds an answer to a form to its status, and to what its document says.
+/// Checks the status and document of the response to a form.
 fn is(answer: &Response<String>, status: u16, code: &str) -> Test {
     let good = answer.status().as_u16() == status && answer.body().contains(code);
     must(good, format!("{}, not {status} {code}: {}", answer.status(), answer.body()))
@@ -125,21 +125,21 @@ async fn forms_say_all_that_headers_say() {
         is(&post(cluster, root, &crc, "hullo").await?, 400, "BadDigest")?;
         must(done(cluster, get("summed")).await?.text() == "hello", "the second was not stored")?;
 
-        // What cannot be meant counts as not said.
+        // Invalid values are ignored.
         let odd = [("key", "odd"), ("success_action_status", "999"), ("success_action_redirect", "nowhere")];
         is(&post(cluster, root, &odd, "odd").await?, 204, "")?;
 
-        // Without a policy a field is just said; nobody is let in who may not write.
+        // Without a policy, fields are unrestricted, but the caller still needs write permission.
         let answer = post(cluster, None, &[("key", "anonymous")], "x").await?;
         is(&answer, 403, "AccessDenied")?;
         done(cluster, sub(Method::PUT, "acl", "").header("x-amz-acl", "public-read-write")).await?;
-        // Another gateway was told: this one hears of it within seconds.
+        // The change went to another gateway, and reaches this one within seconds.
         wait::until("the bucket's list", Duration::from_secs(10), || async {
             let answer = post(cluster, None, &[("key", "anonymous"), ("acl", "public-read")], "x").await;
             is(&answer.map_err(|failure| failure.to_string())?, 204, "").map_err(|failure| failure.to_string())
         })
         .await?;
-        // No list grants anybody to tag.
+        // No ACL grants permission to tag.
         let answer = post(cluster, None, &[("key", "anonymous"), ("tagging", tags)], "x").await?;
         is(&answer, 403, "AccessDenied")?;
         let answer = post(cluster, None, &[("key", "anonymous"), ("success_action_status", "204")], "x").await?;
@@ -189,7 +189,7 @@ async fn copies_and_uploads_tell_when_they_expire_and_renames_bear_repetition() 
         let finish = Call::object(Method::POST, BUCKET, "x/parts").query("uploadId", &upload).body(complete);
         told(&done(cluster, finish).await?, "large")?;
 
-        // The same rename under the same token is one rename.
+        // A rename with the same token is idempotent.
         let rename = |from: &str, to: &str, token: &str| {
             let call = Call::object(Method::PUT, BUCKET, to).query("renameObject", "");
             call.header("x-amz-rename-source", format!("/{BUCKET}/{from}")).header("x-amz-client-token", token)

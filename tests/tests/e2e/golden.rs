@@ -1,5 +1,5 @@
-//! Data directories of every format that was released, kept as they were: the present program opens each and reads
-//! everything back, byte by byte.
+//! Golden data directories of every released format. The current binary opens each and reads everything back, byte for
+//! byte.
 //!
 //! `tests/golden/FORMAT/data.tar.gz` is the directory of a single node, `expected.json` all that its owner read from it
 //! when it was made. `make golden` writes those of the newest format, unless they exist.
@@ -24,7 +24,7 @@ use crate::elsewhere::works;
 
 type Test = Result<(), Failure>;
 
-/// What the secrets in a directory are sealed with.
+/// The encryption keys of the directories.
 const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 const BUCKETS: [&str; 3] = ["golden-plain", "golden-versions", "golden-locked"];
 const OPEN_UPLOAD: &str = "open/upload";
@@ -90,7 +90,7 @@ fn body(seed: u8, len: usize) -> Vec<u8> {
     (0..len).map(|at| seed.wrapping_add((at / 4096) as u8)).collect()
 }
 
-/// One of everything that is kept.
+/// Stores one of every kind of persistent data.
 async fn fill(cluster: &Cluster) -> Test {
     let mut s3 = client(cluster);
     let [plain, versions, locked] = BUCKETS;
@@ -164,7 +164,7 @@ async fn fill(cluster: &Cluster) -> Test {
     Ok(())
 }
 
-/// Everything that can be read, but for what changes by being read.
+/// Reads everything, except values that change when read.
 async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure> {
     const HEADERS: [&str; 12] = [
         "etag",
@@ -220,7 +220,8 @@ async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure
     Ok(json!(found))
 }
 
-/// Some elements of each of the elements of a name, in order. What else may come to stand beside them is nothing to us.
+/// Selected children of each element with this name, in order. Other children, which later releases may add, are
+/// ignored.
 fn facts(text: &str, element: &str, names: &[&str]) -> Value {
     let one = |entry: &&str| names.iter().map(|name| json!(xml::text(entry, name))).collect::<Vec<_>>();
     json!(xml::elements(text, element).iter().map(one).collect::<Vec<_>>())
@@ -240,7 +241,7 @@ fn holds(expected: &Value, found: &Value) -> bool {
     }
 }
 
-/// A document's root stands on a line of its own now, as on AWS.
+/// A document's root element now starts on a new line, as on AWS.
 fn without_break(document: &str) -> String {
     document.replacen("?>\n<", "?><", 1)
 }
@@ -268,7 +269,7 @@ async fn opens(format: u32, program: &Path) -> Test {
     };
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
-    // It is a directory to work on, and what is written to it stays beside the old.
+    // The directory is writable, and new data coexists with the old.
     let more = Call::object(Method::PUT, BUCKETS[1], "more").body("more");
     done(&mut client(&cluster), more).await?;
     stop(&mut cluster).await?;

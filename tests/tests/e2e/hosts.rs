@@ -1,4 +1,4 @@
-//! Hosts whose clocks jump or whose memory is scarce. `TEST_ROUNDS=20` runs the figures of the report.
+//! Tests hosts with clock jumps or little memory. `TEST_ROUNDS=20` produces the published results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, 
 /// What lifecycle rules call a day.
 const DAY: Duration = Duration::from_secs(2);
 
-/// Starts a cluster whose node n1 lives by a wall clock of its own, and n3 in another time namespace where that can be.
+/// Starts a cluster in which n1 has its own wall clock and, if possible, n3 runs in another time namespace.
 async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
     let home = tempfile::TempDir::with_prefix("holdfast-clock-").unwrap_or_else(|error| panic!("{error}"));
     let clock = match Clock::make(home.path()) {
@@ -68,7 +68,7 @@ async fn clocked(test: impl AsyncFnOnce(&mut Cluster, &Clock) -> Test) {
     }
 }
 
-/// Whether n1's gateway finds that a request of now is of another time, as it must with its clock an hour off.
+/// Whether n1's gateway rejects a current request as skewed, as it must when its clock is an hour off.
 async fn skewed(cluster: &Cluster) -> Result<bool, Failure> {
     let reply = raw(cluster, 0).call(Call::bucket(Method::GET, "kept")).await?;
     Ok(reply.status == StatusCode::FORBIDDEN && reply.text().contains("RequestTimeTooSkewed"))
@@ -79,14 +79,14 @@ async fn clocks_that_jump_decide_nothing() {
     clocked(async |cluster, clock| -> Test {
         let space = |pid: u32| std::fs::read_link(format!("/proc/{pid}/ns/time"));
         let other = cluster.node(2).pid().ok_or_else(|| Failure::harness("n3 does not run"))?;
-        // Where it could not have one, that was said.
+        // If the namespace is unavailable, a skip was reported.
         if !cluster.node(2).wrap.is_empty() {
             let ahead = u64::from(space(other)? != space(std::process::id())?);
             fault::counted("clock-offset", "a monotonic clock of another host", ahead, "node a day ahead")?;
         }
         let mut s3 = raw(cluster, 1);
         expect(&mut s3, Call::bucket(Method::PUT, "kept"), StatusCode::OK).await?;
-        // Through n1's own gateway no request would be of the right time.
+        // n1's own gateway would reject every request as skewed.
         let gateways = cluster.gateways()[1..].to_vec();
         let storm = Storm::start(cluster, SHARDS, |plan| (plan.seed, plan.gateways) = (81, gateways)).await?;
         let (mut gaps, mut skews, mut last) = (Vec::new(), 0, 0);
@@ -127,13 +127,14 @@ async fn listed(s3: &mut Raw, bucket: &str) -> Result<BTreeSet<String>, Failure>
     Ok(keys.map(|(key, _)| key.to_owned()).collect())
 }
 
-/// Rules are carried out by the time that most clocks have reached, whoever leads.
+/// Lifecycle rules use the time that a majority of clocks have reached, whichever node leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_clock_is_ahead_expires_nothing_early() {
     const OBJECTS: usize = 40;
     clocked(async |cluster, clock| -> Test {
         let mut s3 = raw(cluster, 1);
-        // Half an hour, which a clock is ahead of that is an hour ahead; and what goes at once by any clock.
+        // One rule is due in half an hour, which a clock that is an hour ahead has passed. The other is due by any
+        // clock.
         for (bucket, days) in [("kept", 1800 / DAY.as_secs()), ("soon", 1)] {
             expect(&mut s3, Call::bucket(Method::PUT, bucket), StatusCode::OK).await?;
             let rule = format!(
@@ -156,7 +157,7 @@ async fn a_leader_whose_clock_is_ahead_expires_nothing_early() {
         for key in groups.keys() {
             expect(&mut s3, Call::object(Method::PUT, "soon", key).body("x"), StatusCode::OK).await?;
         }
-        // Then every leader has looked at what is due.
+        // By then every leader has evaluated the rules.
         let probe = async || match listed(&mut s3, "soon").await {
             Ok(left) if left.is_empty() => Ok(()),
             Ok(left) => Err(format!("{} are left", left.len())),
@@ -177,7 +178,7 @@ async fn a_leader_whose_clock_is_ahead_expires_nothing_early() {
     .await;
 }
 
-/// What one process may have, its page cache included.
+/// The memory limit of one process, including its page cache.
 const MEMORY: u64 = 256 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -193,7 +194,7 @@ async fn scarce_memory_kills_nobody_and_elects_nobody() {
         let members = groups.iter().map(|group| group.members().unwrap_or(0) as u64).sum();
         fault::counted("low-resources", "256 MiB of memory", members, "processes in control groups")?;
         expect(&mut raw(cluster, 0), Call::bucket(Method::PUT, "scarce"), StatusCode::OK).await?;
-        // A leader whose disk is slow hands over by an election that it asked for: no want of memory.
+        // A leader with a slow disk transfers leadership through an election, which does not indicate memory pressure.
         let elections = async |cluster: &Cluster| -> Result<u64, Failure> {
             let mut asked_for = 0;
             for at in 0..cluster.len() {
@@ -223,6 +224,6 @@ async fn scarce_memory_kills_nobody_and_elects_nobody() {
         Ok(())
     })
     .await;
-    // After their processes.
+    // Remove the cgroups after their processes.
     drop(groups);
 }

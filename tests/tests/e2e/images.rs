@@ -1,7 +1,7 @@
-//! What a power cut leaves at any moment: every write of a node's disk is recorded, and the disk is made anew as it was
-//! at random flushes, half of the time with some of the writes that no flush had covered yet. Each such image must
-//! mount, pass `holdfast verify`, start, and hold everything that was acknowledged before. Needs root, loop devices
-//! and `qemu-storage-daemon`. `TEST_ROUNDS=12` looks at 300 images.
+//! Tests a power cut at any moment. Every write to a node's disk is recorded, and the disk is reconstructed at random
+//! flushes, half of the time with some unflushed writes. Each image must mount, pass `holdfast verify`, start, and
+//! contain all writes acknowledged before. Requires root, loop devices and `qemu-storage-daemon`. `TEST_ROUNDS=12`
+//! checks 300 images.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -32,18 +32,18 @@ const BYTES: u64 = 384 << 20;
 const WRITERS: u64 = 6;
 const READERS: usize = 4;
 const IMAGES_A_ROUND: usize = 25;
-/// Keys at most: what they take is to fit on the disk, whatever the server's speed.
+/// The maximum number of keys, so that they fit on the disk however fast the server is.
 const KEYS: u64 = 3000;
 const SIZES: [usize; 4] = [100, 4096, 70_000, 300_000];
 
-/// What one key went through: places in the log of the disk's writes.
+/// The history of one key, as positions in the log of disk writes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Life {
-    /// The put was acknowledged before this place.
+    /// The put was acknowledged before this position.
     put: Option<u64>,
-    /// A delete was sent after this place.
+    /// A delete was sent after this position.
     doomed: Option<u64>,
-    /// The delete was acknowledged before this place.
+    /// The delete was acknowledged before this position.
     gone: Option<u64>,
 }
 
@@ -55,7 +55,7 @@ fn content(number: u64) -> bytes::Bytes {
     body::make(number, SIZES[number as usize % SIZES.len()])
 }
 
-/// Writes new keys and deletes some, for so long at most, and notes what was acknowledged where.
+/// Writes new keys and deletes some for a limited time, and records the position of each acknowledgement.
 async fn load(
     cluster: &Cluster,
     recorder: &Arc<Mutex<Recorder>>,
@@ -100,7 +100,7 @@ async fn load(
 /// An acknowledged write that a node was found to hold: its key's number, and whether it was a delete.
 type Held = (u64, bool);
 
-/// Whether the node that has just started on an image of the first `safe` writes holds what it must: that.
+/// Checks that a node started on an image of the first `safe` writes has the acknowledged writes, and returns them.
 async fn holds(cluster: &Cluster, lives: &BTreeMap<u64, Life>, safe: u64) -> Result<Vec<Held>, Failure> {
     let lives: Vec<_> = lives.iter().collect();
     let parts = lives.chunks(lives.len().div_ceil(READERS).max(1)).map(|part| held(cluster, part, safe));
@@ -137,7 +137,7 @@ struct Images {
     first: u64,
 }
 
-/// Looks at so many images; the acknowledged writes that they held, and how many these are over all images.
+/// Checks several images. Returns the acknowledged writes that they contained, and their total over all images.
 async fn look(
     cluster: &mut Cluster,
     images: &Images,
@@ -147,7 +147,7 @@ async fn look(
 ) -> Result<(BTreeSet<Held>, usize), Failure> {
     let Images { recording, lives, first } = images;
     let mut rng = Rng::new(count as u64);
-    // Not before the bucket was there: an empty disk holds nothing.
+    // Start after the bucket was created, because an empty disk has nothing to check.
     let mut places: Vec<usize> =
         (0..count).map(|_| (*first + rng.below(recording.len() as u64 - first)) as usize).collect();
     places.sort_unstable();
@@ -161,8 +161,7 @@ async fn look(
             recording.replay(&base, done..safe, || true)?;
             done = safe;
         }
-        // A file of its own: a loop device that lingers on an earlier one has nothing of this one in its cache, and writes
-        // nothing into it.
+        // Use a new file, so that a lingering loop device can neither cache nor overwrite this image.
         let image = home.join(format!("image{number}.img"));
         // Holes stay holes.
         run("cp", &["--sparse=always", &current.display().to_string(), &image.display().to_string()])?;
@@ -187,7 +186,7 @@ async fn look(
     Ok((held, times))
 }
 
-/// Whether a node comes up on this image of its disk and holds what it must: that.
+/// Starts a node on this image, checks that it has the acknowledged writes, and returns them.
 async fn recovers(
     cluster: &mut Cluster,
     (image, kind): (&Path, Kind),
@@ -195,7 +194,7 @@ async fn recovers(
     lives: &BTreeMap<u64, Life>,
     safe: u64,
 ) -> Result<Vec<Held>, Failure> {
-    // Where the node had it.
+    // Mount it at the node's original path.
     let disk = Disk::of(image.to_owned(), home.join("mount"), kind)?;
     let verified = Command::new(cluster.binary()).args(["verify", "--data"]).arg(disk.path().join("data")).output()?;
     if !verified.status.success() {

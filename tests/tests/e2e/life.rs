@@ -1,5 +1,4 @@
-//! The life of a cluster as the documentation tells it: the commands of docs/life-of-a-cluster.md, as they stand there,
-//! with real processes.
+//! Runs the commands of docs/life-of-a-cluster.md verbatim, with real processes.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,7 +9,7 @@ use holdfast_tests::cluster::ports::Ports;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// Ends one that hangs: it takes a minute alone, and two beside other tests.
+/// The script takes one minute alone, and two beside other tests.
 const WITHIN: Duration = Duration::from_secs(600);
 
 #[tokio::test]

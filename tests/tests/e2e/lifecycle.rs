@@ -20,7 +20,7 @@ type Test = Result<(), Failure>;
 
 const BUCKET: &str = "bucket";
 const DAY: Duration = Duration::from_secs(2);
-/// Rules are looked at every second, and a busy machine may take its time.
+/// Rules are evaluated every second, and a busy machine may be slower.
 const WITHIN: Duration = Duration::from_secs(25);
 
 fn client(cluster: &Cluster, at: usize) -> Client {
@@ -46,7 +46,7 @@ async fn set(s3: &Client, rules: Vec<LifecycleRuleBuilder>) -> Test {
     let configuration = BucketLifecycleConfiguration::builder().set_rules(Some(rules)).build()?;
     let rules = configuration.rules.clone();
     s3.put_bucket_lifecycle_configuration().bucket(BUCKET).lifecycle_configuration(configuration).send().await?;
-    // Terraform waits until it gets what it gave.
+    // Terraform waits until it reads back exactly what it wrote.
     let got = s3.get_bucket_lifecycle_configuration().bucket(BUCKET).send().await?;
     assert_eq!(got.rules(), rules);
     assert_eq!(got.transition_default_minimum_object_size(), Some(&Smallest::AllStorageClasses128K));
@@ -90,7 +90,7 @@ async fn objects_and_uploads_expire_and_what_no_rule_takes_stays() {
     on_cluster(options(), async |cluster| -> Test {
         let s3 = client(cluster, 0);
         s3.create_bucket().bucket(BUCKET).send().await?;
-        // Before there are rules: they find it when they come.
+        // Rules also apply to objects that were written before them.
         put(&s3, "old/a", None).await?;
         put(&s3, "stays", None).await?;
         s3.create_multipart_upload().bucket(BUCKET).key("up/a").send().await?;
@@ -171,7 +171,7 @@ async fn versions_and_markers_expire_but_locks_hold() {
         )
         .await?;
         until_held(&s3, &[("few", 1, 0), ("locked", 2, 0), ("many", 3, 0)]).await?;
-        // One more makes the oldest of those kept one too many.
+        // One more version pushes the oldest retained one over the limit.
         put(&s3, "many", None).await?;
         until_held(&s3, &[("few", 1, 0), ("locked", 2, 0), ("many", 3, 0)]).await?;
         set(&s3, vec![rule("all", "few").expiration(days(1))]).await?;
@@ -222,12 +222,12 @@ async fn nothing_expires_twice_while_leaders_change_and_die() {
                 cluster.node_ready(leader).await?;
             } else {
                 let next = format!("n{}", (leader + 1) % 3 + 1);
-                // Refused while the one that it is to be has not caught up: then the next time.
+                // The transfer is refused until the target has caught up, and is retried in the next iteration.
                 let _ = cluster.transfer(1, &next, 0).await;
             }
             changes += 1;
         }
-        // And nothing more comes.
+        // Nothing changes afterwards.
         tokio::time::sleep(2 * DAY).await;
         let (_, markers) = counted(&s3).await?;
         let keys: std::collections::BTreeSet<_> = markers.iter().collect();

@@ -1,5 +1,5 @@
-//! What buckets hold and may hold, over three real nodes and two shards: counters are exact, a quota is filled to the last
-//! object and never exceeded, rules are shown and looked ahead, and a provisioned file changes nothing the second time.
+//! Tests usage and quotas on three nodes and two shards. Counters are exact, a quota can be filled but never exceeded,
+//! lifecycle rules can be shown and previewed, and provisioning is idempotent.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -46,7 +46,7 @@ fn put(bucket: &str, key: &str, bytes: usize) -> Call {
     Call::object(Method::PUT, bucket, key).body(vec![b'x'; bytes])
 }
 
-/// What comes of a write once nobody asks to try again.
+/// The result of a write, after retrying while the server asks for that.
 async fn settled(raw: &mut Raw, asked: &Call) -> Result<String, Failure> {
     for _ in 0..200 {
         let found = code(&raw.call(asked.clone()).await?);
@@ -82,7 +82,7 @@ async fn counters_are_exact(cluster: &Cluster) -> Test {
         let made = call(cluster, number % 3, put("full", &format!("dir{number}/k"), KB)).await?;
         must(made.status == 200, made.text())?;
     }
-    // Replaced, and removed: what is gone does not count.
+    // Overwritten and deleted objects do not count.
     must(call(cluster, 0, put("full", "dir0/k", 7)).await?.status == 200, "replaced")?;
     must(call(cluster, 0, Call::object(Method::DELETE, "full", "dir1/k")).await?.status == 204, "removed")?;
     let begun = call(cluster, 0, Call::object(Method::POST, "full", "u").query("uploads", "")).await?;
@@ -99,7 +99,7 @@ async fn counters_are_exact(cluster: &Cluster) -> Test {
     }
     let all = holdfast(cluster, 0, &["bucket", "usage"]).await?;
     must(all.as_array().is_some_and(|all| all.len() == 2) && all[1] == expected, all.to_string())?;
-    // Leaders tell it, and they may change between two looks.
+    // Leaders report it, and they may change between two polls.
     let counted = || async {
         let mut sum = 0.0;
         for at in 0..3 {
@@ -140,7 +140,7 @@ async fn a_quota_is_filled_and_never_exceeded(cluster: &Cluster) -> Test {
     let refused = call(cluster, 0, put("full", "dir0/k2", KB)).await?;
     must(refused.status == 403 && code(&refused) == "QuotaExceeded", refused.text())?;
 
-    // What is smaller, or takes the place of something, may still go in; what is removed makes room elsewhere.
+    // Smaller writes and overwrites still succeed, and a delete frees quota for other shards.
     let mut raw = client(cluster, 0);
     must(settled(&mut raw, &put("full", "dir2/k", KB)).await? == "200", "in the place of another")?;
     must(settled(&mut raw, &put("full", "dir0/small", 400)).await? == "200", "what fits")?;
@@ -154,7 +154,7 @@ async fn a_quota_is_filled_and_never_exceeded(cluster: &Cluster) -> Test {
 }
 
 async fn a_quota_outlives_its_keeper_and_goes(cluster: &mut Cluster) -> Test {
-    // More room, handed out by another leader of root.
+    // A new root leader distributes a larger quota.
     let other = (cluster.leader(0, WITHIN).await? + 1) % 3;
     let name = cluster.nodes().nth(other).map(|node| node.name.clone()).unwrap_or_default();
     cluster.transfer(0, &name, 0).await?;

@@ -1,5 +1,5 @@
-//! Access control lists through the real S3 port: where a bucket's ownership lets them count they let people in, nothing
-//! stands before a policy's deny or a public access block, and everywhere else they stay what they are: refused.
+//! Tests ACLs through the S3 port. They grant access if the bucket's object ownership enables them, never override a
+//! policy's deny or a public access block, and are rejected otherwise.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ fn must(holds: bool, what: impl Into<String>) -> Test {
     if holds { Ok(()) } else { Err(Failure::new(what)) }
 }
 
-/// One gateway, asked by somebody.
+/// Sends a request to one gateway with these credentials.
 async fn call(cluster: &Cluster, keys: &Keys, call: Call) -> Result<Reply, Failure> {
     let mut raw = Raw::new(cluster.gateways()[0].clone(), keys.clone(), Duration::from_secs(20));
     Ok(raw.call(call).await?)
@@ -79,7 +79,7 @@ async fn lists_let_people_in_where_they_count() {
         must(code == Some(0), printed)?;
         let (ann, bob) = (key_of(cluster, "ann").await?, key_of(cluster, "bob").await?);
 
-        // Where they do not count, whatever changes something is refused.
+        // With ACLs disabled, any ACL that would change something is rejected.
         expect(cluster, &ann, Call::bucket(Method::PUT, "plain"), "200").await?;
         let public = Call::object(Method::PUT, "plain", "k").header("x-amz-acl", "public-read").body("x");
         expect(cluster, &ann, public, "AccessControlListNotSupported").await?;
@@ -96,7 +96,7 @@ async fn lists_let_people_in_where_they_count() {
         anonymous(cluster, "/lists/none", 403).await?;
         anonymous(cluster, "/lists", 403).await?;
 
-        // A list on the bucket: everybody may list and write, and then learns what is missing.
+        // A bucket ACL lets everyone list and write, and so also reveals which keys are missing.
         let open = bucket(Method::PUT, "acl").header("x-amz-acl", "public-read-write");
         expect(cluster, &ann, open, "200").await?;
         anonymous(cluster, "/lists", 200).await?;
@@ -104,7 +104,7 @@ async fn lists_let_people_in_where_they_count() {
         anonymous(cluster, "/lists/private", 403).await?;
         expect(cluster, &bob, object(Method::DELETE, "public"), "AccessDenied").await?;
 
-        // Who writes owns: the bucket's owner may not read it, but may remove it.
+        // The writer owns the object. The bucket's owner may delete it but not read it.
         expect(cluster, &bob, object(Method::PUT, "bobs").body("bob's"), "200").await?;
         expect(cluster, &bob, object(Method::GET, "bobs"), "200").await?;
         expect(cluster, &ann, object(Method::GET, "bobs"), "AccessDenied").await?;
@@ -117,14 +117,14 @@ async fn lists_let_people_in_where_they_count() {
         expect(cluster, &bob, unknown, "InvalidArgument").await?;
         expect(cluster, &ann, object(Method::DELETE, "bobs"), "204").await?;
 
-        // A policy's deny stands before every list.
+        // A policy's deny overrides every ACL.
         let deny = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::lists/*"}]}"#;
         expect(cluster, &ann, bucket(Method::PUT, "policy").body(deny), "204").await?;
         anonymous(cluster, "/lists/public", 403).await?;
         expect(cluster, &ann, bucket(Method::DELETE, "policy"), "204").await?;
         anonymous(cluster, "/lists/public", 200).await?;
 
-        // What is public by lists can be switched off, and is then refused, too.
+        // Public ACLs can be ignored, and new ones are then rejected.
         let block = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls>\
                      <IgnorePublicAcls>true</IgnorePublicAcls></PublicAccessBlockConfiguration>";
         expect(cluster, &ann, bucket(Method::PUT, "publicAccessBlock").body(block), "200").await?;
@@ -132,7 +132,7 @@ async fn lists_let_people_in_where_they_count() {
         let again = object(Method::PUT, "public").header("x-amz-acl", "public-read").body("x");
         expect(cluster, &ann, again, "AccessDenied").await?;
 
-        // A bucket that is shared by a list does not become its owner's alone unsaid.
+        // ACLs cannot be disabled while a bucket ACL grants access to others.
         let enforced = "<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>";
         let controls = || bucket(Method::PUT, "ownershipControls").body(enforced);
         expect(cluster, &ann, controls(), "InvalidBucketAclWithObjectOwnership").await?;

@@ -46,7 +46,7 @@ async fn a_smaller_stateful_set_is_drained_first_and_forgotten_afterwards() {
         cluster.ready().await?;
         let (storm, five) =
             (Storm::start(cluster, 4, |plan| plan.seed = 13).await?, cluster.status(0).await?.nodes.len());
-        // Too few for three copies, and removing what was not drained: refused, and nothing has changed.
+        // Scaling below the replication factor, and removing nodes that were not drained, are refused without effect.
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "2"]).await?;
         assert!(code == Some(1) && said.contains("too few for a replication factor of 3"), "{code:?} {said}");
         let (code, said) = cluster.holdfast(0, &["cluster", "fit", "3", "--remove"]).await?;

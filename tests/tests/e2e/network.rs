@@ -1,5 +1,5 @@
-//! Networks that cut, slow and break connections between real nodes, by proxies in front of them. What takes a real
-//! network (packets that are lost) is in `packets`. `TEST_ROUNDS=20` runs the figures of the report.
+//! Tests partitioned, slow and broken connections between real nodes, using proxies. Packet loss needs a real network
+//! and is tested in `packets`. `TEST_ROUNDS=20` produces the published results.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ type Test = Result<(), Failure>;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const SHARDS: usize = 4;
-/// What the product promises.
+/// The documented limit on a write outage.
 const GAP: Duration = Duration::from_secs(3);
 /// The longest that a request may take, with some room for a busy machine.
 const DEADLINE: Duration = Duration::from_millis(11_500);
@@ -47,7 +47,7 @@ async fn proxied(options: Options, test: impl AsyncFnOnce(&mut Cluster, &Proxy) 
     }
 }
 
-/// What one fault came to.
+/// The measurements of one fault.
 struct Spell {
     gap: Duration,
     healed: Duration,
@@ -60,7 +60,7 @@ async fn terms(cluster: &Cluster, through: usize) -> Result<u64, Failure> {
     Ok(cluster.status(through).await?.groups.iter().map(|group| group.term).sum())
 }
 
-/// Installs a fault, waits until every group takes writes all the same, and heals. `through` must not be cut off.
+/// Injects a fault, waits until every group accepts writes despite it, and heals. `through` must not be partitioned.
 async fn spell(
     (cluster, proxy, storm): (&mut Cluster, &Proxy, &Storm),
     (kinds, what): (&str, &str),
@@ -82,7 +82,7 @@ async fn spell(
     Ok(Spell { gap, healed, terms, lasted })
 }
 
-/// Figures of many spells, and that they are within what was promised.
+/// Prints the measurements of several faults, and checks them against the documented limits.
 fn sum_up(what: &str, spells: &[Spell]) -> Test {
     let gaps: Vec<Duration> = spells.iter().map(|spell| spell.gap).collect();
     println!("{}", line(what, &gaps));
@@ -102,7 +102,7 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
         let (mut in_minority, mut in_majority) = (0, 0);
         for round in 0..rounds(1) {
             for step in 0..2 {
-                // The leader of a group is cut off, then somebody who only follows there.
+                // Partition the leader of a group, and then a follower.
                 let group = 1 + ((round * 2 + step) % SHARDS) as u32;
                 let leader = cluster.leader(group, GAP * 3).await?;
                 let victim = (leader + step) % 3;
@@ -113,7 +113,7 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
                 };
                 whole.push(spell((cluster, proxy, &storm), ("partition", "full partition"), others[0], cut).await?);
             }
-            // All six in the long form, each node deaf and mute once in the short one.
+            // Long runs cut all six directions. Short runs cut each node's input and output once.
             let directions = [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)];
             for (from, to) in directions.into_iter().take(if rounds(1) > 1 { 6 } else { 3 }) {
                 let cut = |proxy: &Proxy| proxy.set(NODES[from], NODES[to], Weather::SHUT);
@@ -263,7 +263,7 @@ async fn a_gateway_cut_off_from_one_shard_answers_for_the_others_and_lists_nothi
         proxy.set_both(GATEWAY, "n3", Weather::SHUT);
         let mut longest = Duration::ZERO;
         for round in 0..rounds(1) {
-            // All at once, for what cannot be answered takes its time.
+            // Send them concurrently, because requests that cannot be served are slow to fail.
             let mut asked = JoinSet::new();
             let mut ask = |expected, count, call: Call| {
                 let mut raw = Raw::new(raw.authority(), cluster.keys().clone(), Duration::from_secs(15));

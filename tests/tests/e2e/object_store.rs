@@ -1,5 +1,5 @@
-//! The Rust crate `object_store`, which Delta Lake, DataFusion and SlateDB write through: its own integration suite, against
-//! three real nodes.
+//! The Rust crate `object_store`, which Delta Lake, DataFusion and SlateDB write through: its own integration suite,
+//! against three real nodes.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ fn store(builder: AmazonS3Builder) -> AmazonS3 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(deprecated, reason = "the product's, too")]
 async fn its_own_suite_passes() {
-    // It wants one although it speaks plain HTTP here; another test of this process may have chosen one.
+    // The crate needs one even for plain HTTP. Another test in this process may have installed one already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     on_cluster(Options::default(), async |cluster| -> Result<(), Failure> {
         let mut raw =
@@ -51,7 +51,7 @@ async fn its_own_suite_passes() {
         rename_and_copy(&one).await;
         stream_get(&one).await;
         put_get_attributes(&one).await;
-        // It leaves behind what others do not expect.
+        // It leaves objects that the other tests do not expect.
         list_paginated(&one, &one).await;
 
         // The rest at another gateway, in another bucket.
@@ -65,7 +65,7 @@ async fn its_own_suite_passes() {
         copy_rename_nonexistent_object(&two).await;
         put_opts(&two, true).await;
 
-        // Every way to say what a body is.
+        // Every way of declaring a body's hash.
         for other in [
             builder(cluster, 2).with_bucket_name(OTHER).with_unsigned_payload(true),
             builder(cluster, 2).with_bucket_name(OTHER).with_checksum_algorithm(Checksum::SHA256),

@@ -1,5 +1,5 @@
-//! What the manifests for Kubernetes do to processes: starts without everybody, drains, restarts under load, foreign
-//! user ids, read-only roots.
+//! Tests the conditions that the Kubernetes manifests create: starts with missing peers, drains, restarts under load,
+//! arbitrary user ids and read-only root file systems.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -33,7 +33,7 @@ async fn operate(cluster: &Cluster, through: usize, args: &[&str]) -> Result<Str
         tokio::time::timeout(WITHIN, command.output()).await.map_err(|_| Failure::new(format!("{args:?}")))??;
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8_lossy(&said).into_owned();
-    // A status is told however it is: 3 means degraded, 4 unavailable.
+    // The status is printed whatever the health: 3 means degraded, and 4 unavailable.
     let told = args == ["status"] && matches!(output.status.code(), Some(3 | 4));
     if output.status.success() || told { Ok(said) } else { Err(Failure::new(format!("{args:?}: {said}"))) }
 }
@@ -104,7 +104,7 @@ async fn a_node_is_drained_under_load_removed_and_comes_back_on_its_old_disk() {
         let ended = cluster.node(1).terminate(Duration::from_secs(20)).await?;
         assert_eq!(ended.code(), Some(0), "{}", cluster.node(1).log_tail(20));
         operate(cluster, 0, &["remove", "n2"]).await?;
-        // Scaled up again, the pod finds its old claim: it joins anew, under another id.
+        // After scaling up again, the pod finds its old PVC and rejoins under a new id.
         cluster.node(1).start()?;
         let probe = || async {
             let status = cluster.status(0).await.map_err(|error| error.to_string())?;
@@ -158,7 +158,7 @@ async fn two_of_three_start_while_the_third_has_no_name() {
 async fn a_stop_hands_leaders_over_first_then_finishes_what_is_under_way() {
     on_cluster(Options::default(), async |cluster| -> Test {
         bucket(cluster).await?;
-        // An upload that stands half way.
+        // A half-finished upload.
         let body = Bytes::from(vec![5; 300_000]);
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
         let head = s3.head(Call::object(Method::PUT, "load", "slow/upload"), body.len() as u64);
@@ -205,7 +205,7 @@ async fn any_user_id_with_group_0_and_a_read_only_root_will_do() {
         let ports = ports.of(0);
         let data = dir.path().join("data");
         std::fs::create_dir(&data)?;
-        // As a volume comes: root's, and writable for the group.
+        // Like a mounted volume: owned by root, and group-writable.
         std::fs::set_permissions(&data, std::os::unix::fs::PermissionsExt::from_mode(0o770))?;
         std::fs::set_permissions(dir.path(), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
         let binary = binary::find()?;

@@ -1,5 +1,5 @@
 //! Packets that are lost, dropped and slowed for real, between nodes in network namespaces of their own. Needs root,
-//! `ip`, `iptables` and `tc`. `TEST_ROUNDS=20` runs the figures of the report.
+//! `ip`, `iptables` and `tc`. `TEST_ROUNDS=20` produces the published results.
 
 use std::time::{Duration, Instant};
 
@@ -17,20 +17,20 @@ use http::{Method, StatusCode};
 type Test = Result<(), Failure>;
 
 const SHARDS: usize = 4;
-/// What the product promises.
+/// The documented limit on a write outage.
 const GAP: Duration = Duration::from_secs(3);
 /// The longest that a request may take.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// Likewise of a client that loses packets itself: more than is wanted.
+/// The same for a client that itself loses packets. This is longer than the target.
 const LOSSY_DEADLINE: Duration = Duration::from_millis(11_500);
-/// Operations of clients in each fault. One of three gateways is cut off or gone, and whoever picks it waits 8 or 15 s.
+/// Client operations per fault. One of three gateways is unreachable, and a client that picks it waits 8 or 15 s.
 const OPERATIONS: u64 = 20;
 
 fn raw(cluster: &Cluster, at: usize) -> Raw {
     Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
 }
 
-/// Installs a fault, waits until every group takes writes all the same, and heals; the longest pause of writes.
+/// Injects a fault, waits until every group accepts writes despite it, and heals. Returns the longest write outage.
 async fn spell(
     (cluster, network, storm): (&mut Cluster, &Network, &Storm),
     (kinds, what): (&str, &str),
@@ -86,8 +86,8 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
             let what = format!("{percent} % of packets lost");
             lossy.push(spell((cluster, &network, &storm), ("lossy-network", &what), lose).await?);
         }
-        // Whoever asks a gateway that vanishes waits as long as a client likes: from here on those count that ask the
-        // others.
+        // A request to a gateway that vanishes lasts until the client's timeout, so only requests to the others count
+        // from here on.
         let lost = storm.longest();
         let mut gone = Duration::ZERO;
         let bucket = raw(cluster, 0).call(Call::bucket(Method::PUT, "asked")).await?;

@@ -1,6 +1,6 @@
 //! Power cuts on real file systems: `FS_IOC_SHUTDOWN` without a flush of the journal, under a node's process, on a disk
 //! of its own. Needs root and loop devices; where they are missing, the test says `skipped` and proves nothing.
-//! `TEST_ROUNDS=200` runs the figures of the report.
+//! `TEST_ROUNDS=200` produces the published results.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,5 @@
-//! Nodes that keep their index in a Redis, and all that a Redis may do to them: nothing acknowledged is lost, nothing that
-//! is gone from Redis is read as absent, others go on meanwhile.
+//! Tests Redis failures on nodes that keep their index in Redis. No acknowledged write is lost, rows missing from Redis
+//! are never read as absent, and other nodes keep serving.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ fn options(servers: &[RedisServer], on: &[usize]) -> Options {
     Options { shards: SHARDS, env_of, ..Options::default() }
 }
 
-/// Ends a node in order and starts it with its index in the Redis at `url`, or embedded.
+/// Stops a node gracefully and restarts it with its index in the Redis at `url`, or embedded.
 async fn moves(cluster: &mut Cluster, at: usize, url: Option<String>) -> Test {
     let node = cluster.node(at);
     node.terminate(Duration::from_secs(30)).await?;
@@ -31,7 +31,7 @@ async fn moves(cluster: &mut Cluster, at: usize, url: Option<String>) -> Test {
     Ok(cluster.ready().await?)
 }
 
-/// Takes everything from a Redis; how many rows these were, of the sorted set in which they are.
+/// Flushes a Redis, and returns the number of rows that its sorted set had.
 fn emptied(server: &RedisServer) -> Result<u64, Failure> {
     let count =
         String::from_utf8(server.command(&[b"EVAL", b"return redis.call('ZCARD', redis.call('KEYS', '*')[1])", b"0"]))?;
@@ -54,7 +54,8 @@ async fn every_redis_may_die_or_forget_everything_even_all_at_once() {
         cluster.node(1).start()?;
         cluster.ready().await?;
 
-        // A Redis is emptied under a running node: it ends by itself, says why, and the next start fills the rows in.
+        // Redis is flushed under a running node. The node exits with an explanation, and rebuilds the rows at its next
+        // start.
         let mut lost = emptied(&servers[2])?;
         let ended = cluster.node(2).ended(Duration::from_secs(20)).await?;
         let said = cluster.node(2).log_tail(40);
@@ -90,7 +91,7 @@ async fn a_node_steps_aside_while_its_redis_hangs_and_goes_on_without_a_restart(
         let (pid, through) = (cluster.node(leader).pid(), (leader + 1) % 3);
         let paused = Instant::now();
         servers[leader].pause();
-        // Others lead, and say what is wrong.
+        // Other nodes take over, and report the problem.
         let probe = || async {
             let status = cluster.status(through).await.map_err(|error| error.to_string())?;
             let told = format!("{:?}", status.problems).contains("does not answer");

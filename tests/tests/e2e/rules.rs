@@ -1,5 +1,6 @@
-//! What naive servers get wrong, on three real nodes: one test for each kind of behaviour that public suites demand, with
-//! requests of our own where an SDK would not send them. [`s3_rules`](../s3_rules/index.html) says which line is shown where.
+//! Tests S3 behaviour that naive servers get wrong, on three real nodes. There is one test for each kind of behaviour
+//! that public suites require, with raw requests where an SDK would not send them. [`s3_rules`](../s3_rules/index.html)
+//! maps each rule to its test.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ fn must(holds: bool, what: impl Into<String>) -> Test {
     if holds { Ok(()) } else { Err(Failure::new(what)) }
 }
 
-/// A bucket of a test's own, and a connection.
+/// A test's own bucket and connection.
 struct Stage {
     raw: Raw,
     bucket: String,
@@ -99,7 +100,7 @@ async fn listings_page_as_s3(cluster: &Cluster) -> Test {
     for key in ["a", "e", "f g+h", "z"] {
         stage.put(key, "x").await?;
     }
-    // A page may end with a common prefix, and going on from it skips all that it stands for.
+    // A page may end with a common prefix, and continuing from it skips all keys under it.
     let page = stage.list().query("delimiter", "/").query("max-keys", 2);
     let first = stage.ask(page.clone()).await?;
     let (marker, text) = (xml::text(&first.text(), "NextMarker").unwrap_or_default(), first.text());
@@ -110,13 +111,13 @@ async fn listings_page_as_s3(cluster: &Cluster) -> Test {
     let whole =
         stage.ask(stage.list().query("list-type", 2).query("delimiter", "/").query("max-keys", 5)).await?.text();
     must(whole.contains("<KeyCount>5</KeyCount>") && whole.contains("<IsTruncated>false</IsTruncated>"), whole)?;
-    // Nothing asked for is an empty page, not a truncated one.
+    // A limit of zero gives an empty page that is not truncated.
     let none = stage.ask(stage.list().query("max-keys", 0)).await?.text();
     must(none.contains("<IsTruncated>false</IsTruncated>") && !none.contains("<Contents>"), none)?;
-    // An empty token is none, and comes back.
+    // An empty token is ignored, and echoed.
     let empty = stage.ask(stage.list().query("list-type", 2).query("continuation-token", "")).await?;
     must(empty.status == 200 && empty.text().contains("<ContinuationToken"), empty.text())?;
-    // What is url-encoded keeps slashes and the delimiter.
+    // URL encoding preserves slashes and the delimiter.
     let encoded = stage.ask(stage.list().query("encoding-type", "url").query("delimiter", "/")).await?.text();
     must(encoded.contains("<Key>f+g%2Bh</Key>") || encoded.contains("<Key>f%20g%2Bh</Key>"), encoded.clone())?;
     must(encoded.contains("<Prefix>dir/</Prefix>") && encoded.contains("<Delimiter>/</Delimiter>"), encoded)
@@ -208,7 +209,7 @@ async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
     let mut stage = Stage::new(cluster, 1, "conditions").await?;
     let missing = stage.object(Method::PUT, "none").header("if-match", "\"x\"").body("x");
     must(code(&stage.ask(missing).await?) == "NoSuchKey", "If-Match of nothing is 404")?;
-    // Of writers at once exactly one makes it.
+    // Exactly one of several concurrent writers succeeds.
     let racers = (0..6).map(|at| {
         let mut raw = Raw::new(cluster.gateways()[at % 3].clone(), cluster.keys().clone(), Duration::from_secs(30));
         async move {
@@ -239,7 +240,7 @@ async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
     // 404 comes before 412.
     let read = stage.object(Method::GET, "none").header("if-match", "\"x\"");
     must(stage.ask(read).await?.status == 404, "what is not there meets no condition")?;
-    // A delete marker counts as nothing.
+    // A delete marker counts as absent.
     let versioned = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     let on = stage.ask(Call::bucket(Method::PUT, "conditions").query("versioning", "").body(versioned)).await?;
     must(on.status == 200, on.text())?;
@@ -248,7 +249,7 @@ async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
     must(stage.ask(anew).await?.status == 200, "a marker is no object")
 }
 
-/// Of two uploads under way at once the one that ends last stays.
+/// Of two concurrent uploads, the one that finishes last wins.
 async fn the_last_to_finish_wins(cluster: &Cluster) -> Test {
     let mut stage = Stage::new(cluster, 0, "last").await?;
     let (slow, fast) = (stage.begin("k", &[]).await?, stage.begin("k", &[]).await?);

@@ -1,4 +1,4 @@
-//! Nodes that must not go, and a cluster of which one disk is left.
+//! Tests refused node removals, and salvaging a cluster from its last disk.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ async fn a_node_that_a_majority_needs_cannot_be_removed() {
         }
         put(cluster, 0, "a/still", "written").await?;
 
-        // The dead one may go. Then the next has the last copy to spare: not without being told.
+        // The dead node can be removed. Removing the next one loses the last spare copy, and needs confirmation.
         let (code, said) = cluster.holdfast(0, &["cluster", "remove", "n3"]).await?;
         assert_eq!(code, Some(0), "{said}");
         let two = || async {
@@ -133,7 +133,7 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
         };
         wait::until("three copies of everything", CHANGE_WITHIN, three).await?;
         assert_ne!(cluster.status(0).await?.cluster, old);
-        // The one that everything came from may die now.
+        // The salvaged node may now fail.
         cluster.node(0).kill();
         put(cluster, 1, "d0/new", "of two nodes").await?;
         for number in 0..8 {

@@ -1,5 +1,5 @@
-//! Rotten copies are found by a scrub and repaired from the other nodes; `holdfast verify` tells sound directories from
-//! others.
+//! A scrub finds corrupt copies and repairs them from other nodes, and `holdfast verify` tells intact directories from
+//! damaged ones.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,7 +46,8 @@ async fn what_rots_is_found_and_repaired() {
         cluster.everywhere(&written).await?;
         assert_eq!([0, 1, 2].map(|at| blobs(cluster, at).len() as u64), [OBJECTS; 3], "every copy is on every disk");
 
-        // A node that does not run: sound, then not. Flips of every third copy, a cut one, a lost one.
+        // Verify a stopped node before and after damage: bit flips in every third copy, one truncated copy and one
+        // missing.
         cluster.node(1).terminate(Duration::from_secs(20)).await?;
         let (code, printed) = verify(cluster, 1).await?;
         assert_eq!(code, Some(0), "{printed}");
@@ -84,7 +85,7 @@ async fn what_rots_is_found_and_repaired() {
             let blobs: Vec<u64> =
                 nodes.as_array().into_iter().flatten().filter_map(|n| n["last"]["blobs"].as_u64()).collect();
             let idle = nodes.as_array().is_some_and(|nodes| nodes.iter().all(|node| node["running"].is_null()));
-            // The two that were whole have read everything.
+            // The two intact nodes have read everything.
             if idle && blobs.len() == 3 && blobs[0] == OBJECTS && blobs[2] == OBJECTS { Ok(()) } else { Err(printed) }
         };
         wait::until("scrubs to end", Duration::from_secs(30), finished).await?;
@@ -95,7 +96,7 @@ async fn what_rots_is_found_and_repaired() {
             "{printed}"
         );
         assert!(printed.lines().skip(1).all(|line| line.contains(" log entries, ")), "{printed}");
-        // Repaired: the same disk is sound again.
+        // After the repair, the same disk is intact again.
         let probe = || async {
             let corrupt = cluster.metric(1, "holdfast_blob_missing").await.map_err(|error| error.to_string())?;
             let repaired =

@@ -21,7 +21,7 @@ fn set(cluster: &mut Cluster, at: usize, name: &str, value: &str) {
     env.push((name.to_owned(), value.to_owned()));
 }
 
-/// Restarts each node with these variables, waits for it, and looks whether `ann` still gets at her object everywhere.
+/// Restarts each node with these variables, waits for it, and checks that `ann` can still read her object everywhere.
 async fn roll(cluster: &mut Cluster, variables: &[(&str, &str)], ann: &Keys) -> Test {
     for at in 0..cluster.len() {
         for (name, value) in variables {
@@ -73,7 +73,7 @@ async fn the_cluster_secret_is_changed_and_everybodys_keys_go_on_working() {
         roll(cluster, &[(own, NEW), (other, OLD)], &ann).await?;
         roll(cluster, &[(own, NEW), (other, "")], &ann).await?;
 
-        // Whoever has slept through it is named, with the reason.
+        // A node that missed the rotation is reported, with the reason.
         set(cluster, 2, own, OLD);
         cluster.node(2).kill();
         cluster.node(2).start()?;

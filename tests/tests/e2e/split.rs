@@ -50,7 +50,7 @@ async fn list(raw: &mut Raw, prefix: &str) -> Result<Vec<String>, Failure> {
     }
 }
 
-/// Lists and reads what nobody changes, again and again; how often.
+/// Repeatedly lists and reads the unchanging objects, and returns the number of rounds.
 async fn look(gateway: &str, keys: Keys, over: &Cell<bool>) -> Result<usize, Failure> {
     let mut raw = Raw::new(gateway, keys, TIMEOUT);
     let all: Vec<String> = (0..KEPT).map(key).collect::<BTreeSet<_>>().into_iter().collect();
@@ -97,7 +97,7 @@ async fn ten_splits_under_load_are_noticed_by_nobody() {
         let over = Cell::new(false);
         let splitting = async {
             for at in 0..SPLITS {
-                // Those of the beginning, then those that have come of them.
+                // Split the initial shards, and then their children.
                 command(cluster, &["cluster", "split", &(at % 7 + 1).to_string()]).await?;
             }
             over.set(true);

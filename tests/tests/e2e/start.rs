@@ -226,7 +226,8 @@ async fn a_server_that_is_told_to_stop_serves_on_until_balancers_have_turned_awa
     .await;
 }
 
-/// A directory of one cluster, started among the peers of another: it must not serve what it has to those who mean them.
+/// A data directory that is started among the peers of another cluster must not serve its data to that cluster's
+/// clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_of_another_cluster_is_refused_in_one_line() {
     on_cluster(Options { nodes: 1, ..Options::default() }, async |own| -> Test {
@@ -245,7 +246,7 @@ async fn a_node_of_another_cluster_is_refused_in_one_line() {
             said.starts_with("holdfast: the data directory belongs to cluster ") && said.contains("(n2)"),
             "{said}"
         );
-        // Nobody else is disturbed, and neither is it where it belongs.
+        // The other nodes are unaffected, and the node still works in its own cluster.
         own.ready().await?;
         stray.args[peers + 1] = stray.args[peers + 1].split(',').next().unwrap_or_default().to_owned();
         stray.start()?;

@@ -1,5 +1,5 @@
-//! Keys for a while: a service account's token, signed by a provider whose keys a local server gives out over https, and `aws sts`
-//! become sessions that may do what their role may, as long as they last.
+//! Tests temporary credentials. A service account token, whose provider publishes its keys on a local HTTPS server, and
+//! `aws sts` both yield sessions that have their role's permissions until they expire.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -48,7 +48,7 @@ struct Provider {
     key: EcdsaKeyPair,
 }
 
-/// A server that gives out a provider's public key over https, and whom to believe it.
+/// An HTTPS server that publishes a provider's public key, and the CA that verifies it.
 struct Server {
     url: String,
     authority: String,
@@ -83,7 +83,7 @@ impl Provider {
         Self { key }
     }
 
-    /// Its public half, as a set of keys.
+    /// The public key, as a JWKS.
     fn set(&self) -> Value {
         let point = self.key.public_key().as_ref();
         let (x, y) = (URL_SAFE_NO_PAD.encode(&point[1..33]), URL_SAFE_NO_PAD.encode(&point[33..]));
@@ -218,7 +218,7 @@ async fn service_accounts_and_users_take_on_roles() {
         let text = |name: &str| made["Credentials"][name].as_str().unwrap_or_default().to_owned();
         let keys = Keys { access: text("AccessKeyId"), secret: text("SecretAccessKey") };
         must(ask(cluster, &keys, &text("SessionToken"), get()).await?.status == 200, "ann's session may read")?;
-        // From one session into the next; but what limits one is not shed that way.
+        // Role chaining works, but does not shed a session's policy.
         let session_key = |keys: &Keys, token: &str| {
             json!({ "access_key": keys.access, "secret_key": keys.secret, "session_token": token })
         };
@@ -229,7 +229,7 @@ async fn service_accounts_and_users_take_on_roles() {
         let (good, printed) = aws(&["get-caller-identity"], &ann).await?;
         must(good && printed.contains("user/ann"), printed)?;
 
-        // A role that is gone takes its sessions with it.
+        // Deleting a role ends its sessions.
         holdfast(cluster, &["role", "remove", "app"]).await?;
         let gone = || async {
             let reply = ask(cluster, &keys, &text("SessionToken"), get()).await.map_err(|error| error.to_string())?;

@@ -1,5 +1,5 @@
 //! System calls that fail or take long in a running node, by strace: failed and slow syncs, reads that fail, and what
-//! is opened for hostile keys. `TEST_ROUNDS=20` runs the figures of the report.
+//! is opened for hostile keys. `TEST_ROUNDS=20` produces the published results.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ fn raw(cluster: &Cluster, at: usize) -> Raw {
     Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
 }
 
-/// Traces node number `at`; `None` where that cannot be, which is said.
+/// Traces node `at`, or reports a skip and returns `None` if that is impossible.
 fn trace(cluster: &mut Cluster, at: usize, (kinds, what): (&str, &str), arguments: &[&str]) -> Option<Strace> {
     let log = cluster.dir().join(format!("strace-{at}-{}", what.replace(' ', "-")));
     let pid = cluster.node(at).pid().unwrap_or(0);
@@ -76,8 +76,8 @@ async fn a_node_whose_sync_fails_ends_at_once_and_what_it_said_holds() {
     .await;
 }
 
-/// Kinds of calls that change a disk. The process is killed as it enters one of them, before it is done. Nothing makes a
-/// file longer or shorter (`ftruncate`) but a start.
+/// Kinds of calls that change a disk. The process is killed as it enters one of them, before it is done. Nothing makes
+/// a file longer or shorter (`ftruncate`) but a start.
 const STEPS: [&str; 7] = [
     "pwrite64",
     "fdatasync",
@@ -110,7 +110,7 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
                 let died = cluster.node(victim).ended(Duration::from_secs(10)).await.is_ok();
                 drop(tracer);
                 if !died {
-                    // A thread that makes such a call so often was not there.
+                    // No thread made that call often enough.
                     println!("not reached within 10 s: {what}");
                     continue;
                 }
@@ -138,7 +138,7 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
     assert!(gaps.iter().all(|gap| *gap < GAP * 2), "{gaps:?}");
 }
 
-/// Slow syncs that say something, and how often more puts are made to have as many.
+/// The number of slow syncs needed for a meaningful result, and the number of extra rounds of puts to reach it.
 const SLOW_SYNCS: u64 = 5;
 const SLOW_ROUNDS: u32 = 50;
 
@@ -160,7 +160,7 @@ async fn a_slow_disk_makes_nothing_fail_and_nobody_stand_for_election() {
         let made = raw(cluster, 0).call(Call::bucket(Method::PUT, "slow")).await?;
         assert_eq!(made.status, StatusCode::OK, "{}", made.text());
         let leader = cluster.leader(1, GAP * 3).await?;
-        // Root's leader is somebody else or the same: only the shard's counts here.
+        // Only the shard's leader matters here, not the root group's.
         let term = async |cluster: &Cluster| -> Result<u64, Failure> {
             let status = cluster.status(leader).await?;
             Ok(status.groups.iter().find(|group| group.id == 1).map_or(0, |group| group.term))

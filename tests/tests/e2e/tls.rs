@@ -1,5 +1,5 @@
-//! Three nodes with TLS on every port, as the documentation sets them up: certificates by `holdfast certs`, the command
-//! line and the AWS CLI told whom to believe, certificates rotated under way, a stranger kept out.
+//! Tests three nodes with TLS on every port, set up as documented: certificates from `holdfast certs`, a CA bundle for
+//! the CLI and the AWS CLI, rotation at run time, and rejection of an untrusted node.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -20,7 +20,7 @@ struct Secured {
 }
 
 impl Secured {
-    /// Everything in place, nothing started.
+    /// Prepares the cluster without starting it.
     async fn lay_out() -> Result<Secured, Failure> {
         let mut cluster = Cluster::lay_out(Options::default())?;
         let certs = cluster.dir().join("certs");
@@ -80,7 +80,7 @@ impl Secured {
 }
 
 fn sound(output: Output) -> Result<String, Failure> {
-    // 3 and 4 are of `cluster status`, which tells all the same how a cluster is that is not well.
+    // `cluster status` exits with 3 or 4 if the cluster is unhealthy, but still prints the status.
     match matches!(output.status.code(), Some(0 | 3 | 4)) {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         false => Err(Failure::new(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr)))),
@@ -105,7 +105,7 @@ async fn a_cluster_with_tls_on_every_port() {
 
         let ports: Vec<_> = secured.cluster.nodes().map(|node| node.ports).collect();
         let ca = secured.ca();
-        // The AWS CLI, there and back.
+        // A round trip with the AWS CLI.
         std::fs::write(secured.cluster.dir().join("up"), vec![7; 9 << 20])?;
         let url = |at: usize| format!("https://127.0.0.1:{}", ports[at].s3);
         for (at, args) in [
@@ -133,7 +133,7 @@ async fn a_cluster_with_tls_on_every_port() {
         let metrics = format!("https://127.0.0.1:{}/metrics", ports[1].ops);
         let page = secured.run("curl", &["-sf", "--cacert", &ca, &metrics]).await?;
         assert!(page.contains("holdfast_certificate_expiry_timestamp_seconds{purpose=\"peers\"}"), "{page}");
-        // The peer port talks to nobody who shows no certificate.
+        // The peer port requires a client certificate.
         let bare = format!(
             "(sleep 1) | openssl s_client -connect 127.0.0.1:{} -tls1_2 2>&1 | grep -c 'Verification: OK'",
             ports[0].peer
@@ -151,7 +151,7 @@ async fn a_cluster_with_tls_on_every_port() {
         wait::until("the rotated certificate", WITHIN, probe).await?;
         assert_eq!(secured.status(1).await?["health"], "ok");
 
-        // A node whose certificate is from another authority is kept out, and one line says so.
+        // A node with a certificate from another CA is rejected, with one log line.
         let status = secured.cluster.node(2).terminate(Duration::from_secs(20)).await?;
         assert_eq!(status.code(), Some(0), "{}", secured.cluster.node(2).log_tail(20));
         let foreign = secured.cluster.dir().join("foreign").display().to_string();

@@ -1,5 +1,5 @@
-//! The tools that people use, those of them that install in seconds, against three real nodes with default settings:
-//! what `make compat` does with all of them (`tests/compat`).
+//! Runs the S3 tools that install quickly against three real nodes with default settings. `make compat` runs all of
+//! them (`tests/compat`).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub fn python() -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_tools_wrote_comes_back_byte_for_byte() {
-    // SSE-S3 is something that one of them looks at.
+    // One of the tools tests SSE-S3.
     let ring = ("HOLDFAST_ENCRYPTION_KEYS".to_owned(), format!("of-a-test:{}=", "A".repeat(43)));
     let options = Options { env: vec![ring], ..Options::default() };
     on_cluster(options, async |cluster: &mut Cluster| -> Result<(), Failure> {

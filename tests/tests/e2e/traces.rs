@@ -1,4 +1,4 @@
-//! One request, seen from everywhere: its spans at a collector, its id in the log of the node that carried it out.
+//! Follows one request: its spans at a collector, and its id in the log of the node that executed it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ fn spans(request: &[u8]) -> Vec<Span> {
     found
 }
 
-/// Takes what is exported, until it is dropped.
+/// Receives exported spans until it is dropped.
 struct Collector {
     address: String,
     taken: Arc<Mutex<Vec<Span>>>,
@@ -143,7 +143,7 @@ impl Collector {
                     }
                 });
                 connections.spawn(async move {
-                    // Whoever exports may leave at any time.
+                    // The exporter may disconnect at any time.
                     let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
                 });
             }
@@ -167,7 +167,7 @@ async fn a_request_is_followed_through_gateway_and_replicas() {
     on_cluster(Options { env, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
         assert_eq!(s3.call(Call::bucket(Method::PUT, "traced")).await?.status, StatusCode::OK);
-        // Whichever node leads: of several directories one is led elsewhere.
+        // With several prefixes, at least one is led by another node.
         let mut ids = Vec::new();
         for number in 0..12 {
             let call = Call::object(Method::PUT, "traced", &format!("d{number}/x")).body("x");

@@ -1,5 +1,5 @@
-//! What was deleted or overwritten in a bucket without versions comes back, small and large, from any node, also after
-//! every process was killed. (That it goes when its time is over, the simulation shows, and `replica/src/index`.)
+//! Deleted or overwritten objects of any size in an unversioned bucket can be restored through any node, even after all
+//! processes were killed. The simulation and `replica/src/index` test their expiry.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ async fn what_is_gone_comes_back_with_its_bytes() {
         let usage: Value = serde_json::from_str(&usage)?;
         assert_eq!(usage[0]["objects"], 1, "what is gone counts for nothing: {usage}");
 
-        // Also what every process has forgotten but for its disk.
+        // This also works when only the disks have survived.
         (0..3).for_each(|at| cluster.node(at).kill());
         for at in 0..3 {
             cluster.node(at).start()?;

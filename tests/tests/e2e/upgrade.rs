@@ -1,5 +1,4 @@
-//! A cluster goes from one release to the next, node by node, under load; what is further apart, and the way back, are
-//! refused with one line.
+//! Tests a rolling upgrade under load. Skipping a release and downgrading are refused with a one-line error.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,7 +23,7 @@ type Test = Result<(), Failure>;
 const WITHIN: Duration = Duration::from_secs(40);
 const CLIENTS: u64 = 4;
 const OBJECTS: u64 = 40;
-/// What an SDK does by itself unless it is told otherwise.
+/// The SDK's default number of attempts.
 const ATTEMPTS: u32 = 3;
 
 /// Counts calls that needed another attempt.
@@ -80,7 +79,7 @@ impl Load {
         Self { stop, done, clients }
     }
 
-    /// Waits for so many more calls; a failed one ends the wait.
+    /// Waits for `calls` more calls, or until one fails.
     async fn goes_on(&mut self, calls: u64) -> Test {
         let wanted = self.done.load(Ordering::Relaxed) + calls;
         let probe = || async {
@@ -117,7 +116,7 @@ fn passing(problem: &str) -> bool {
     problem.contains("run different versions") || problem.contains("is missing") && problem.contains("blobs of")
 }
 
-/// Waits until nothing is wrong but what is so during an upgrade under load: versions differ, and bytes are on their way.
+/// Waits until the only problems are those of an upgrade under load: differing versions, and data still being copied.
 async fn settled(cluster: &Cluster, at: usize) -> Test {
     let probe = || async {
         let status = cluster.status(at).await.map_err(|error| error.to_string())?;
@@ -141,7 +140,7 @@ async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
         let made = async || s3.create_bucket().bucket("load").send().await.map_err(|error| error.to_string());
         wait::until("a bucket, through the balancer", WITHIN, made).await?;
 
-        // Two releases at once is too much, and both sides say so.
+        // Skipping a release is refused, and both sides log that.
         let far = cluster.prepare("n4");
         cluster.node(far).becomes(&later);
         cluster.node(far).env.push(("RELEASES_LATER".into(), "2".into()));

@@ -311,7 +311,7 @@ async fn locked_versions_stay() {
         let got = s3.get_object_retention().bucket(BUCKET).key("c").send().await?;
         let got = got.retention().and_then(|retention| retention.mode());
         assert_eq!(got, Some(&ObjectLockRetentionMode::Compliance));
-        // Covering it with a delete marker takes nothing away.
+        // Adding a delete marker removes no data.
         assert_eq!(s3.delete_object().bucket(BUCKET).key("c").send().await?.delete_marker(), Some(true));
         assert_eq!(get(&s3, "c", Some(compliant)).await?, "");
         Ok(())

@@ -12,7 +12,7 @@ use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;
 
-/// Waits until `cluster status`, asked of node number `at`, contains `text`.
+/// Waits until `cluster status`, asked of node `at`, contains `text`.
 async fn status_says(cluster: &Cluster, at: usize, text: &str) -> Test {
     let probe = || async {
         let (_, said) = cluster.holdfast(at, &["cluster", "status"]).await.map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! What the documentation points at is there: pages, headings, and files of the repository.
+//! Checks that the pages, headings and repository files that the documentation refers to exist.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -52,13 +52,13 @@ fn anchors(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Where `](…)` leads, but for other sites.
+/// The targets of `](…)` links, except external ones.
 fn links(text: &str) -> Vec<&str> {
     let ends = prose(text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split(')').next());
     ends.filter(|link| !link.contains("://")).collect()
 }
 
-/// What stands between backticks and looks like a file of the repository.
+/// Code spans that look like paths in the repository.
 fn files(text: &str) -> Vec<&str> {
     let spans = prose(text).flat_map(|line| line.split('`').skip(1).step_by(2));
     let ours =

@@ -1,5 +1,4 @@
-//! What needs no cluster of real processes: the checkers themselves, rules about the source, second implementations, and the
-//! simulator.
+//! Tests that need no real cluster: the checkers, rules about the source, reference implementations and the simulator.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

@@ -1,4 +1,5 @@
-//! A scrub must read the disk, not the page cache. This is here because it depends on the file system and may be skipped.
+//! A scrub must read the disk, not the page cache. This is here because it depends on the file system and may be
+//! skipped.
 #![cfg(target_os = "linux")]
 
 use std::io::IoSliceMut;

@@ -1,5 +1,5 @@
-//! The policy evaluator against a second one (`fuzz/src/second/policy.rs`): random policies and requests must get the same
-//! decision from both.
+//! The policy evaluator against a second one (`fuzz/src/second/policy.rs`): random policies and requests must get the
+//! same decision from both.
 
 use std::collections::BTreeMap;
 
@@ -159,7 +159,7 @@ proptest! {
             identity.iter().map(parse).collect::<Result<Vec<_>, _>>()?,
             session.iter().map(parse).collect::<Result<Vec<_>, _>>()?,
         );
-        // A bucket's policy may be refused for reasons that the other implementation does not know: then there is none.
+        // A bucket policy may be rejected for reasons that the reference does not know. The bucket then has none.
         let compiled = bucket.as_ref().and_then(|policy| Policy::bucket(&policy.to_string(), "b").ok());
         let bucket = bucket.filter(|_| compiled.is_some());
         let named = |policies: &'_ [Policy]| policies.iter().map(|policy| ("p", policy.clone())).collect::<Vec<_>>();
@@ -195,7 +195,7 @@ mod naive_lists {
         ("s3:PutObjectVersionAcl", "object", "WRITE_ACP"),
     ];
 
-    /// Grants as (whom, what): `*` everybody, `+` whoever signed.
+    /// Grants as (grantee, permission), where `*` is everyone and `+` is any authenticated user.
     pub type Grants = Vec<(&'static str, &'static str)>;
 
     /// Everything that somebody may do with things owned by `bucket.0` and `object.0`, by trying every grant.

@@ -1,5 +1,5 @@
-//! Where each thing is shown that is built around the S3 protocol library, and each behaviour that naive servers get
-//! wrong: a row names the file and the test functions. A row whose test is gone fails here.
+//! Maps each workaround for the S3 protocol library, and each behaviour that naive servers get wrong, to a file and its
+//! test functions. A row whose test no longer exists fails here.
 
 use std::path::Path;
 

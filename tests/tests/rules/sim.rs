@@ -1,5 +1,5 @@
-//! The quick gate of the simulation: first that it is deterministic, then as many seeds as sixteen seconds of CPU time hold.
-//! `SIM_CPU_SECONDS=600` makes it longer; `make prove` runs the long gate, with planted bugs.
+//! The quick simulation test: first determinism, and then as many seeds as fit in sixteen CPU seconds.
+//! `SIM_CPU_SECONDS=600` extends it, and `make prove` runs the long version with planted bugs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

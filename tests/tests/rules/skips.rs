@@ -1,4 +1,5 @@
-//! No test passes by being skipped: skips are counted, unexpected ones fail in CI, and a make target runs every ignored test.
+//! No test passes by being skipped: skips are counted, unexpected ones fail in CI, and a make target runs every ignored
+//! test.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! Ceph with three copies: a monitor, and for each node a storage daemon on a file and a gateway. It syncs. The daemons do not
-//! authenticate each other, there is no manager, and disks count as SSDs: all of that is in its favour.
+//! Ceph with three replicas: one monitor, and for each node a file-backed OSD and a gateway. It syncs writes. The
+//! daemons do not authenticate each other, there is no manager, and disks count as SSDs, all of which favours Ceph.
 
 use super::site::{NODES, Site};
 use crate::bench::Measured;

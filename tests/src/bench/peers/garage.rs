@@ -1,4 +1,4 @@
-//! Garage with three copies, and otherwise as it comes: it does not sync.
+//! Garage with three replicas and otherwise default settings, so it does not sync writes.
 
 use super::site::{NODES, Site};
 use crate::bench::Measured;

@@ -1,4 +1,4 @@
-//! Holdfast beside other stores: three nodes of each on this machine, and every workload to each of them in turns.
+//! Compares Holdfast with other stores. Each runs three nodes on this machine, and they take turns on every workload.
 
 mod ceph;
 mod garage;
@@ -20,7 +20,7 @@ const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const LARGEST: u64 = 64 * MIB;
 
-/// The workloads. Reads come first, so that none pays for what is still being merged or copied.
+/// The workloads. Reads come first, so that they do not pay for compaction or replication of earlier writes.
 pub fn cases(span: Duration) -> Vec<Case> {
     let case = |kind, (size, clients, objects)| Case { kind, size, clients, objects, span, operations: None };
     let sizes = [
@@ -39,8 +39,8 @@ pub fn cases(span: Duration) -> Vec<Case> {
     all
 }
 
-/// Prints the CPU time of an operation, as the median of `turns`: of Holdfast, of another build of it, and of the peers that are
-/// installed.
+/// Prints the median CPU time per operation over `turns` rounds for Holdfast, another build of it, and the other stores
+/// that are installed.
 pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option<PathBuf>) -> Measured<()> {
     let mut clusters = vec![Cluster::start_with(options.clone()).await?];
     if let Some(program) = other {
@@ -51,7 +51,7 @@ pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option
     subjects.extend(sites.iter().map(|site| site.subject(LARGEST)));
     for subject in &mut subjects {
         subject.make_buckets().await?;
-        // Behind all that is read.
+        // New keys start after the ones that are read.
         subject.target.first = 10_000;
     }
     let steps = Steps::measure(clusters[0].dir()).await?;
@@ -92,12 +92,12 @@ pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option
     Ok(())
 }
 
-/// The rows of each subject; another one begins each turn.
+/// Returns the rows of each subject. A different subject goes first in each round.
 async fn in_turns(subjects: &mut [Subject], case: &Case, turns: usize) -> Measured<Vec<Vec<Row>>> {
     let mut rows = vec![Vec::new(); subjects.len()];
     for turn in 0..turns {
         for at in (0..subjects.len()).cycle().skip(turn).take(subjects.len()) {
-            // A store that does not sync leaves gigabytes behind, for which the syncs of the next would wait.
+            // A store that does not sync leaves gigabytes of dirty pages, which would delay the next store's syncs.
             rustix::fs::sync();
             rows[at].push(subjects[at].run(case).await?);
         }

@@ -1,4 +1,4 @@
-//! The processes of another store: on loopback, in a directory of their own, ended when this is dropped.
+//! The processes of another store. They listen on loopback, use their own directory, and are killed on drop.
 
 use std::io;
 use std::path::Path;
@@ -15,11 +15,11 @@ use crate::cluster::ports::Ports;
 use crate::cluster::{CHANGE_WITHIN, tool};
 use crate::wait;
 
-/// Of each store.
+/// Nodes per store.
 pub const NODES: usize = 3;
 
 pub struct Site {
-    /// With its version.
+    /// The store's name and version.
     pub name: String,
     pub keys: Keys,
     pub ports: Ports,
@@ -28,7 +28,7 @@ pub struct Site {
 }
 
 impl Site {
-    /// `None`, and says so, where `program` is not installed.
+    /// Prints a notice and returns `None` if `program` is not installed.
     pub fn new(name: &str, program: &str) -> io::Result<Option<Self>> {
         let said = match tool::run(program, &["--version"]) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -40,7 +40,7 @@ impl Site {
         let version = said.split(|c: char| !c.is_ascii_digit() && c != '.').find(|word| word.contains('.'));
         Ok(Some(Self {
             name: format!("{name} {}", version.unwrap_or_default()),
-            // Of the one form that Garage takes.
+            // Garage accepts only this format.
             keys: Keys { access: format!("GK{:024}", 1), secret: format!("{:064}", 2) },
             ports: Ports::take()?,
             daemons: Vec::new(),
@@ -52,7 +52,7 @@ impl Site {
         self.dir.path().join(name).display().to_string()
     }
 
-    /// Where node number `at` answers S3.
+    /// The S3 address of node `at`.
     pub fn gateway(&self, at: usize) -> String {
         format!("127.0.0.1:{}", self.ports.of(at).s3)
     }
@@ -66,7 +66,7 @@ impl Site {
         Ok(())
     }
 
-    /// Waits until every gateway answers, whatever it is.
+    /// Waits until every gateway sends any response.
     pub async fn answers(&self) -> Measured<()> {
         for gateway in (0..NODES).map(|at| self.gateway(at)) {
             let probe = async || plain::get(&gateway, "/", None).await.map_err(|error| error.to_string());

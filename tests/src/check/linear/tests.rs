@@ -15,7 +15,7 @@ fn passes_what_some_order_explains() {
         vec![none("k", (0, 1)), put("k", 1, (2, 3)), get("k", 1, (4, 5))],
         // Two overlapping writes, seen in either order.
         vec![put("k", 1, (0, 9)), put("k", 2, (0, 9)), get("k", 2, (1, 2)), get("k", 1, (3, 4))],
-        // An unknown write shows late, or never.
+        // A write with unknown outcome may appear late or never.
         vec![put("k", 1, (0, 1)), put_unknown("k", 2, 2), get("k", 1, (3, 4)), get("k", 2, (5, 6))],
         vec![put("k", 1, (0, 1)), put_unknown("k", 2, 2), get("k", 1, (3, 4))],
         vec![put("k", 1, (0, 1)), delete_unknown("k", 2), get("k", 1, (3, 4)), none("k", (5, 6))],
@@ -81,7 +81,7 @@ fn brute_force(records: &[Record]) -> bool {
     brute::finds(&register(&by_key["k"]), &items)
 }
 
-/// Anything at all, true or not.
+/// A random history, which may or may not be linearizable.
 fn anything(seed: u64, ops: u64) -> Vec<Record> {
     let mut rng = Rng::new(seed);
     (1..=ops)
@@ -105,8 +105,8 @@ fn anything(seed: u64, ops: u64) -> Vec<Record> {
         .collect()
 }
 
-/// Runs random operations of some clients against a true register, each taking effect at one point within its
-/// interval; some answers get lost.
+/// Runs random operations of several clients against a correct register. Each takes effect at one point in its
+/// interval, and some responses are lost.
 fn simulate(seed: u64, clients: u64, ops: u64) -> Vec<Record> {
     let mut rng = Rng::new(seed);
     let mut free = vec![0_u64; clients as usize];

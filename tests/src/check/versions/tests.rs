@@ -76,7 +76,7 @@ fn passes_what_some_order_explains() {
         vec![put(1, (0, 1)), put(2, (2, 3)), list(&["v2", "v1"], (4, 5)), get_version("v1", object(1), (6, 7))],
         // Two overlapping puts, in either order.
         vec![put(1, (0, 9)), put(2, (0, 9)), list(&["v1", "v2"], (10, 11))],
-        // A marker hides, and its removal brings back.
+        // A marker hides the object, and removing the marker restores it.
         vec![
             put(1, (0, 1)),
             mark(2, (2, 3)),
@@ -87,7 +87,7 @@ fn passes_what_some_order_explains() {
             get(object(1), (8, 9)),
             list(&["v1"], (8, 9)),
         ],
-        // One out of the middle, whose removal may be repeated.
+        // Removing a version from the middle is idempotent.
         vec![
             put(1, (0, 1)),
             put(2, (2, 3)),
@@ -96,9 +96,9 @@ fn passes_what_some_order_explains() {
             remove("v2", (8, 9)),
             list(&["v3", "v1"], (10, 11)),
         ],
-        // The last one leaves nothing.
+        // Removing the last version leaves nothing.
         vec![put(1, (0, 1)), remove("v1", (2, 3)), get(Shown::Nothing, (4, 5)), list(&[], (4, 5))],
-        // Unknown ones show late, once covered, or never.
+        // Changes with unknown outcome may appear late, after being superseded, or never.
         vec![put_unknown(1, 0), put(2, (2, 3)), list(&["v2", "v1"], (4, 5))],
         vec![put_unknown(1, 0), put(2, (2, 3)), list(&["v2"], (4, 5)), list(&["v1", "v2"], (6, 7))],
         vec![put(1, (0, 1)), put_unknown(2, 2), list(&["v1"], (4, 5))],
@@ -146,8 +146,8 @@ fn catches_planted_faults() {
     assert!(matches!(result(&[put(1, (0, 1)), put(2, (2, 3)), two]), CheckResult::Violated(_)));
 }
 
-/// Runs random operations of some clients against a true stack of versions, each taking effect at one point within its
-/// interval; some answers get lost. The last listing tells all.
+/// Runs random operations of several clients against a correct stack of versions. Each takes effect at one point in its
+/// interval, and some responses are lost. A final listing shows all versions.
 fn simulate(seed: u64, clients: u64, ops: u64) -> Vec<Versioned> {
     let mut rng = Rng::new(seed);
     let mut free = vec![0_u64; clients as usize];
@@ -160,7 +160,7 @@ fn simulate(seed: u64, clients: u64, ops: u64) -> Vec<Versioned> {
         points.push((start + 1 + rng.below(end - start - 1), client as u32, id, (start, end)));
     }
     points.sort_unstable();
-    // With the time from which on clients can know of it.
+    // Each with the earliest time at which clients can know of it.
     let (mut held, mut told): (Vec<String>, Vec<(String, u64)>) = (Vec::new(), Vec::new());
     let mut records = Vec::new();
     for (_, client, id, at) in points {
@@ -202,7 +202,7 @@ fn simulate(seed: u64, clients: u64, ops: u64) -> Vec<Versioned> {
     records
 }
 
-/// Changes one thing that an answer showed; whether there was one.
+/// Corrupts one observation in a response. Returns whether there was one.
 fn lie(records: &mut [Versioned], rng: &mut Rng) -> bool {
     let at = rng.below(records.len() as u64) as usize;
     match &mut records[at].outcome {
@@ -256,7 +256,7 @@ proptest! {
             _ => None,
         });
         records.push(record(Op::List, (end + 3, end + 4), Outcome::Listed(last.unwrap_or_default())));
-        // That no order at all explains it may be too much to try; then it is undecided, which is no pass.
+        // Proving that no order exists may exceed the step limit. The result is then undecided, which is not a pass.
         prop_assert!(!result(&records).passed());
     }
 }

@@ -10,7 +10,8 @@ use crate::history::statuses::Asked;
 use crate::history::{Op, Outcome, Page};
 
 impl Client {
-    /// Lists all under a prefix in pages of seven (the whole bucket: of a thousand); whether something was learnt.
+    /// Lists a prefix in pages of seven, or the whole bucket in pages of a thousand. Returns whether the result was
+    /// conclusive.
     pub(crate) async fn list(&mut self, prefix: &str, delimiter: Option<&str>) -> bool {
         let page = if prefix.is_empty() { 1000 } else { 7 };
         let (mut keys, mut prefixes, mut faults) = (Vec::new(), Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! What a client does to a bucket that keeps versions.
+//! A client's operations on a versioned bucket.
 
 use http::{Method, StatusCode};
 use md5::{Digest, Md5};
@@ -12,7 +12,7 @@ use crate::history::statuses::Asked;
 use crate::history::versioned::{Listing, Op, Outcome, Shown, Versioned};
 use crate::history::{self, NEVER};
 
-/// Few, so that clients meet.
+/// Few keys, so that clients contend.
 const KEYS: u64 = 4;
 
 impl Client {
@@ -39,7 +39,7 @@ impl Client {
         }
     }
 
-    /// Reads all that is there to be read under a key; whether all of it was learnt.
+    /// Reads all versions of a key. Returns whether all results were conclusive.
     pub(crate) async fn read_versions(&mut self, key: &str) -> bool {
         let Some(listing) = self.list_versions(key).await else { return false };
         for (version, _) in listing.objects {
@@ -74,7 +74,7 @@ impl Client {
         self.versioned.push(record);
     }
 
-    /// What is known of a change that made a version, whose id the client knows from now on.
+    /// The outcome of a change that creates a version. The client remembers the version's id.
     fn made(&mut self, key: &str, result: &Result<Reply, NoReply>) -> Outcome {
         match result {
             Ok(reply) if reply.status.is_success() => match reply.header("x-amz-version-id") {
@@ -82,7 +82,7 @@ impl Client {
                     self.knows(key, version);
                     Outcome::Made(version.to_owned())
                 }
-                // No version has no name.
+                // Every version has an id.
                 None => Outcome::Made(String::new()),
             },
             _ => uncertain(result),
@@ -149,7 +149,7 @@ impl Client {
     }
 }
 
-/// Of a change that was not acknowledged.
+/// The outcome of a change that was not acknowledged.
 fn uncertain(result: &Result<Reply, NoReply>) -> Outcome {
     match refused(result) {
         history::Outcome::Unknown(why) => Outcome::Unknown(why),
@@ -157,7 +157,7 @@ fn uncertain(result: &Result<Reply, NoReply>) -> Outcome {
     }
 }
 
-/// What the answer to a GET shows; an error where it shows nothing.
+/// The value in a GET response, or an error if the response is inconclusive.
 fn shown(reply: &Reply) -> Result<Shown, String> {
     let marker = reply.header("x-amz-delete-marker") == Some("true");
     match (reply.status, code(reply).as_str()) {

@@ -1,7 +1,7 @@
 //! The soak test: whether a cluster under steady traffic needs more at the end of a long run than near its start.
 //!
-//! The run has six equal periods. The first is the warm-up, in which caches, the trash and the Raft log fill. The last is
-//! compared with the second.
+//! The run has six equal periods. The first is the warm-up, in which caches, the trash and the Raft log fill. The last
+//! is compared with the second.
 
 mod traffic;
 

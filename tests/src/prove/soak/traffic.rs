@@ -94,7 +94,8 @@ impl<'a> Traffic<'a> {
         unreachable!("the numbers do not run out")
     }
 
-    /// Writes versions and prunes the oldest in batches, as backup tools do, and writes objects that a lifecycle rule removes.
+    /// Writes versions and prunes the oldest in batches, as backup tools do, and writes objects that a lifecycle rule
+    /// removes.
     async fn retention(&self) -> Result<Infallible, Failed> {
         let (raw, mut pace) = (&mut self.client(2), interval(Duration::from_millis(50)));
         let mut kept = VecDeque::<Doomed>::new();

@@ -1,5 +1,6 @@
-//! A seeded property test of the access check. Callers who have no right to `secret/` or to the configuration of a bucket send
-//! every served operation, in many spellings. Nothing may change, and nothing may be revealed. `SEED=n` draws other spellings.
+//! A seeded property test of the access check. Callers who have no right to `secret/` or to the configuration of a
+//! bucket send every served operation, in many spellings. Nothing may change, and nothing may be revealed. `SEED=n`
+//! draws other spellings.
 
 mod requests;
 mod spelling;
@@ -23,7 +24,7 @@ use crate::identities::{allow, create_key, create_user, policy};
 /// How many spellings of each operation each caller sends to each bucket, besides the plain one.
 const SPELLINGS: usize = 3;
 
-/// Somebody who may use `public/` at most.
+/// A caller who may use `public/` at most.
 struct Caller {
     name: &'static str,
     keys: Option<Keys>,

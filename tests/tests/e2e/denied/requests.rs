@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use crate::elsewhere::done;
 
-/// Stands in all that is protected, and in no request.
+/// Appears in all protected data, and in no request.
 pub const MARKER: &str = "classified";
 /// The protected object. A multipart upload of the same key is open.
 pub const SECRET: &str = "secret/doc";
@@ -35,7 +35,8 @@ fn tagging(word: &str) -> String {
     format!("<Tagging><TagSet><Tag><Key>k</Key><Value>{word}</Value></Tag></TagSet></Tagging>")
 }
 
-/// The subresource of a bucket, the operations that get, put and delete it, and a document that contains `word` if it can.
+/// The subresource of a bucket, the operations that get, put and delete it, and a document that contains `word` if it
+/// can.
 fn configurations(bucket: &str, word: &str) -> Vec<(&'static str, [&'static str; 3], String)> {
     let element = |path: &str, text: &str| {
         path.rsplit('/').fold(text.to_owned(), |inner, name| format!("<{name}>{inner}</{name}>"))

@@ -1,5 +1,5 @@
-//! What a directory holds from format 2 on: a split shard, a remote bucket and a migration under way. The remote store is a
-//! second Holdfast, whose directory is kept as `remote.tar.gz`.
+//! What a directory holds from format 2 on: a split shard, a remote bucket and a migration under way. The remote store
+//! is a second Holdfast, whose directory is kept as `remote.tar.gz`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -99,7 +99,8 @@ pub fn check_files(cluster: &mut Cluster) -> Test {
     must(!counts.contains(&0), format!("blobs of the parent, of both and of the child: {counts:?}"))
 }
 
-/// Checks the stored split, remote and migration, then starts the remote store from `golden` and connects the node to it.
+/// Checks the stored split, remote and migration, then starts the remote store from `golden` and connects the node to
+/// it.
 pub async fn reconnect(cluster: &mut Cluster, golden: &Path) -> Result<Cluster, Failure> {
     must(cluster.status(0).await?.groups.len() == 4, "root and three shards")?;
     let remotes = works(cluster, &["remote", "list"], "").await?;

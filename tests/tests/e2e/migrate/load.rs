@@ -1,4 +1,5 @@
-//! A whole move under readers and writers on three gateways: no request fails, and in the end every version is compared.
+//! A whole move under readers and writers on three gateways: no request fails, and in the end every version is
+//! compared.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;

@@ -1,4 +1,5 @@
-//! Buckets that move in while clients use them: from a second Holdfast, from moto, and through a front that stalls and lies.
+//! Buckets that move in while clients use them: from a second Holdfast, from moto, and through a front that stalls and
+//! lies.
 
 mod endings;
 mod failures;

@@ -1,4 +1,5 @@
-//! The model of a moving bucket is an ordinary one that gets the same requests: clients must not be able to tell them apart.
+//! The model of a moving bucket is an ordinary one that gets the same requests: clients must not be able to tell them
+//! apart.
 
 use futures::future::try_join_all;
 use holdfast_tests::client::raw::{Call, Raw};

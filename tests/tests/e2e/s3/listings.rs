@@ -1,4 +1,4 @@
-//! Buckets and what they list.
+//! Tests buckets and listings.
 
 use aws_sdk_s3::primitives::ByteStream;
 use holdfast_tests::cluster::Options;
@@ -33,7 +33,7 @@ async fn buckets() {
         other.delete_bucket().bucket("two").send().await?;
         assert!(s3.head_bucket().bucket("two").send().await.is_err());
         refused(s3.put_object().bucket("two").key("k").send().await, "NoSuchBucket");
-        // A bucket made anew has nothing of the old one.
+        // A recreated bucket has none of the old one's contents.
         s3.create_bucket().bucket("two").send().await?;
         assert_eq!(s3.list_objects_v2().bucket("two").send().await?.key_count(), Some(0));
         Ok(())

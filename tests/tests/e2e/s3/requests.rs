@@ -1,4 +1,4 @@
-//! Whichever way a request is addressed, signed and answered.
+//! Tests the ways of addressing, signing and answering a request.
 
 use std::time::Duration;
 
