@@ -34,14 +34,14 @@ pub const DOMAIN: &str = "s3.test";
 /// The number of scheduler turns that the gateway gets to respond.
 const TURNS: u32 = 1000;
 /// No response takes this long, except on a very busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Unix seconds. The library that verifies signatures uses only the system clock.
 pub fn now() -> i64 {
     (SystemClock.unix_millis() / 1000) as i64
 }
 
-pub struct Stand {
+pub struct FuzzGateway {
     runtime: Runtime,
     door: mpsc::UnboundedSender<Line>,
     replica: Replica,
@@ -89,10 +89,10 @@ impl Dial for Dialed {
     }
 }
 
-impl Stand {
+impl FuzzGateway {
     /// Runs `work` with this thread's gateway, its replica emptied before.
     pub fn with<T>(work: impl FnOnce(&Self) -> T) -> T {
-        thread_local!(static STAND: Stand = Stand::start());
+        thread_local!(static STAND: FuzzGateway = FuzzGateway::start());
         STAND.with(|stand| {
             stand.replica.clear();
             work(stand)
@@ -141,7 +141,7 @@ impl Stand {
             shared.hang_up();
             shared.until(Side::Gone).await;
         };
-        let closed = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, serving).await });
+        let closed = self.runtime.block_on(async { tokio::time::timeout(RESPONSE_TIMEOUT, serving).await });
         assert!(closed.is_ok(), "the gateway neither answers nor hangs up");
         let written = std::mem::take(&mut *shared.written.lock());
         answer(&written)
@@ -150,7 +150,7 @@ impl Stand {
 
 async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gateway {
     let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).expect("a sound key");
-    let net = Arc::new(Door(Mutex::new(Some(callers))));
+    let net = Arc::new(QueueListener(Mutex::new(Some(callers))));
     let seams =
         Seams { net, clock: Arc::new(SystemClock), random: Arc::new(Counted::default()), turns: Scheduler::default() };
     let local: Arc<dyn Service> = Arc::new(replica.clone());
@@ -197,9 +197,9 @@ fn unchunked(mut bytes: &[u8]) -> Vec<u8> {
 }
 
 /// The gateway's listener, which receives connections from a queue.
-struct Door(Mutex<Option<mpsc::UnboundedReceiver<Line>>>);
+struct QueueListener(Mutex<Option<mpsc::UnboundedReceiver<Line>>>);
 
-impl Net for Door {
+impl Net for QueueListener {
     fn connect<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
         Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
     }

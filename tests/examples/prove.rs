@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
 use holdfast_tests::prove::ledger::Ledger;
-use holdfast_tests::prove::seeds::Wanted;
+use holdfast_tests::prove::seeds::SeedPlan;
 use holdfast_tests::prove::{HarnessError, fuzz, page, planted_bugs, real, seeds, soak};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -86,7 +86,7 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     }
     let mut sound = true;
     if wanted(Part::Teeth) {
-        let shown = |bites: &[planted_bugs::Bite]| write("teeth", &page::teeth(bites));
+        let shown = |bites: &[planted_bugs::PlantedBugResult]| write("teeth", &page::teeth(bites));
         let bites = planted_bugs::bite(&sim, &arguments.planted, &mut ledger, shown)?;
         sound &= bites.iter().all(|bite| bite.found.is_some());
         show("teeth", page::teeth(&bites))?;
@@ -94,7 +94,7 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     if wanted(Part::Seeds) {
         let Arguments { seed: first, safety, runs, cpu_seconds: budget, .. } = *arguments;
         let shown = |sums: &_| write("seeds", &page::seeds(sums, safety));
-        let sums = seeds::spend(&sim, Wanted { first, safety, runs, budget }, &mut ledger, shown)?;
+        let sums = seeds::spend(&sim, SeedPlan { first, safety, runs, budget }, &mut ledger, shown)?;
         let missing = seeds::missing(&sums, runs);
         sound &= missing == 0 && sums.values().all(|sum| sum.violations.is_empty());
         show("seeds", page::seeds(&sums, arguments.safety))?;

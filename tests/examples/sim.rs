@@ -15,7 +15,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 
 /// CPU seconds after which a run counts as hung, because a busy loop never advances simulated time. The longest run
 /// that ever finished took 55 in a debug build.
-const STANDS_STILL: u64 = 300;
+const HANG_CPU_SECONDS: u64 = 300;
 
 /// State of [`getrandom`].
 static ENTROPY: AtomicU64 = AtomicU64::new(0);
@@ -91,7 +91,7 @@ fn main() -> ExitCode {
     if scenarios.len() > 1 || arguments.seeds > 1 {
         return many(&arguments, &scenarios);
     }
-    let limit = Rlimit { current: Some(STANDS_STILL), maximum: Some(STANDS_STILL + 1) };
+    let limit = Rlimit { current: Some(HANG_CPU_SECONDS), maximum: Some(HANG_CPU_SECONDS + 1) };
     if let Err(error) = setrlimit(Resource::Cpu, limit) {
         eprintln!("sim: failed to limit CPU time: {error}");
     }

@@ -11,7 +11,7 @@ use super::{Edit, one};
 use crate::second::chunked::{Chain, Mode};
 use crate::second::http::Request;
 use crate::second::sigv4::sha256;
-use crate::stand::{Answer, Stand};
+use crate::stand::{Answer, FuzzGateway};
 
 const TRAILER: &str = "x-amz-checksum-crc32";
 
@@ -96,7 +96,7 @@ pub fn run(data: &[u8]) {
     let behind_head = bytes.len() - request.body.len();
     let places: Vec<usize> = case.cuts.iter().map(|place| behind_head.saturating_sub(700) + place).collect();
     let ask = |places: &[usize]| {
-        Stand::with(|stand| {
+        FuzzGateway::with(|stand| {
             let pieces: Vec<Bytes> = cut(&bytes, places).into_iter().map(Bytes::copy_from_slice).collect();
             let answer = stand.ask_whatever(pieces.into_iter().filter(|piece| !piece.is_empty()));
             let there = !stand.replica().keys().is_empty();

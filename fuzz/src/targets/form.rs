@@ -12,7 +12,7 @@ use super::{Edit, one, word};
 use crate::second::form::{allows, field};
 use crate::second::http::Request;
 use crate::second::reading::iso;
-use crate::stand::{Stand, now};
+use crate::stand::{FuzzGateway, now};
 
 const KEYS: [&str; 5] = ["k", "user/a", "user/b/c", "", "../x"];
 const NAMES: [&str; 7] =
@@ -133,7 +133,7 @@ pub fn run(data: &[u8]) {
     request.body = body(&fields, &file);
     let allowed = allows(&fields, "bucket", file.len() as u64, &scope(0), now());
     let key = field(&fields, "key").unwrap_or_default();
-    Stand::with(|stand| {
+    FuzzGateway::with(|stand| {
         let answer = stand.ask([Bytes::from(request.bytes())]);
         let shown = || format!("{answer:?}\n{}", String::from_utf8_lossy(&request.body));
         let keys = stand.replica().keys();

@@ -8,7 +8,7 @@ use super::{one, word};
 use crate::second::http::Request;
 use crate::second::reading::{Ranged, http_date, range};
 use crate::second::sigv4::sha256;
-use crate::stand::Stand;
+use crate::stand::FuzzGateway;
 
 const TEXTS: [&str; 3] = ["", "h", "holdfast-holdfast"];
 /// The modification time that the replica reports for objects stored without one.
@@ -99,7 +99,7 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     request.add("host", "stand");
     headers.iter().for_each(|(name, value)| request.add(name, value));
     sign(&mut request, &scope(0), &sha256(b""));
-    Stand::with(|stand| {
+    FuzzGateway::with(|stand| {
         stand.replica().set("a", text);
         let answer = stand.ask([Bytes::from(request.bytes())]);
         let shown = || format!("expected {expected}: {answer:?}\n{headers:?} of {size} bytes");

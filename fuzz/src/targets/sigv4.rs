@@ -8,7 +8,7 @@ use super::{Edit, one, word};
 use crate::second::http::{Request, decoded};
 use crate::second::reading::stamp;
 use crate::second::sigv4::{Scope, canonical, encode, sha256, verify};
-use crate::stand::{ACCESS_KEY, DOMAIN, SECRET_KEY, Stand, now};
+use crate::stand::{ACCESS_KEY, DOMAIN, FuzzGateway, SECRET_KEY, now};
 
 /// Signature ages in seconds: within the allowed skew, clearly beyond it, and older ones for presigned URLs.
 const AGES: [i64; 8] = [0, 0, 0, 840, -840, 960, -960, 86_000];
@@ -141,7 +141,7 @@ pub fn run(data: &[u8]) {
     let edited = bytes != request.bytes();
     let read = Request::read(&bytes);
     let right = read.as_ref().is_some_and(|read| verify(read, &scope(0), now()));
-    Stand::with(|stand| {
+    FuzzGateway::with(|stand| {
         let answer = stand.ask_whatever([Bytes::from(bytes.clone())]);
         let shown = || format!("{answer:?}\n{}", String::from_utf8_lossy(&bytes));
         let gone = ["NoSuchKey", "NoSuchVersion", "NoSuchUpload"].contains(&&*answer.code());

@@ -15,7 +15,7 @@ use crate::bounds::{cpu_micros, measured};
 use crate::second::http::Request;
 use crate::second::reading::texts;
 use crate::second::sigv4::sha256;
-use crate::stand::Stand;
+use crate::stand::FuzzGateway;
 
 /// A method, a target, and the element names that are valid for it, starting with the root.
 type Kind = (&'static str, &'static str, &'static [&'static str]);
@@ -207,7 +207,7 @@ pub fn run(data: &[u8]) {
     let mut u = Unstructured::new(data);
     let Ok(&(method, target, names)) = one(&mut u, &KINDS) else { return };
     let Ok(xml) = document(&mut u, names) else { return };
-    Stand::with(|stand| {
+    FuzzGateway::with(|stand| {
         for key in ["a", "b", "c"] {
             stand.replica().set(key, "text");
         }

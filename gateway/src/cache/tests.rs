@@ -14,7 +14,7 @@ use super::tier::{BlockName, TierError};
 use super::*;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Mood {
+enum TierBehavior {
     Well,
     Fails,
     Hangs,
@@ -22,7 +22,7 @@ enum Mood {
 
 struct Fake {
     kept: Mutex<HashMap<BlockName, Vec<u8>>>,
-    mood: Mutex<Mood>,
+    mood: Mutex<TierBehavior>,
     asked: Mutex<u32>,
 }
 
@@ -36,9 +36,9 @@ impl Tier for Fake {
         *self.asked.lock() += 1;
         let mood = *self.mood.lock();
         match mood {
-            Mood::Well => Ok(self.kept.lock().get(&name).cloned()),
-            Mood::Fails => Err(TierError("full of sand".to_owned())),
-            Mood::Hangs => std::future::pending().await,
+            TierBehavior::Well => Ok(self.kept.lock().get(&name).cloned()),
+            TierBehavior::Fails => Err(TierError("full of sand".to_owned())),
+            TierBehavior::Hangs => std::future::pending().await,
         }
     }
 
@@ -78,16 +78,17 @@ impl Source {
     }
 }
 
-struct Stand {
+struct CacheFixture {
     cache: Arc<BodyCache>,
     tier: Arc<Fake>,
     place: CacheKey,
 }
 
-impl Stand {
+impl CacheFixture {
     /// Starts without a memory tier. The body has been read twice, so all its blocks are in the external tier.
     async fn start() -> Self {
-        let tier = Arc::new(Fake { kept: Mutex::default(), mood: Mutex::new(Mood::Well), asked: Mutex::default() });
+        let tier =
+            Arc::new(Fake { kept: Mutex::default(), mood: Mutex::new(TierBehavior::Well), asked: Mutex::default() });
         let cache = Arc::new(BodyCache::new(None, vec![tier.clone()], None, Arc::new(OsRandom)));
         let place = cache.place(&"k");
         let stand = Self { cache, tier, place };
@@ -123,7 +124,7 @@ impl Stand {
 
 #[tokio::test(start_paused = true)]
 async fn a_body_comes_out_of_its_blocks_without_its_source() {
-    let (stand, source) = (Stand::start().await, Source::default());
+    let (stand, source) = (CacheFixture::start().await, Source::default());
     for (first, count) in [(0, LEN), (5, 1), (BLOCK - 1, 2), (BLOCK, 2 * BLOCK), (LEN - 1, 1)] {
         let found = stand.look().await.expect("it is there");
         let got = all(stand.cache.serve(found, (first, count), source.rest())).await.unwrap();
@@ -134,7 +135,7 @@ async fn a_body_comes_out_of_its_blocks_without_its_source() {
 
 #[tokio::test(start_paused = true)]
 async fn from_the_first_lost_block_on_the_rest_comes_from_the_source() {
-    let (stand, source) = (Stand::start().await, Source::default());
+    let (stand, source) = (CacheFixture::start().await, Source::default());
     let found = stand.look().await.expect("it is there");
     stand.tier.kept.lock().clear();
     assert!(
@@ -150,7 +151,7 @@ async fn from_the_first_lost_block_on_the_rest_comes_from_the_source() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forged_block_counts_as_a_miss() {
-    let stand = Stand::start().await;
+    let stand = CacheFixture::start().await;
     let (misses, unopened) = (
         |counts: &TierCounters| counts.misses.load(Ordering::Relaxed),
         |counts: &TierCounters| counts.unopened.load(Ordering::Relaxed),
@@ -170,8 +171,8 @@ async fn a_forged_block_counts_as_a_miss() {
 
 #[tokio::test(start_paused = true)]
 async fn a_tier_that_hangs_or_fails_is_left_alone() {
-    for mood in [Mood::Hangs, Mood::Fails] {
-        let stand = Stand::start().await;
+    for mood in [TierBehavior::Hangs, TierBehavior::Fails] {
+        let stand = CacheFixture::start().await;
         *stand.tier.mood.lock() = mood;
         let (began, before) = (Instant::now(), *stand.tier.asked.lock());
         for _ in 0..100 {
@@ -179,7 +180,7 @@ async fn a_tier_that_hangs_or_fails_is_left_alone() {
         }
         assert_eq!(*stand.tier.asked.lock(), before + 5, "five questions in vain are enough");
         assert!(began.elapsed() <= Duration::from_millis(510), "{:?}", began.elapsed());
-        *stand.tier.mood.lock() = Mood::Well;
+        *stand.tier.mood.lock() = TierBehavior::Well;
         sleep(Duration::from_secs(2)).await;
         assert!(stand.look().await.is_some(), "it is asked again");
     }

@@ -7,9 +7,9 @@ use super::plain::NormalizedForm;
 use super::*;
 use crate::call::FormFields;
 
-struct Sevens;
+struct ConstantRandom;
 
-impl Random for Sevens {
+impl Random for ConstantRandom {
     fn fill(&self, buffer: &mut [u8]) {
         buffer.fill(7);
     }
@@ -57,7 +57,7 @@ async fn plain(fields: &[(&str, &str)], file: &str) -> Result<(Vec<(String, Stri
     let body = form(fields, file);
     let (read_fields, found) = read(&head("edge", &body), s3s::Body::from(body.clone())).await?;
     assert_eq!(found.len, file.len() as u64);
-    let plain = NormalizedForm::of(&read_fields, found.len, &Sevens)?;
+    let plain = NormalizedForm::of(&read_fields, found.len, &ConstantRandom)?;
     let (kind, len) = (plain.content_type(), plain.length());
     let bytes = plain.body(found.stream).collect().await.unwrap().to_bytes();
     assert_eq!(bytes.len() as u64, len, "the length that is declared");

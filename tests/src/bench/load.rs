@@ -167,24 +167,24 @@ struct Client {
     outcome: Outcome,
 }
 
-enum Did {
+enum StepResult {
     Right { bytes: u64, keys: u64 },
     Wrong,
     Failed(String),
 }
 
 impl Client {
-    async fn step(&mut self) -> Did {
+    async fn step(&mut self) -> StepResult {
         match self.case.kind {
             Kind::Put => self.put().await,
             Kind::Create => {
                 let number = self.next.fetch_add(1, Ordering::Relaxed);
                 self.put_number(number).await
             }
-            Kind::Parts => self.part().await.unwrap_or_else(Did::Failed),
+            Kind::Parts => self.part().await.unwrap_or_else(StepResult::Failed),
             Kind::Delete => {
                 let call = self.target.call(Method::DELETE, self.case.size, self.next.fetch_add(1, Ordering::Relaxed));
-                self.ask(call).await.map_or_else(Did::Failed, |_| Did::Right { bytes: 0, keys: 0 })
+                self.ask(call).await.map_or_else(StepResult::Failed, |_| StepResult::Right { bytes: 0, keys: 0 })
             }
             Kind::Get => self.get().await,
             Kind::Head => self.head().await,
@@ -202,16 +202,16 @@ impl Client {
         }
     }
 
-    async fn put(&mut self) -> Did {
+    async fn put(&mut self) -> StepResult {
         let number = self.rng.below(self.case.objects);
         self.put_number(number).await
     }
 
-    async fn put_number(&mut self, number: u64) -> Did {
+    async fn put_number(&mut self, number: u64) -> StepResult {
         let size = self.case.size;
         let mut call = self.target.call(Method::PUT, size, number).body(self.target.content(number, size));
         call.sign_body = self.target.sign_body;
-        self.ask(call).await.map_or_else(Did::Failed, |_| Did::Right { bytes: size, keys: 0 })
+        self.ask(call).await.map_or_else(StepResult::Failed, |_| StepResult::Right { bytes: size, keys: 0 })
     }
 
     async fn ask(&mut self, call: Call) -> Result<Reply, String> {
@@ -219,7 +219,7 @@ impl Client {
         if reply.status.is_success() { Ok(reply) } else { Err(format!("{} {}", reply.status, reply.text())) }
     }
 
-    async fn part(&mut self) -> Result<Did, String> {
+    async fn part(&mut self) -> Result<StepResult, String> {
         let size = self.case.size;
         let Upload { number, id, mut parts } = match self.upload.take() {
             Some(upload) => upload,
@@ -242,10 +242,10 @@ impl Client {
             let list = format!("<CompleteMultipartUpload>{}</CompleteMultipartUpload>", parts.concat());
             self.ask(self.target.call(Method::POST, size, number).query("uploadId", &id).body(list)).await?;
         }
-        Ok(Did::Right { bytes: size, keys: 0 })
+        Ok(StepResult::Right { bytes: size, keys: 0 })
     }
 
-    async fn get(&mut self) -> Did {
+    async fn get(&mut self) -> StepResult {
         let (number, size) = (self.rng.below(self.case.objects), self.case.size);
         let expected = self.target.content(number, size);
         let call = self.target.call(Method::GET, size, number);
@@ -258,26 +258,26 @@ impl Client {
             })
             .await;
         match result {
-            Ok((StatusCode::OK, _)) if right && at as u64 == size => Did::Right { bytes: size, keys: 0 },
-            Ok((StatusCode::OK, _)) => Did::Wrong,
-            Ok((status, _)) => Did::Failed(status.to_string()),
-            Err(why) => Did::Failed(why.to_string()),
+            Ok((StatusCode::OK, _)) if right && at as u64 == size => StepResult::Right { bytes: size, keys: 0 },
+            Ok((StatusCode::OK, _)) => StepResult::Wrong,
+            Ok((status, _)) => StepResult::Failed(status.to_string()),
+            Err(why) => StepResult::Failed(why.to_string()),
         }
     }
 
-    async fn head(&mut self) -> Did {
+    async fn head(&mut self) -> StepResult {
         let (number, size) = (self.rng.below(self.case.objects), self.case.size);
         match self.raw.call(self.target.call(Method::HEAD, size, number)).await {
             Ok(reply) if reply.status == StatusCode::OK => match reply.header("content-length") {
-                Some(stated) if stated == size.to_string() => Did::Right { bytes: 0, keys: 0 },
-                _ => Did::Wrong,
+                Some(stated) if stated == size.to_string() => StepResult::Right { bytes: 0, keys: 0 },
+                _ => StepResult::Wrong,
             },
-            Ok(reply) => Did::Failed(reply.status.to_string()),
-            Err(why) => Did::Failed(why.to_string()),
+            Ok(reply) => StepResult::Failed(reply.status.to_string()),
+            Err(why) => StepResult::Failed(why.to_string()),
         }
     }
 
-    async fn list(&mut self, prefix: &str) -> Did {
+    async fn list(&mut self, prefix: &str) -> StepResult {
         // With many buckets, none has a second page.
         let bucket = self.target.bucket_of(self.rng.below(self.target.buckets));
         let mut call =
@@ -291,10 +291,10 @@ impl Client {
                 let keys = text.matches("<Key>").count() as u64;
                 self.token = xml::text(&text, "NextContinuationToken");
                 let stated = xml::text(&text, "KeyCount");
-                if stated == Some(keys.to_string()) { Did::Right { bytes: 0, keys } } else { Did::Wrong }
+                if stated == Some(keys.to_string()) { StepResult::Right { bytes: 0, keys } } else { StepResult::Wrong }
             }
-            Ok(reply) => Did::Failed(format!("{} {}", reply.status, reply.text())),
-            Err(why) => Did::Failed(why.to_string()),
+            Ok(reply) => StepResult::Failed(format!("{} {}", reply.status, reply.text())),
+            Err(why) => StepResult::Failed(why.to_string()),
         }
     }
 
@@ -305,14 +305,14 @@ impl Client {
             }
             let at = Instant::now();
             match self.step().await {
-                Did::Right { bytes, keys } => {
+                StepResult::Right { bytes, keys } => {
                     let _ = self.outcome.latency.record(at.elapsed().as_micros() as u64);
                     self.outcome.operations += 1;
                     self.outcome.bytes += bytes;
                     self.outcome.keys += keys;
                 }
-                Did::Wrong => self.outcome.wrong += 1,
-                Did::Failed(why) => {
+                StepResult::Wrong => self.outcome.wrong += 1,
+                StepResult::Failed(why) => {
                     self.outcome.errors += 1;
                     self.outcome.first_error.get_or_insert(why);
                     if self.outcome.errors > 10_000 {

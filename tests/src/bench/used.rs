@@ -12,7 +12,7 @@ use http::Method;
 use super::Measured;
 use super::scale::medians;
 use super::subject::Subject;
-use crate::client::checked::{self, Doomed, send};
+use crate::client::checked::{self, DeleteTarget, send};
 use crate::client::raw::{Call, Raw};
 use crate::client::xml;
 use crate::cluster::{Cluster, Options};
@@ -142,7 +142,8 @@ async fn prepare(cluster: &Cluster, history: History) -> Measured<()> {
 async fn create_and_delete(cluster: &Cluster, history: History, rows: u64) -> Measured<f64> {
     let delete_keys = async |raw: &mut Raw, page: u64| {
         let numbers = page * 1000..rows.min((page + 1) * 1000);
-        checked::delete_all(raw, BUCKET, &numbers.map(|at| (key(DELETED, at), None)).collect::<Vec<Doomed>>()).await
+        checked::delete_all(raw, BUCKET, &numbers.map(|at| (key(DELETED, at), None)).collect::<Vec<DeleteTarget>>())
+            .await
     };
     let upload = |method: Method, number: u64| Call::object(method, BUCKET, &key(DELETED, number));
     let uploads: Vec<Cell<Option<String>>> = (0..rows).map(|_| Cell::default()).collect();

@@ -2,7 +2,7 @@
 //! injected faults do not explain.
 
 use super::CheckResult;
-use crate::history::statuses::{Asked, Statuses, Told};
+use crate::history::statuses::{RequestKind, ResponseKind, Statuses};
 
 /// Checks that every key is readable after recovery.
 pub fn liveness(read: u64, unread: &[String]) -> CheckResult {
@@ -27,30 +27,32 @@ pub fn availability(statuses: &Statuses) -> CheckResult {
 
 /// Whether a response is acceptable: a success, an error that the key's state explains, or one that a fault explains
 /// (503 or no response). The workload's buckets always exist, and so does an upload until it is completed.
-fn is_explained(told: &Told) -> bool {
+fn is_explained(told: &ResponseKind) -> bool {
     let success = match told.asked {
-        Asked::GetRange => 206,
-        Asked::Delete | Asked::AbortUpload => 204,
+        RequestKind::GetRange => 206,
+        RequestKind::Delete | RequestKind::AbortUpload => 204,
         _ => 200,
     };
     match (told.status, told.code.as_str()) {
         (0, _) => true,
         // A HEAD response has no body, and so no error code.
-        (503, "") => told.asked == Asked::Head,
+        (503, "") => told.asked == RequestKind::Head,
         (503, code) => matches!(code, "SlowDown" | "ServiceUnavailable"),
         (status, "") if status == success => true,
         // The 200 was sent before the outcome was known, or the error concerns one key of several.
-        (200, "SlowDown") => matches!(told.asked, Asked::Copy | Asked::CompleteUpload | Asked::DeleteMany),
-        (404, "") => told.asked == Asked::Head,
+        (200, "SlowDown") => {
+            matches!(told.asked, RequestKind::Copy | RequestKind::CompleteUpload | RequestKind::DeleteMany)
+        }
+        (404, "") => told.asked == RequestKind::Head,
         (404, "NoSuchKey") => {
-            matches!(told.asked, Asked::Get | Asked::GetRange | Asked::PutIfMatch | Asked::Copy)
+            matches!(told.asked, RequestKind::Get | RequestKind::GetRange | RequestKind::PutIfMatch | RequestKind::Copy)
         }
         // The version was deleted or is a delete marker.
-        (404, "NoSuchVersion") | (405, "MethodNotAllowed") => told.asked == Asked::GetVersion,
+        (404, "NoSuchVersion") | (405, "MethodNotAllowed") => told.asked == RequestKind::GetVersion,
         (412, "PreconditionFailed") => {
-            matches!(told.asked, Asked::PutIfAbsent | Asked::PutIfMatch | Asked::Copy)
+            matches!(told.asked, RequestKind::PutIfAbsent | RequestKind::PutIfMatch | RequestKind::Copy)
         }
-        (416, "InvalidRange") => told.asked == Asked::GetRange,
+        (416, "InvalidRange") => told.asked == RequestKind::GetRange,
         _ => false,
     }
 }
@@ -60,30 +62,30 @@ mod tests {
     use super::*;
     use crate::check::example::passed;
 
-    fn told(asked: Asked, status: u16, code: &str) -> Statuses {
+    fn told(asked: RequestKind, status: u16, code: &str) -> Statuses {
         let mut statuses = Statuses::default();
-        statuses.extend([(Told { asked, status, code: code.into() }, 2)]);
+        statuses.extend([(ResponseKind { asked, status, code: code.into() }, 2)]);
         statuses
     }
 
     #[test]
     fn what_the_state_of_a_key_or_a_fault_explains_passes() {
         for (asked, status, code) in [
-            (Asked::Put, 0, ""),
-            (Asked::Put, 200, ""),
-            (Asked::Put, 503, "SlowDown"),
-            (Asked::Head, 503, ""),
-            (Asked::Head, 404, ""),
-            (Asked::PutIfAbsent, 412, "PreconditionFailed"),
-            (Asked::PutIfMatch, 404, "NoSuchKey"),
-            (Asked::Copy, 200, "SlowDown"),
-            (Asked::Get, 404, "NoSuchKey"),
-            (Asked::GetRange, 206, ""),
-            (Asked::GetRange, 416, "InvalidRange"),
-            (Asked::GetVersion, 404, "NoSuchVersion"),
-            (Asked::GetVersion, 405, "MethodNotAllowed"),
-            (Asked::Delete, 204, ""),
-            (Asked::DeleteMany, 200, "SlowDown"),
+            (RequestKind::Put, 0, ""),
+            (RequestKind::Put, 200, ""),
+            (RequestKind::Put, 503, "SlowDown"),
+            (RequestKind::Head, 503, ""),
+            (RequestKind::Head, 404, ""),
+            (RequestKind::PutIfAbsent, 412, "PreconditionFailed"),
+            (RequestKind::PutIfMatch, 404, "NoSuchKey"),
+            (RequestKind::Copy, 200, "SlowDown"),
+            (RequestKind::Get, 404, "NoSuchKey"),
+            (RequestKind::GetRange, 206, ""),
+            (RequestKind::GetRange, 416, "InvalidRange"),
+            (RequestKind::GetVersion, 404, "NoSuchVersion"),
+            (RequestKind::GetVersion, 405, "MethodNotAllowed"),
+            (RequestKind::Delete, 204, ""),
+            (RequestKind::DeleteMany, 200, "SlowDown"),
         ] {
             assert_eq!(availability(&told(asked, status, code)), passed(2), "{asked:?} {status} {code}");
         }
@@ -93,27 +95,27 @@ mod tests {
     #[test]
     fn what_no_fault_excuses_is_a_violation() {
         for (asked, status, code) in [
-            (Asked::Get, 500, "InternalError"),
-            (Asked::Get, 503, "InternalError"),
-            (Asked::Get, 503, ""),
+            (RequestKind::Get, 500, "InternalError"),
+            (RequestKind::Get, 503, "InternalError"),
+            (RequestKind::Get, 503, ""),
             // The bucket exists.
-            (Asked::Put, 404, "NoSuchBucket"),
-            (Asked::Get, 404, "NoSuchBucket"),
-            (Asked::List, 404, "NoSuchBucket"),
-            (Asked::DeleteMany, 200, "NoSuchBucket"),
-            (Asked::CompleteUpload, 404, "NoSuchUpload"),
+            (RequestKind::Put, 404, "NoSuchBucket"),
+            (RequestKind::Get, 404, "NoSuchBucket"),
+            (RequestKind::List, 404, "NoSuchBucket"),
+            (RequestKind::DeleteMany, 200, "NoSuchBucket"),
+            (RequestKind::CompleteUpload, 404, "NoSuchUpload"),
             // No request of the workload can cause this error.
-            (Asked::Put, 404, "NoSuchKey"),
-            (Asked::Put, 412, "PreconditionFailed"),
-            (Asked::PutIfAbsent, 409, "OperationAborted"),
-            (Asked::Get, 405, "MethodNotAllowed"),
-            (Asked::Get, 416, "InvalidRange"),
-            (Asked::Get, 404, "NoSuchVersion"),
-            (Asked::GetVersion, 404, "NoSuchKey"),
-            (Asked::Get, 206, ""),
-            (Asked::GetRange, 200, ""),
-            (Asked::Delete, 404, "NoSuchKey"),
-            (Asked::Put, 200, "SlowDown"),
+            (RequestKind::Put, 404, "NoSuchKey"),
+            (RequestKind::Put, 412, "PreconditionFailed"),
+            (RequestKind::PutIfAbsent, 409, "OperationAborted"),
+            (RequestKind::Get, 405, "MethodNotAllowed"),
+            (RequestKind::Get, 416, "InvalidRange"),
+            (RequestKind::Get, 404, "NoSuchVersion"),
+            (RequestKind::GetVersion, 404, "NoSuchKey"),
+            (RequestKind::Get, 206, ""),
+            (RequestKind::GetRange, 200, ""),
+            (RequestKind::Delete, 404, "NoSuchKey"),
+            (RequestKind::Put, 200, "SlowDown"),
         ] {
             let found = format!("2 times {asked:?} was answered {status} {code}");
             assert_eq!(availability(&told(asked, status, code)), CheckResult::Violated(vec![found]));

@@ -98,19 +98,19 @@ struct Unplaced<'a> {
     behind: u64,
     /// Its index is below this one.
     before: u64,
-    left: Left<'a>,
+    left: KeyState<'a>,
 }
 
 /// The key's state after a change.
 #[derive(Clone, Copy)]
-enum Left<'a> {
+enum KeyState<'a> {
     Nothing,
     Value(&'a str),
     /// A value whose ETag is unknown.
     SomeValue,
 }
 
-impl<'a> Left<'a> {
+impl<'a> KeyState<'a> {
     fn by(record: &'a Record) -> Self {
         match record.as_write() {
             None => Self::Nothing,
@@ -133,16 +133,16 @@ impl<'a> Key<'a> {
         let floor = floors.get(&group)?;
         let mut key = Self { group, changes: BTreeMap::new(), unplaced: Vec::new() };
         for record in records.iter().filter(|record| record.may_have_applied()) {
-            let (start, left) = (record.start, Left::by(record));
+            let (start, left) = (record.start, KeyState::by(record));
             let Some(seq) = place(record) else {
                 let (behind, before) = (floor.before(start), floor.after(record.end));
                 key.unplaced.push(Unplaced { start, behind, before, left });
                 continue;
             };
             let holds = match left {
-                Left::Nothing => None,
-                Left::Value(etag) => Some(etag),
-                Left::SomeValue => return None,
+                KeyState::Nothing => None,
+                KeyState::Value(etag) => Some(etag),
+                KeyState::SomeValue => return None,
             };
             if seq.group != group {
                 return None;

@@ -14,7 +14,7 @@ use super::xml;
 pub type Failed = Box<dyn Error>;
 
 /// A key, and the version of it to delete, if any.
-pub type Doomed = (String, Option<String>);
+pub type DeleteTarget = (String, Option<String>);
 
 /// Sends `call` once, and fails unless it succeeds.
 pub async fn send(raw: &mut Raw, call: Call) -> Result<Reply, Failed> {
@@ -42,8 +42,8 @@ pub async fn expire(raw: &mut Raw, bucket: &str, expiration: &str) -> Result<(),
 }
 
 /// Deletes up to 1,000 keys or versions in one request, and fails unless all of them are deleted.
-pub async fn delete_all(raw: &mut Raw, bucket: &str, doomed: &[Doomed]) -> Result<(), Failed> {
-    let object = |(key, version): &Doomed| {
+pub async fn delete_all(raw: &mut Raw, bucket: &str, doomed: &[DeleteTarget]) -> Result<(), Failed> {
+    let object = |(key, version): &DeleteTarget| {
         let version = version.as_ref().map(|id| format!("<VersionId>{id}</VersionId>")).unwrap_or_default();
         format!("<Object><Key>{}</Key>{version}</Object>", xml::escape(key))
     };
@@ -53,7 +53,7 @@ pub async fn delete_all(raw: &mut Raw, bucket: &str, doomed: &[Doomed]) -> Resul
 }
 
 /// The first `limit` versions and delete markers under `prefix`.
-pub async fn versions(raw: &mut Raw, bucket: &str, prefix: &str, limit: u32) -> Result<Vec<Doomed>, Failed> {
+pub async fn versions(raw: &mut Raw, bucket: &str, prefix: &str, limit: u32) -> Result<Vec<DeleteTarget>, Failed> {
     let call = Call::bucket(Method::GET, bucket).query("versions", "").query("prefix", prefix).query("max-keys", limit);
     let text = send(raw, call).await?.text();
     let entries = ["Version", "DeleteMarker"].into_iter().flat_map(|name| xml::elements(&text, name));

@@ -18,7 +18,7 @@ const KEYS: usize = 16;
 
 /// The timings and failures of the requests.
 #[derive(Debug, Default)]
-pub struct Asked {
+pub struct RequestTimings {
     /// The start time of each request.
     pub began: Vec<Instant>,
     /// The duration of each request, with or without a response.
@@ -27,7 +27,7 @@ pub struct Asked {
     pub failed: Vec<String>,
 }
 
-impl Asked {
+impl RequestTimings {
     /// The durations of the PUTs, each of which is followed by a GET.
     pub fn puts(&self) -> Vec<Duration> {
         self.took.iter().step_by(2).copied().collect()
@@ -47,7 +47,7 @@ pub async fn meanwhile<T>(
     keys: &Keys,
     bucket: &str,
     event: impl Future<Output = T>,
-) -> (T, Asked) {
+) -> (T, RequestTimings) {
     let over = Cell::new(false);
     let event = async {
         let value = event.await;
@@ -56,13 +56,13 @@ pub async fn meanwhile<T>(
     };
     let clients = gateways.iter().map(|gateway| ask(Raw::new(gateway, keys.clone(), TIMEOUT), bucket, &over));
     let (value, asked) = join(event, join_all(clients)).await;
-    let mut whole = Asked::default();
+    let mut whole = RequestTimings::default();
     asked.into_iter().for_each(|part| whole.extend(part));
     (value, whole)
 }
 
-async fn ask(mut raw: Raw, bucket: &str, over: &Cell<bool>) -> Asked {
-    let mut asked = Asked::default();
+async fn ask(mut raw: Raw, bucket: &str, over: &Cell<bool>) -> RequestTimings {
+    let mut asked = RequestTimings::default();
     for number in (0..KEYS).cycle() {
         let key = format!("d{number}/k");
         for call in

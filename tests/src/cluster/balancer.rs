@@ -13,7 +13,7 @@ use crate::client::plain;
 use crate::cluster::ports::NodePorts;
 
 /// The interval of readiness checks, similar to that of a Kubernetes Service.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const READINESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Balances until it is dropped.
 pub struct Balancer {
@@ -47,7 +47,7 @@ async fn look(nodes: Vec<NodePorts>, ready: Arc<Mutex<Vec<u16>>>) {
             answer.is_ok_and(|(status, _)| status.is_success()).then_some(node.s3)
         });
         *ready.lock() = futures::future::join_all(asked).await.into_iter().flatten().collect();
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(READINESS_INTERVAL).await;
     }
 }
 

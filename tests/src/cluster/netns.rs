@@ -18,10 +18,10 @@ static MADE: AtomicU32 = AtomicU32::new(0);
 pub struct Network {
     /// The bridge's namespace. Names of the others begin with it.
     switch: String,
-    nodes: Vec<Place>,
+    nodes: Vec<NodeNamespace>,
 }
 
-struct Place {
+struct NodeNamespace {
     namespace: String,
     address: String,
     /// The bridge's end of the node's veth pair.
@@ -78,7 +78,7 @@ impl Network {
     fn place(&mut self, at: usize, net: &str) -> io::Result<()> {
         let (namespace, port, address) = (format!("{}n{at}", self.switch), format!("v{at}"), format!("{net}.{at}"));
         run("ip", &format!("netns add {namespace}"))?;
-        self.nodes.push(Place { namespace: namespace.clone(), address: address.clone(), port: port.clone() });
+        self.nodes.push(NodeNamespace { namespace: namespace.clone(), address: address.clone(), port: port.clone() });
         self.on_switch(&format!("link add {port} type veth peer name net0 netns {namespace}"))?;
         self.on_switch(&format!("link set {port} master bridge up"))?;
         for words in ["link set lo up", &format!("addr add {address}/24 dev net0"), "link set net0 up"] {
@@ -94,7 +94,7 @@ impl Network {
 
     /// The command prefixes that run each node in its namespace.
     pub fn wraps(&self) -> Vec<(usize, Vec<String>)> {
-        let words = |node: &Place| vec!["nsenter".to_owned(), entering(&node.namespace)];
+        let words = |node: &NodeNamespace| vec!["nsenter".to_owned(), entering(&node.namespace)];
         self.nodes.iter().map(words).enumerate().collect()
     }
 

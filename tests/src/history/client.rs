@@ -16,7 +16,7 @@ use crate::client::chunked::Tamper;
 use crate::client::raw::{Call, NoReply, Raw, Reply};
 use crate::client::xml;
 use crate::history::answer::{code, etag, refused, seq};
-use crate::history::statuses::{Asked, Statuses};
+use crate::history::statuses::{RequestKind, Statuses};
 use crate::history::versioned::Versioned;
 use crate::history::workload::Shared;
 use crate::history::{Condition, History, NEVER, Op, Outcome, Record, Seen, Written};
@@ -158,7 +158,7 @@ impl Client {
     }
 
     /// Sends a request, and switches gateways if there is no response.
-    async fn send(&mut self, asked: Asked, call: Call) -> Result<Reply, NoReply> {
+    async fn send(&mut self, asked: RequestKind, call: Call) -> Result<Reply, NoReply> {
         let began = self.shared.now();
         let result = self.raw.call(call).await;
         self.shared.took(self.shared.now() - began);
@@ -226,7 +226,7 @@ impl Client {
             Condition::Match(etag) => call = call.header("if-match", format!("\"{etag}\"")),
         }
         let start = self.shared.now();
-        let result = self.send(Asked::put(&condition), call.body(bytes)).await;
+        let result = self.send(RequestKind::put(&condition), call.body(bytes)).await;
         let write = Written { write: id, size: size as u64, etag: Some(etag), condition };
         self.wrote(key, write, id, start, result);
     }
@@ -243,7 +243,7 @@ impl Client {
         let call = call.body(bytes);
         // Rejecting a tampered body is not a failure of the store.
         let result = match tamper {
-            Tamper::Nothing => self.send(Asked::Put, call).await,
+            Tamper::Nothing => self.send(RequestKind::Put, call).await,
             _ => self.raw.call(call).await,
         };
         let write = Written { write: id, size: 40_000, etag: Some(etag), condition: Condition::None };
@@ -291,7 +291,7 @@ impl Client {
     /// Reads a whole object. Returns whether the result was conclusive.
     pub(crate) async fn get(&mut self, key: &str) -> bool {
         let start = self.shared.now();
-        let result = self.send(Asked::Get, self.object(Method::GET, key)).await;
+        let result = self.send(RequestKind::Get, self.object(Method::GET, key)).await;
         let outcome = match &result {
             Ok(reply) if reply.status == StatusCode::OK => {
                 let bytes: Bytes = reply.body.clone();
@@ -310,7 +310,7 @@ impl Client {
         let last = first + self.rng.below(70_000) as usize;
         let start = self.shared.now();
         let call = self.object(Method::GET, key).header("range", format!("bytes={first}-{last}"));
-        let result = self.send(Asked::GetRange, call).await;
+        let result = self.send(RequestKind::GetRange, call).await;
         let outcome = match &result {
             Ok(reply) if reply.status == StatusCode::PARTIAL_CONTENT => {
                 let whole = reply.header("content-range").and_then(|range| range.rsplit_once('/')?.1.parse().ok());
@@ -331,7 +331,7 @@ impl Client {
 
     async fn head(&mut self, key: &str) {
         let start = self.shared.now();
-        let result = self.send(Asked::Head, self.object(Method::HEAD, key)).await;
+        let result = self.send(RequestKind::Head, self.object(Method::HEAD, key)).await;
         let outcome = match &result {
             Ok(reply) if reply.status == StatusCode::OK => {
                 let size = reply.header("content-length").and_then(|size| size.parse().ok()).unwrap_or(u64::MAX);
@@ -344,7 +344,7 @@ impl Client {
 
     async fn delete(&mut self, key: &str) {
         let start = self.shared.now();
-        let result = self.send(Asked::Delete, self.object(Method::DELETE, key)).await;
+        let result = self.send(RequestKind::Delete, self.object(Method::DELETE, key)).await;
         let (outcome, seq) = match &result {
             Ok(reply) if reply.status.is_success() && self.excuses(reply) => {
                 (Outcome::Unknown("the leader's word alone".into()), None)
@@ -365,7 +365,7 @@ impl Client {
         let md5 = BASE64.encode(Md5::digest(body.as_bytes()));
         let call = Call::bucket(Method::POST, &self.shared.plan.bucket).query("delete", "").header("content-md5", md5);
         let start = self.shared.now();
-        let result = self.send(Asked::DeleteMany, call.body(body)).await;
+        let result = self.send(RequestKind::DeleteMany, call.body(body)).await;
         let deleted: Vec<String> = match &result {
             Ok(reply) if reply.status.is_success() => {
                 let text = reply.text();
@@ -399,7 +399,7 @@ impl Client {
             .header("x-amz-meta-write", id)
             .header("x-amz-meta-body", body);
         let start = self.shared.now();
-        let result = self.send(Asked::Copy, call).await;
+        let result = self.send(RequestKind::Copy, call).await;
         // Two bodies share an ETag only if they are too short to differ.
         let short = source.size == 0;
         let write = Written { write: id, size: source.size, etag: None, condition: Condition::None };
@@ -414,14 +414,14 @@ impl Client {
             .query("uploads", "")
             .header("x-amz-meta-write", id)
             .header("x-amz-meta-body", id);
-        let Ok(created) = self.send(Asked::CreateUpload, call).await else { return };
+        let Ok(created) = self.send(RequestKind::CreateUpload, call).await else { return };
         let Some(upload) = xml::text(&created.text(), "UploadId") else { return };
         let (mut parts, mut digests) = (String::new(), Vec::new());
         for (number, part) in [bytes.slice(..PART), bytes.slice(PART..)].into_iter().enumerate() {
             let digest = Md5::digest(&part);
             let call =
                 self.object(Method::PUT, key).query("partNumber", number + 1).query("uploadId", &upload).body(part);
-            match self.send(Asked::PutPart, call).await {
+            match self.send(RequestKind::PutPart, call).await {
                 Ok(reply) if reply.status.is_success() => {}
                 _ => return self.abort(key, &upload).await,
             }
@@ -433,12 +433,12 @@ impl Client {
         let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
         let start = self.shared.now();
         let call = self.object(Method::POST, key).query("uploadId", &upload).body(body);
-        let result = self.send(Asked::CompleteUpload, call).await;
+        let result = self.send(RequestKind::CompleteUpload, call).await;
         let write = Written { write: id, size: bytes.len() as u64, etag: Some(etag), condition: Condition::None };
         self.wrote(key, write, id, start, result);
     }
 
     async fn abort(&mut self, key: &str, upload: &str) {
-        let _ = self.send(Asked::AbortUpload, self.object(Method::DELETE, key).query("uploadId", upload)).await;
+        let _ = self.send(RequestKind::AbortUpload, self.object(Method::DELETE, key).query("uploadId", upload)).await;
     }
 }

@@ -82,14 +82,14 @@ struct State {
 }
 
 /// The endpoint, which stops when dropped.
-pub struct Pretend {
+pub struct FakeEndpoint {
     /// The address, as `host:port`.
     pub authority: String,
     state: Arc<Mutex<State>>,
     _tasks: JoinSet<()>,
 }
 
-impl Pretend {
+impl FakeEndpoint {
     /// Listens on loopback.
     pub async fn start(fault: Fault, seed: u64) -> std::io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;

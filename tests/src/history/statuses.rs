@@ -9,7 +9,7 @@ use crate::history::Condition;
 
 /// The type of a request, which determines the valid responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Asked {
+pub enum RequestKind {
     Put,
     /// PUT with `If-None-Match: *`.
     PutIfAbsent,
@@ -33,7 +33,7 @@ pub enum Asked {
     DeleteMany,
 }
 
-impl Asked {
+impl RequestKind {
     /// A put with this condition.
     pub(crate) fn put(condition: &Condition) -> Self {
         match condition {
@@ -57,8 +57,8 @@ impl Asked {
 
 /// A kind of response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Told {
-    pub asked: Asked,
+pub struct ResponseKind {
+    pub asked: RequestKind,
     /// The HTTP status, or 0 if there was no response.
     pub status: u16,
     /// The error's code; empty where there is none.
@@ -67,11 +67,11 @@ pub struct Told {
 
 /// The count of each kind of response. A response with several errors counts once per code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Statuses(BTreeMap<Told, u64>);
+pub struct Statuses(BTreeMap<ResponseKind, u64>);
 
 impl Statuses {
     /// Counts a response.
-    pub(crate) fn count(&mut self, asked: Asked, result: &Result<Reply, NoReply>) {
+    pub(crate) fn count(&mut self, asked: RequestKind, result: &Result<Reply, NoReply>) {
         let (status, mut codes) = match result {
             Ok(reply) => (reply.status.as_u16(), asked.codes(reply)),
             Err(_) => (0, Vec::new()),
@@ -79,7 +79,7 @@ impl Statuses {
         if codes.is_empty() {
             codes.push(String::new());
         }
-        self.extend(codes.into_iter().map(|code| (Told { asked, status, code }, 1)));
+        self.extend(codes.into_iter().map(|code| (ResponseKind { asked, status, code }, 1)));
     }
 
     pub(crate) fn add(&mut self, other: Self) {
@@ -87,13 +87,13 @@ impl Statuses {
     }
 
     /// Each kind with its count.
-    pub fn iter(&self) -> impl Iterator<Item = (&Told, u64)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&ResponseKind, u64)> {
         self.0.iter().map(|(told, count)| (told, *count))
     }
 }
 
-impl Extend<(Told, u64)> for Statuses {
-    fn extend<T: IntoIterator<Item = (Told, u64)>>(&mut self, counts: T) {
+impl Extend<(ResponseKind, u64)> for Statuses {
+    fn extend<T: IntoIterator<Item = (ResponseKind, u64)>>(&mut self, counts: T) {
         for (told, count) in counts {
             *self.0.entry(told).or_default() += count;
         }
@@ -126,19 +126,19 @@ mod tests {
         let mut statuses = Statuses::default();
         let error = "<Error><Code>SlowDown</Code></Error>";
         let two = "<R><Error><Code>SlowDown</Code></Error><Error><Code>NoSuchBucket</Code></Error></R>";
-        statuses.count(Asked::Get, &reply(StatusCode::OK, error));
-        statuses.count(Asked::Get, &reply(StatusCode::SERVICE_UNAVAILABLE, error));
-        statuses.count(Asked::Copy, &reply(StatusCode::OK, error));
-        statuses.count(Asked::DeleteMany, &reply(StatusCode::OK, two));
-        statuses.count(Asked::Put, &Err(NoReply::Lost("closed".into())));
-        let told = |asked, status, code: &str| (Told { asked, status, code: code.into() }, 1);
+        statuses.count(RequestKind::Get, &reply(StatusCode::OK, error));
+        statuses.count(RequestKind::Get, &reply(StatusCode::SERVICE_UNAVAILABLE, error));
+        statuses.count(RequestKind::Copy, &reply(StatusCode::OK, error));
+        statuses.count(RequestKind::DeleteMany, &reply(StatusCode::OK, two));
+        statuses.count(RequestKind::Put, &Err(NoReply::Lost("closed".into())));
+        let told = |asked, status, code: &str| (ResponseKind { asked, status, code: code.into() }, 1);
         let expected = [
-            told(Asked::Put, 0, ""),
-            told(Asked::Copy, 200, "SlowDown"),
-            told(Asked::Get, 200, ""),
-            told(Asked::Get, 503, "SlowDown"),
-            told(Asked::DeleteMany, 200, "NoSuchBucket"),
-            told(Asked::DeleteMany, 200, "SlowDown"),
+            told(RequestKind::Put, 0, ""),
+            told(RequestKind::Copy, 200, "SlowDown"),
+            told(RequestKind::Get, 200, ""),
+            told(RequestKind::Get, 503, "SlowDown"),
+            told(RequestKind::DeleteMany, 200, "NoSuchBucket"),
+            told(RequestKind::DeleteMany, 200, "SlowDown"),
         ];
         assert!(statuses.iter().map(|(told, count)| (told.clone(), count)).eq(expected), "{statuses:?}");
         assert_eq!(statuses.to_string(), "{0: 1, 200: 4, 503: 1}");

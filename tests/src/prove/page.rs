@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use super::fuzz::Fuzzed;
-use super::planted_bugs::{Bite, Finder};
+use super::planted_bugs::{Finder, PlantedBugResult};
 use super::real::{Outcome, Status};
 use super::seeds::Sum;
 use super::{Bound, HarnessError};
@@ -47,7 +47,7 @@ pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
 }
 
 /// The planted bugs, with what detected each and how many seeds that took.
-pub fn teeth(bites: &[Bite]) -> String {
+pub fn teeth(bites: &[PlantedBugResult]) -> String {
     let found = bites.iter().filter(|bite| bite.found.is_some()).count();
     let mut times: Vec<f64> = bites.iter().filter(|bite| bite.found.is_some()).map(|bite| bite.cpu).collect();
     times.sort_by(f64::total_cmp);
@@ -167,10 +167,10 @@ mod tests {
 
     #[test]
     fn what_was_not_caught_or_not_installed_stands_out() {
-        let bite = Bite { fault: "x", finder: Finder::Test("t"), found: None, cpu: 1.0 };
+        let bite = PlantedBugResult { fault: "x", finder: Finder::Test("t"), found: None, cpu: 1.0 };
         let text = teeth(std::slice::from_ref(&bite));
         assert!(text.contains("0 of 1") && text.contains("`x` (**not caught**)"), "{text}");
-        assert!(teeth(&[Bite { found: Some((0, "it fails".to_owned())), ..bite }]).contains("1 of 1"));
+        assert!(teeth(&[PlantedBugResult { found: Some((0, "it fails".to_owned())), ..bite }]).contains("1 of 1"));
         let mut outcome = Outcome {
             suite: SUITES[3],
             rounds: 1,

@@ -21,7 +21,7 @@ pub enum Finder {
 
 /// The result of planting a bug.
 #[derive(Clone, Debug)]
-pub struct Bite {
+pub struct PlantedBugResult {
     pub fault: &'static str,
     pub finder: Finder,
     /// The seed that detected the bug and its message, or `None` if the bug was missed.
@@ -109,8 +109,8 @@ pub fn bite(
     sim: &Path,
     wanted: &[String],
     ledger: &mut Ledger,
-    mut shown: impl FnMut(&[Bite]) -> Result<(), HarnessError>,
-) -> Result<Vec<Bite>, HarnessError> {
+    mut shown: impl FnMut(&[PlantedBugResult]) -> Result<(), HarnessError>,
+) -> Result<Vec<PlantedBugResult>, HarnessError> {
     let mut bites = Vec::new();
     for (name, fault) in PlantedBug::ALL {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
@@ -130,7 +130,7 @@ pub fn bite(
                 result
             }
         };
-        let bite = Bite { fault: name, finder, found, cpu };
+        let bite = PlantedBugResult { fault: name, finder, found, cpu };
         println!("{name}: {:?} in {:.1} s of CPU", bite.found, bite.cpu);
         bites.push(bite);
         shown(&bites)?;

@@ -82,7 +82,7 @@ struct Run {
 
 /// How much to run.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted {
+pub struct SeedPlan {
     /// The first seed.
     pub first: u64,
     /// Length of the safety phase, seconds.
@@ -97,7 +97,7 @@ pub struct Wanted {
 /// in the ledger are not repeated. `shown` is called after every seed.
 pub fn spend(
     sim: &Path,
-    wanted: Wanted,
+    wanted: SeedPlan,
     ledger: &mut Ledger,
     mut shown: impl FnMut(&BTreeMap<String, Sum>) -> Result<(), HarnessError>,
 ) -> Result<BTreeMap<String, Sum>, HarnessError> {
@@ -180,7 +180,7 @@ mod tests {
         std::fs::write(&program, "never run").unwrap();
         let mut ledger = Ledger::open(&path, &program).unwrap();
         let left_out = |ledger: &mut Ledger, runs| {
-            let wanted = Wanted { first: 1, safety: 8, runs, budget: 0.0 };
+            let wanted = SeedPlan { first: 1, safety: 8, runs, budget: 0.0 };
             missing(&spend(&program, wanted, ledger, |_| Ok(())).unwrap(), runs)
         };
         assert_eq!(left_out(&mut ledger, 30), 30);

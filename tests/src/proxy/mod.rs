@@ -144,7 +144,7 @@ impl Proxy {
     /// Begins to serve the nodes n1, n2, … that listen at these addresses.
     pub fn serve(&mut self, nodes: Vec<String>) {
         for (at, (front, back)) in self.fronts.drain(..).zip(nodes).enumerate() {
-            let road = Road {
+            let road = ProxyRoute {
                 to: format!("n{}", at + 1),
                 back,
                 links: self.links.clone(),
@@ -194,7 +194,7 @@ impl Proxy {
 
 /// The route to one node.
 #[derive(Clone)]
-struct Road {
+struct ProxyRoute {
     to: String,
     back: String,
     links: Arc<Links>,
@@ -202,7 +202,7 @@ struct Road {
     resets: watch::Receiver<u64>,
 }
 
-async fn accept(front: TcpListener, road: Road) {
+async fn accept(front: TcpListener, road: ProxyRoute) {
     let mut connections = JoinSet::new();
     loop {
         let Ok((near, _)) = front.accept().await else {
@@ -216,7 +216,7 @@ async fn accept(front: TcpListener, road: Road) {
 }
 
 /// Proxies one connection until it closes.
-async fn carry(near: TcpStream, mut road: Road) {
+async fn carry(near: TcpStream, mut road: ProxyRoute) {
     let Ok((own, dialler)) = near.local_addr().and_then(|own| Ok((own, near.peer_addr()?))) else { return };
     let from = match tokio::task::spawn_blocking(move || origin::of(dialler, own)).await {
         Ok(Origin::Child(name)) => name,

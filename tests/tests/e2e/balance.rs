@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::check::replicas::{agreement, sound};
-use holdfast_tests::client::meanwhile::{Asked, meanwhile};
+use holdfast_tests::client::meanwhile::{RequestTimings, meanwhile};
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::disk::{Disk, Kind};
 use holdfast_tests::cluster::{Cluster, Options};
@@ -30,7 +30,7 @@ const CLOSE: f64 = 10.0;
 
 /// The measurements taken while the cluster grew.
 #[derive(Default)]
-struct Seen {
+struct GrowthSamples {
     /// By node: seconds and percent of its disk.
     disks: Vec<Line>,
     joined: Vec<(f64, String)>,
@@ -62,7 +62,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
         }
         let began = Instant::now();
         let (gateways, keys) = (cluster.gateways(), cluster.keys().clone());
-        let seen = Mutex::new(Seen::default());
+        let seen = Mutex::new(GrowthSamples::default());
         let joins = |names: &str| {
             let mark = (began.elapsed().as_secs_f64(), names.to_owned());
             seen.lock().expect("nobody panics").joined.push(mark);
@@ -123,14 +123,14 @@ fn used(disk: &Disk) -> f64 {
     100.0 * (space.f_blocks - space.f_bfree) as f64 / space.f_blocks as f64
 }
 
-async fn watch<T>(disks: &[Disk], began: Instant, seen: &Mutex<Seen>) -> T {
+async fn watch<T>(disks: &[Disk], began: Instant, seen: &Mutex<GrowthSamples>) -> T {
     loop {
         seen.lock().expect("nobody panics").look(disks, began.elapsed());
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
-impl Seen {
+impl GrowthSamples {
     fn look(&mut self, disks: &[Disk], at: Duration) {
         self.disks.resize_with(disks.len(), Line::default);
         for (number, (line, disk)) in self.disks.iter_mut().zip(disks).enumerate() {
@@ -141,7 +141,7 @@ impl Seen {
 }
 
 /// Plots disk usage, and the p99 and median request latency of each second.
-fn draw(seen: &Seen, began: Instant, asked: &[Asked]) -> String {
+fn draw(seen: &GrowthSamples, began: Instant, asked: &[RequestTimings]) -> String {
     let mut seconds: Vec<Vec<Duration>> = Vec::new();
     for (at, took) in asked.iter().flat_map(|asked| asked.began.iter().zip(&asked.took)) {
         let second = at.duration_since(began).as_secs() as usize;

@@ -69,14 +69,14 @@ fn complete(key: &str, upload: &str) -> Call {
 }
 
 /// The uploads in flight when the gateway dies.
-struct Wave {
+struct UploadBatch {
     puts: Vec<(String, u64)>,
     parts: Vec<(String, String, u64)>,
     completes: Vec<(String, String, u64, Bytes)>,
 }
 
 /// Checks that each object is complete or absent, and returns how many exist.
-async fn judge(s3: &mut Raw, wave: &Wave) -> Result<u64, Failure> {
+async fn judge(s3: &mut Raw, wave: &UploadBatch) -> Result<u64, Failure> {
     let mut there = 0;
     for (key, id) in
         wave.puts.iter().map(|(key, id)| (key, id)).chain(wave.completes.iter().map(|(k, _, id, _)| (k, id)))
@@ -105,7 +105,7 @@ async fn judge(s3: &mut Raw, wave: &Wave) -> Result<u64, Failure> {
 }
 
 /// Retries the uploads through a live gateway, which must succeed whatever the first attempt did.
-async fn retry(s3: &mut Raw, wave: &Wave) -> Test {
+async fn retry(s3: &mut Raw, wave: &UploadBatch) -> Test {
     for (key, id) in &wave.puts {
         expect(s3, Call::object(Method::PUT, "cut", key).body(body::make(*id, SIZE)), StatusCode::OK).await?;
     }
@@ -128,7 +128,7 @@ async fn retry(s3: &mut Raw, wave: &Wave) -> Test {
 }
 
 /// Deletes everything that the uploads created.
-async fn clear(s3: &mut Raw, wave: &Wave) -> Test {
+async fn clear(s3: &mut Raw, wave: &UploadBatch) -> Test {
     let keys = wave.puts.iter().map(|(key, _)| key).chain(wave.completes.iter().map(|(key, ..)| key));
     for key in keys {
         expect(s3, Call::object(Method::DELETE, "cut", key), StatusCode::NO_CONTENT).await?;
@@ -182,7 +182,7 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
                 }
             });
             up.await?;
-            let mut wave = Wave { puts: Vec::new(), parts: Vec::new(), completes: Vec::new() };
+            let mut wave = UploadBatch { puts: Vec::new(), parts: Vec::new(), completes: Vec::new() };
             let mut open = Vec::new();
             for (at, sent) in SENT.into_iter().enumerate() {
                 let id = (round * 100 + at * 10) as u64;
@@ -237,7 +237,7 @@ async fn a_gateway_that_dies_in_an_upload_leaves_nothing_partial() {
 
 /// How a client disconnects.
 #[derive(Clone, Copy, Debug)]
-enum Leaves {
+enum Disconnect {
     WithReset,
     WithEnd,
     Stalls,
@@ -255,7 +255,7 @@ async fn held(cluster: &Cluster) -> Result<(f64, f64), Failure> {
 async fn leave(signer: &mut Raw, address: &str, body: &Bytes) -> Result<(u64, Vec<TcpStream>), Failure> {
     let (mut stalled, mut left) = (Vec::new(), 0);
     for round in 0..4 * rounds(1) {
-        for leaves in [Leaves::WithReset, Leaves::WithEnd, Leaves::Stalls] {
+        for leaves in [Disconnect::WithReset, Disconnect::WithEnd, Disconnect::Stalls] {
             let call = Call::object(Method::PUT, "cut", &format!("gone{round}{leaves:?}"));
             let up = begin(signer, address, call, body, 500).await?;
             let head = signer.head(Call::object(Method::GET, "cut", "there"), 0);
@@ -265,9 +265,9 @@ async fn leave(signer: &mut Raw, address: &str, body: &Bytes) -> Result<(u64, Ve
             left += 2;
             for mut stream in [up, down] {
                 match leaves {
-                    Leaves::WithReset => stream.set_zero_linger()?,
-                    Leaves::WithEnd => stream.shutdown().await?,
-                    Leaves::Stalls => stalled.push(stream),
+                    Disconnect::WithReset => stream.set_zero_linger()?,
+                    Disconnect::WithEnd => stream.shutdown().await?,
+                    Disconnect::Stalls => stalled.push(stream),
                 }
             }
         }

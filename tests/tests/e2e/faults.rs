@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_tests::body;
-use holdfast_tests::client::meanwhile::{Asked, meanwhile};
+use holdfast_tests::client::meanwhile::{RequestTimings, meanwhile};
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -96,7 +96,7 @@ async fn a_node_that_leads_nothing_is_killed_and_no_request_fails_or_waits() {
     const SPAN: Duration = Duration::from_secs(3);
     on_cluster(Options::default(), async |cluster| -> Test {
         expect(&mut raw(cluster, 0), Call::bucket(Method::PUT, "asked"), StatusCode::OK).await?;
-        let (mut before, mut after) = (Asked::default(), Asked::default());
+        let (mut before, mut after) = (RequestTimings::default(), RequestTimings::default());
         for round in 0..rounds(2) {
             let (victim, heir) = (round % 3, format!("n{}", (round + 1) % 3 + 1));
             let mut gateways = cluster.gateways();

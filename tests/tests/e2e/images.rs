@@ -38,7 +38,7 @@ const SIZES: [usize; 4] = [100, 4096, 70_000, 300_000];
 
 /// The history of one key, as positions in the log of disk writes.
 #[derive(Clone, Copy, Debug, Default)]
-struct Life {
+struct KeyHistory {
     /// The put was acknowledged before this position.
     put: Option<u64>,
     /// A delete was sent after this position.
@@ -60,14 +60,14 @@ async fn load(
     cluster: &Cluster,
     recorder: &Arc<Mutex<Recorder>>,
     span: Duration,
-) -> Result<BTreeMap<u64, Life>, Failure> {
+) -> Result<BTreeMap<u64, KeyHistory>, Failure> {
     let (until, numbers) = (Instant::now() + span, Arc::new(AtomicU64::new(0)));
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
         let mut raw = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
         let (numbers, recorder) = (numbers.clone(), recorder.clone());
         writers.spawn(async move {
-            let (mut lives, mut rng) = (BTreeMap::<u64, Life>::new(), Rng::new(writer));
+            let (mut lives, mut rng) = (BTreeMap::<u64, KeyHistory>::new(), Rng::new(writer));
             while Instant::now() < until {
                 let number = numbers.fetch_add(1, Ordering::Relaxed);
                 if number >= KEYS {
@@ -75,7 +75,7 @@ async fn load(
                 }
                 let put = raw.call(Call::object(Method::PUT, "images", &key(number)).body(content(number))).await?;
                 let acknowledged = (put.status == StatusCode::OK).then_some(recorder.lock().await.entries()?);
-                lives.insert(number, Life { put: acknowledged, ..Life::default() });
+                lives.insert(number, KeyHistory { put: acknowledged, ..KeyHistory::default() });
                 if rng.percent(30) {
                     let victim = *rng.pick(&lives.keys().copied().collect::<Vec<_>>());
                     let doomed = Some(recorder.lock().await.entries()?);
@@ -101,13 +101,13 @@ async fn load(
 type Held = (u64, bool);
 
 /// Checks that a node started on an image of the first `safe` writes has the acknowledged writes, and returns them.
-async fn holds(cluster: &Cluster, lives: &BTreeMap<u64, Life>, safe: u64) -> Result<Vec<Held>, Failure> {
+async fn holds(cluster: &Cluster, lives: &BTreeMap<u64, KeyHistory>, safe: u64) -> Result<Vec<Held>, Failure> {
     let lives: Vec<_> = lives.iter().collect();
     let parts = lives.chunks(lives.len().div_ceil(READERS).max(1)).map(|part| held(cluster, part, safe));
     Ok(futures::future::try_join_all(parts).await?.concat())
 }
 
-async fn held(cluster: &Cluster, lives: &[(&u64, &Life)], safe: u64) -> Result<Vec<Held>, Failure> {
+async fn held(cluster: &Cluster, lives: &[(&u64, &KeyHistory)], safe: u64) -> Result<Vec<Held>, Failure> {
     let mut raw = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));
     let mut held = Vec::new();
     for &(&number, life) in lives {
@@ -133,7 +133,7 @@ async fn held(cluster: &Cluster, lives: &[(&u64, &Life)], safe: u64) -> Result<V
 
 struct Images {
     recording: Recording,
-    lives: BTreeMap<u64, Life>,
+    lives: BTreeMap<u64, KeyHistory>,
     first: u64,
 }
 
@@ -191,7 +191,7 @@ async fn recovers(
     cluster: &mut Cluster,
     (image, kind): (&Path, Kind),
     home: &Path,
-    lives: &BTreeMap<u64, Life>,
+    lives: &BTreeMap<u64, KeyHistory>,
     safe: u64,
 ) -> Result<Vec<Held>, Failure> {
     // Mount it at the node's original path.

@@ -48,7 +48,7 @@ async fn proxied(options: Options, test: impl AsyncFnOnce(&mut Cluster, &Proxy) 
 }
 
 /// The measurements of one fault.
-struct Spell {
+struct FaultMeasurement {
     gap: Duration,
     healed: Duration,
     terms: u64,
@@ -66,7 +66,7 @@ async fn spell(
     (kinds, what): (&str, &str),
     through: usize,
     install: impl FnOnce(&Proxy),
-) -> Result<Spell, Failure> {
+) -> Result<FaultMeasurement, Failure> {
     let (kept, before) = (proxy.counts().kept(), terms(cluster, through).await?);
     let began = Instant::now();
     install(proxy);
@@ -79,11 +79,11 @@ async fn spell(
     let healed = heals.elapsed();
     fault::counted(kinds, what, proxy.counts().kept() - kept, "times something was kept back")?;
     println!("{what}: gap {gap:?}, whole {healed:?} after healing, {terms} terms in {lasted:?}");
-    Ok(Spell { gap, healed, terms, lasted })
+    Ok(FaultMeasurement { gap, healed, terms, lasted })
 }
 
 /// Prints the measurements of several faults, and checks them against the documented limits.
-fn sum_up(what: &str, spells: &[Spell]) -> Test {
+fn sum_up(what: &str, spells: &[FaultMeasurement]) -> Test {
     let gaps: Vec<Duration> = spells.iter().map(|spell| spell.gap).collect();
     println!("{}", line(what, &gaps));
     let slowest = spells.iter().map(|spell| spell.healed).max().unwrap_or_default();
@@ -160,7 +160,7 @@ async fn a_node_that_dies_without_a_word_keeps_no_request_for_ever() {
             cluster.node(victim).start()?;
             cluster.ready().await?;
             fault::counted("silent-peer", "unresponsive peer", proxy.counts().kept() - kept, "ends kept back")?;
-            spells.push(Spell { gap, healed: heals.elapsed(), terms: 0, lasted: began.elapsed() });
+            spells.push(FaultMeasurement { gap, healed: heals.elapsed(), terms: 0, lasted: began.elapsed() });
         }
         sum_up("unresponsive peer", &spells)?;
         let longest = storm.longest();

@@ -21,12 +21,12 @@ fn must(holds: bool, what: impl Into<String>) -> Test {
 }
 
 /// A test's own bucket and connection.
-struct Stage {
+struct TestBucket {
     raw: Raw,
     bucket: String,
 }
 
-impl Stage {
+impl TestBucket {
     async fn new(cluster: &Cluster, at: usize, bucket: &str) -> Result<Self, Failure> {
         let raw = Raw::new(cluster.gateways()[at].clone(), cluster.keys().clone(), Duration::from_secs(30));
         let mut stage = Self { raw, bucket: bucket.to_owned() };
@@ -93,7 +93,7 @@ fn etag(reply: &Reply) -> String {
 }
 
 async fn listings_page_as_s3(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 0, "listing").await?;
+    let mut stage = TestBucket::new(cluster, 0, "listing").await?;
     for number in 0..30 {
         stage.put(&format!("dir/{number:02}"), "x").await?;
     }
@@ -124,7 +124,7 @@ async fn listings_page_as_s3(cluster: &Cluster) -> Test {
 }
 
 async fn buckets_are_named_and_owned_as_on_s3(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 1, "owned").await?;
+    let mut stage = TestBucket::new(cluster, 1, "owned").await?;
     let again = stage.ask(Call::bucket(Method::PUT, "owned")).await?;
     must(again.status == 200, again.text())?;
     let (status, body) = plain::get(&cluster.gateways()[1], "/no-such-bucket-at-all", None).await?;
@@ -140,7 +140,7 @@ async fn buckets_are_named_and_owned_as_on_s3(cluster: &Cluster) -> Test {
 }
 
 async fn objects_keep_what_they_were_given(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 2, "objects").await?;
+    let mut stage = TestBucket::new(cluster, 2, "objects").await?;
     let put = stage.object(Method::PUT, "k").header("x-amz-meta-empty", "").header("x-amz-meta-full", "1").body("x");
     must(stage.ask(put).await?.status == 200, "put")?;
     let got = stage.get("k").await?;
@@ -165,7 +165,7 @@ async fn objects_keep_what_they_were_given(cluster: &Cluster) -> Test {
 }
 
 async fn uploads_in_parts_complete_once(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 0, "parts").await?;
+    let mut stage = TestBucket::new(cluster, 0, "parts").await?;
     let upload = stage.begin("k", &[]).await?;
     let old = etag(&stage.part("k", &upload, 1, vec![b'0'; 5 * MIB]).await?);
     let first = etag(&stage.part("k", &upload, 1, vec![b'1'; 5 * MIB]).await?);
@@ -206,7 +206,7 @@ async fn uploads_in_parts_complete_once(cluster: &Cluster) -> Test {
 }
 
 async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 1, "conditions").await?;
+    let mut stage = TestBucket::new(cluster, 1, "conditions").await?;
     let missing = stage.object(Method::PUT, "none").header("if-match", "\"x\"").body("x");
     must(code(&stage.ask(missing).await?) == "NoSuchKey", "If-Match of nothing is 404")?;
     // Exactly one of several concurrent writers succeeds.
@@ -251,7 +251,7 @@ async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
 
 /// Of two concurrent uploads, the one that finishes last wins.
 async fn the_last_to_finish_wins(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 0, "last").await?;
+    let mut stage = TestBucket::new(cluster, 0, "last").await?;
     let (slow, fast) = (stage.begin("k", &[]).await?, stage.begin("k", &[]).await?);
     let late = etag(&stage.part("k", &slow, 1, b"begun first".to_vec()).await?);
     let early = etag(&stage.part("k", &fast, 1, b"begun second".to_vec()).await?);
@@ -261,7 +261,7 @@ async fn the_last_to_finish_wins(cluster: &Cluster) -> Test {
 }
 
 async fn what_is_not_configured_says_so(cluster: &Cluster) -> Test {
-    let mut stage = Stage::new(cluster, 2, "bare").await?;
+    let mut stage = TestBucket::new(cluster, 2, "bare").await?;
     for (what, expected) in [
         ("website", "NoSuchWebsiteConfiguration"),
         ("cors", "NoSuchCORSConfiguration"),

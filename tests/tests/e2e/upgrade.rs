@@ -28,9 +28,9 @@ const ATTEMPTS: u32 = 3;
 
 /// Counts calls that needed another attempt.
 #[derive(Clone, Debug, Default)]
-struct Again(Arc<AtomicU64>);
+struct RetryCounter(Arc<AtomicU64>);
 
-impl Intercept for Again {
+impl Intercept for RetryCounter {
     fn name(&self) -> &'static str {
         "Again"
     }
@@ -135,7 +135,7 @@ async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
         let balancer = Balancer::start(cluster.nodes().map(|node| node.ports).collect()).await?;
         let options = sdk::Options { attempts: ATTEMPTS, ..sdk::Options::default() };
         let s3 = sdk::client(&balancer.endpoint(), cluster.keys(), &options);
-        let again = Again::default();
+        let again = RetryCounter::default();
         let counting = Client::from_conf(s3.config().to_builder().interceptor(again.clone()).build());
         let made = async || s3.create_bucket().bucket("load").send().await.map_err(|error| error.to_string());
         wait::until("a bucket, through the balancer", WITHIN, made).await?;

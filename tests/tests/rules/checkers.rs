@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::check::{CheckResult, Report};
 use holdfast_tests::client::sign::Keys;
-use holdfast_tests::history::pretend::{CAUGHT, Fault, Pretend};
+use holdfast_tests::history::pretend::{CAUGHT, FakeEndpoint, Fault};
 use holdfast_tests::history::workload::{Finished, Plan, Workload};
 
-async fn run(endpoint: &Pretend, large: bool, operations: u64) -> Finished {
+async fn run(endpoint: &FakeEndpoint, large: bool, operations: u64) -> Finished {
     let keys = Keys { access: "a".into(), secret: "s".into() };
     let mut plan = Plan::new(vec![endpoint.authority.clone()], keys, "bucket");
     plan.large = large;
@@ -31,7 +31,7 @@ async fn judge(mut finished: Finished) -> Report {
 }
 
 async fn report(fault: Fault, large: bool, operations: u64) -> Report {
-    let endpoint = Pretend::start(fault, 7).await.expect("loopback");
+    let endpoint = FakeEndpoint::start(fault, 7).await.expect("loopback");
     judge(run(&endpoint, large, operations).await).await
 }
 
@@ -65,7 +65,7 @@ async fn every_planted_fault_is_caught() {
 #[tokio::test]
 async fn what_only_the_scan_is_answered_counts() {
     for fault in [Fault::InternalError, Fault::LostBucket] {
-        let endpoint = Pretend::start(Fault::None, 7).await.expect("loopback");
+        let endpoint = FakeEndpoint::start(Fault::None, 7).await.expect("loopback");
         let finished = run(&endpoint, false, 500).await;
         endpoint.turn_to(fault);
         let report = judge(finished).await;

@@ -21,7 +21,7 @@ fn content(first: u64, count: u64) -> Vec<u8> {
 
 /// How a replica's bytes end.
 #[derive(Clone, Copy, Debug)]
-enum Ends {
+enum BodyEnding {
     Well,
     Broken,
     Short,
@@ -30,7 +30,7 @@ enum Ends {
 }
 
 /// Serves the range that is asked for, of version 1, up to `bytes` of it in chunks of 100.
-fn serve(request: &Request, bytes: u64, ends: Ends) -> ScriptedReply {
+fn serve(request: &Request, bytes: u64, ends: BodyEnding) -> ScriptedReply {
     let Read::Get(get) = &read_of(request).read else { panic!("no get") };
     let (first, count) = match get.range {
         RangeSpec::All => (0, SIZE),
@@ -42,10 +42,12 @@ fn serve(request: &Request, bytes: u64, ends: Ends) -> ScriptedReply {
     let sent: Vec<_> = content(first, bytes).chunks(100).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
     let sent = futures::stream::iter(sent);
     let tail = match ends {
-        Ends::Well | Ends::Short => futures::stream::empty().boxed(),
-        Ends::Broken => futures::stream::once(async { Err(CallError::Unknown { reason: "broke".to_owned() }) }).boxed(),
-        Ends::Stalled => futures::stream::pending().boxed(),
-        Ends::Long => futures::stream::once(async { Ok(Bytes::from(vec![0; 2000])) }).boxed(),
+        BodyEnding::Well | BodyEnding::Short => futures::stream::empty().boxed(),
+        BodyEnding::Broken => {
+            futures::stream::once(async { Err(CallError::Unknown { reason: "broke".to_owned() }) }).boxed()
+        }
+        BodyEnding::Stalled => futures::stream::pending().boxed(),
+        BodyEnding::Long => futures::stream::once(async { Ok(Bytes::from(vec![0; 2000])) }).boxed(),
     };
     let object = object(Seq { group: GroupId(1), index: 4 }, SIZE);
     let response = Response::Object { object: Box::new(object), range: (first, count), applied: 4 };
@@ -70,7 +72,7 @@ async fn bytes(got: Result<FetchedObject, RouteError>) -> (Vec<u8>, Option<CallE
 
 #[tokio::test(start_paused = true)]
 async fn bytes_that_break_off_go_on_from_another_replica() {
-    for ends in [Ends::Broken, Ends::Short, Ends::Stalled, Ends::Long] {
+    for ends in [BodyEnding::Broken, BodyEnding::Short, BodyEnding::Stalled, BodyEnding::Long] {
         // The replica of this process is the first choice, even now; the one that failed is none.
         let bench = bench_of(FakeCluster::new(3, 1), Some(1)).await;
         let mut first = None;
@@ -78,13 +80,13 @@ async fn bytes_that_break_off_go_on_from_another_replica() {
             if *first.get_or_insert(node) == node {
                 serve(request, 300, ends)
             } else {
-                serve(request, SIZE, Ends::Well)
+                serve(request, SIZE, BodyEnding::Well)
             }
         });
         let start = Instant::now();
         let (got, error) = bytes(bench.get().await).await;
         assert!(error.is_none() && got == content(0, SIZE), "{ends:?} {error:?}");
-        assert_eq!(start.elapsed().as_secs(), if matches!(ends, Ends::Stalled) { 5 } else { 0 });
+        assert_eq!(start.elapsed().as_secs(), if matches!(ends, BodyEnding::Stalled) { 5 } else { 0 });
         assert_eq!(bench.fleet.calls(), 2);
         assert_eq!(bench.router.metrics().continuations.load(Ordering::Relaxed), 1);
         let calls: Vec<_> = bench.fleet.nodes.iter().flat_map(|node| node.calls()).collect();
@@ -105,8 +107,8 @@ async fn what_goes_on_is_not_judged_again() {
     bench.fleet.script(move |_, request| {
         let Read::Get(get) = &read_of(request).read else { panic!("no get") };
         match std::mem::take(&mut first) {
-            true => serve(request, 300, Ends::Broken),
-            false if get.condition == ReadCondition::default() => serve(request, SIZE, Ends::Well),
+            true => serve(request, 300, BodyEnding::Broken),
+            false if get.condition == ReadCondition::default() => serve(request, SIZE, BodyEnding::Well),
             false => ok(Response::NotRead(NotRead::NoSuchKey)),
         }
     });
@@ -120,7 +122,7 @@ async fn what_goes_on_is_not_judged_again() {
 #[tokio::test(start_paused = true)]
 async fn no_empty_piece_is_passed_on() {
     let bench = bench(1).await;
-    bench.fleet.script(|_, request| match serve(request, 0, Ends::Well) {
+    bench.fleet.script(|_, request| match serve(request, 0, BodyEnding::Well) {
         ScriptedReply::Body(serve) => ScriptedReply::Body(Box::new(move |body| {
             async move {
                 let (response, body) = serve(body).await?;
@@ -139,7 +141,7 @@ async fn no_empty_piece_is_passed_on() {
 #[tokio::test(start_paused = true)]
 async fn every_replica_may_give_a_piece() {
     let bench = bench(1).await;
-    bench.fleet.script(|_, request| serve(request, 200, Ends::Broken));
+    bench.fleet.script(|_, request| serve(request, 200, BodyEnding::Broken));
     let (got, error) = bytes(bench.get().await).await;
     assert!(error.is_none() && got == content(0, SIZE), "{error:?}");
     assert!(bench.asked().iter().all(|&asked| asked > 0));
@@ -149,7 +151,7 @@ async fn every_replica_may_give_a_piece() {
 async fn bytes_that_never_come_end_the_stream_short_with_an_error() {
     let bench = bench(1).await;
     let mut given = 200;
-    bench.fleet.script(move |_, request| serve(request, std::mem::take(&mut given), Ends::Short));
+    bench.fleet.script(move |_, request| serve(request, std::mem::take(&mut given), BodyEnding::Short));
     let (got, error) = bytes(bench.get().await).await;
     assert!(error.is_some() && got == content(0, 200), "{error:?}");
     assert!(bench.fleet.calls() <= 9, "{}", bench.fleet.calls());
@@ -162,7 +164,7 @@ async fn a_version_that_was_overwritten_is_not_continued_with_another() {
         let mut first = true;
         bench.fleet.script(move |_, request| {
             if std::mem::take(&mut first) {
-                return serve(request, 300, Ends::Broken);
+                return serve(request, 300, BodyEnding::Broken);
             }
             if !other {
                 return ok(Response::NotRead(NotRead::NoSuchKey));
@@ -180,7 +182,7 @@ async fn a_version_that_was_overwritten_is_not_continued_with_another() {
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_pauses_is_no_stall() {
     let bench = bench(1).await;
-    bench.fleet.script(|_, request| serve(request, SIZE, Ends::Well));
+    bench.fleet.script(|_, request| serve(request, SIZE, BodyEnding::Well));
     let mut body = bench.get().await.unwrap().body;
     let mut count = 0;
     while let Some(chunk) = body.next().await {

@@ -13,9 +13,9 @@ use crate::auth::KeyringSigner;
 use crate::auth::sign::SigningIdentity;
 
 /// Signs and forwards bucket requests, and rejects everything else without reading it.
-struct Door(KeyringSigner);
+struct SigningFrontend(KeyringSigner);
 
-impl Frontend for Arc<Door> {
+impl Frontend for Arc<SigningFrontend> {
     fn answer(&self, way: S3Channel, request: Asked<Incoming>) -> BoxFuture<'static, http::Response<FrontendBody>> {
         let door = self.clone();
         async move {
@@ -42,7 +42,7 @@ async fn open(limits: Limits) -> (Harness, String) {
     let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
     let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
     let signer = KeyringSigner::new(Arc::new(keyring), "us-east-1".to_owned());
-    harness.gateway.open(listener, false, Arc::new(Arc::new(Door(signer))));
+    harness.gateway.open(listener, false, Arc::new(Arc::new(SigningFrontend(signer))));
     (harness, address)
 }
 

@@ -20,14 +20,14 @@ use super::receive;
 const ID: BlobId = BlobId(0xabc << 100);
 
 /// This node and two followers.
-struct Three {
+struct ThreeNodes {
     own: Rig,
     followers: [BlobTestNode; 2],
     client: Client,
     tasks: TaskTracker,
 }
 
-impl Three {
+impl ThreeNodes {
     async fn new() -> Self {
         let tasks = TaskTracker::new();
         let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
@@ -73,7 +73,7 @@ fn nodes(ids: &[u64]) -> Vec<NodeId> {
 
 #[tokio::test]
 async fn a_second_upload_under_an_id_takes_no_copy_of_the_first_away() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let (data, rigs) = (bytes(1000, 1), [&three.own, &three.followers[0].rig, &three.followers[1].rig]);
     for rig in rigs {
         rig.put(ID, &data).await;
@@ -87,7 +87,7 @@ async fn a_second_upload_under_an_id_takes_no_copy_of_the_first_away() {
 
 #[tokio::test]
 async fn all_replicas_have_the_same_file() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let data = bytes(5_000_000, 1);
     assert_eq!(three.receive(body(&data, 70_000)).await, Ok((nodes(&[1, 2, 3]), 5_000_000)));
     let mut files = Vec::new();
@@ -101,7 +101,7 @@ async fn all_replicas_have_the_same_file() {
 
 #[tokio::test]
 async fn one_dead_follower_is_done_without() {
-    let mut three = Three::new().await;
+    let mut three = ThreeNodes::new().await;
     three.kill(0).await;
     let data = bytes(3_000_000, 1);
     assert_eq!(three.receive(body(&data, 100_000)).await, Ok((nodes(&[1, 3]), 3_000_000)));
@@ -111,7 +111,7 @@ async fn one_dead_follower_is_done_without() {
 
 #[tokio::test]
 async fn a_stalled_follower_is_dropped_and_keeps_nothing() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     three.followers[1].stalled.store(true, Ordering::Relaxed);
     // More than fits into buffers and sockets on the way.
     let data = bytes(40_000_000, 1);
@@ -126,7 +126,7 @@ async fn a_stalled_follower_is_dropped_and_keeps_nothing() {
 
 #[tokio::test]
 async fn two_dead_followers_are_too_many() {
-    let mut three = Three::new().await;
+    let mut three = ThreeNodes::new().await;
     three.kill(0).await;
     three.kill(1).await;
     let failed = three.receive(body(&bytes(3_000_000, 1), 100_000)).await;
@@ -137,7 +137,7 @@ async fn two_dead_followers_are_too_many() {
 
 #[tokio::test]
 async fn what_a_follower_kept_of_a_failed_upload_is_dropped() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     three.own.faults.fail_sync.store(true, Ordering::Relaxed);
     let failed = three.receive(body(&bytes(300_000, 1), 100_000)).await;
     assert!(matches!(failed, Err(CallError::Unavailable { .. })), "{failed:?}");
@@ -148,7 +148,7 @@ async fn what_a_follower_kept_of_a_failed_upload_is_dropped() {
 #[tokio::test]
 async fn an_aborted_body_leaves_nothing_anywhere() {
     for error in [CallError::Aborted, CallError::Malformed { reason: "end frame".to_owned() }] {
-        let three = Three::new().await;
+        let three = ThreeNodes::new().await;
         let last = error.clone();
         let body = body(&bytes(3_000_000, 1), 100_000).chain(futures::stream::once(async { Err(last) })).boxed();
         assert_eq!(three.receive(body).await, Err(error));
@@ -159,7 +159,7 @@ async fn an_aborted_body_leaves_nothing_anywhere() {
 
 #[tokio::test]
 async fn a_client_that_leaves_leaves_nothing_anywhere() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let body = body(&bytes(3_000_000, 1), 100_000).chain(futures::stream::pending()).boxed();
     {
         let mut receiving = std::pin::pin!(three.receive(body));
@@ -175,20 +175,20 @@ async fn a_client_that_leaves_leaves_nothing_anywhere() {
 
 #[tokio::test]
 async fn a_full_follower_is_done_without_and_two_are_no_space() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let data = bytes(3_000_000, 1);
     three.followers[0].rig.faults.room.store(500_000, Ordering::Relaxed);
     assert_eq!(three.receive(body(&data, 100_000)).await, Ok((nodes(&[1, 3]), 3_000_000)));
     three.followers[0].rig.becomes_empty().await;
     three.end().await;
 
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     three.followers.iter().for_each(|node| node.rig.faults.full.store(true, Ordering::Relaxed));
     assert_eq!(three.receive(body(&data, 100_000)).await, Err(CallError::NoSpace));
     three.nothing_is_kept().await;
     three.end().await;
 
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     three.own.faults.room.store(500_000, Ordering::Relaxed);
     assert_eq!(three.receive(body(&data, 100_000)).await, Err(CallError::NoSpace));
     three.nothing_is_kept().await;
@@ -197,7 +197,7 @@ async fn a_full_follower_is_done_without_and_two_are_no_space() {
 
 #[tokio::test]
 async fn a_fetched_copy_is_the_holders() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let (holder, data) = (&three.followers[0], bytes(1_000_000, 1));
     holder.rig.put(ID, &data).await;
     let fetched = peer::fetch(&three.own.store, &three.client, &holder.target, GROUP, ID).await;
@@ -214,7 +214,7 @@ async fn a_fetched_copy_is_the_holders() {
 
 #[tokio::test]
 async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_alone() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let data = bytes(1_000_000, 1);
     let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     for rig in [&three.own, &three.followers[0].rig, &three.followers[1].rig] {
@@ -240,7 +240,7 @@ async fn a_bad_copy_is_repaired_from_the_first_good_one_and_a_good_one_is_left_a
 
 #[tokio::test]
 async fn copies_with_different_bad_blocks_repair_each_other() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let data = bytes(1_000_000, 1);
     let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     let rigs = [&three.own, &three.followers[0].rig, &three.followers[1].rig];
@@ -266,7 +266,7 @@ async fn copies_with_different_bad_blocks_repair_each_other() {
 
 #[tokio::test]
 async fn a_missing_copy_is_assembled_from_damaged_ones() {
-    let three = Three::new().await;
+    let three = ThreeNodes::new().await;
     let data = bytes(1_000_000, 1);
     let targets: Vec<PeerTarget> = three.followers.iter().map(|node| node.target.clone()).collect();
     for (node, at) in three.followers.iter().zip([9, 900_000]) {

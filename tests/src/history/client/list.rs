@@ -6,7 +6,7 @@ use super::Client;
 use crate::client::raw::Call;
 use crate::client::xml;
 use crate::history::answer::code;
-use crate::history::statuses::Asked;
+use crate::history::statuses::RequestKind;
 use crate::history::{Op, Outcome, Page};
 
 impl Client {
@@ -30,7 +30,7 @@ impl Client {
                 call = call.query("continuation-token", token);
             }
             let began = self.shared.now();
-            let reply = match self.send(Asked::List, call).await {
+            let reply = match self.send(RequestKind::List, call).await {
                 Ok(reply) if reply.status == StatusCode::OK => reply,
                 Ok(reply) => break Outcome::Failed(format!("{} {}", reply.status, code(&reply))),
                 Err(why) => break Outcome::Failed(why.to_string()),

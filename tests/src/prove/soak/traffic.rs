@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::Method;
 use tokio::time::{Instant, interval};
 
-use crate::client::checked::{self, Doomed, Failed, send};
+use crate::client::checked::{self, DeleteTarget, Failed, send};
 use crate::client::raw::{Call, Raw, Reply};
 use crate::client::xml;
 use crate::cluster::Cluster;
@@ -98,7 +98,7 @@ impl<'a> Traffic<'a> {
     /// removes.
     async fn retention(&self) -> Result<Infallible, Failed> {
         let (raw, mut pace) = (&mut self.client(2), interval(Duration::from_millis(50)));
-        let mut kept = VecDeque::<Doomed>::new();
+        let mut kept = VecDeque::<DeleteTarget>::new();
         for number in 0u64.. {
             pace.tick().await;
             let key = format!("{}/backup", number % 20);
