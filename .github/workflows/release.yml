@@ -1,5 +1,5 @@
-# A tag vX.Y.Z publishes that version: packages, and one image for both architectures, tested, signed, with the list of what is in
-# them and the word of the builder about where they come from.
+# A tag vX.Y.Z publishes that version: packages and a multi-architecture image, tested and signed, with an SBOM and
+# build provenance.
 #
 #   gh attestation verify holdfast_X.Y.Z_amd64.deb --repo holdfast-s3/holdfast
 #   gh attestation verify oci://ghcr.io/holdfast-s3/holdfast:X.Y.Z --repo holdfast-s3/holdfast
