@@ -1,6 +1,5 @@
-//! `holdfast` as a later release of it would look to its neighbours: it speaks newer versions of the protocol between
-//! processes and writes newer forms of data directories, by as many as `RELEASES_LATER` says (1 by default). Tests of
-//! upgrades run it beside the present one.
+//! `holdfast` posing as a later release: its peer protocol and data format versions are raised by `RELEASES_LATER`
+//! (1 by default). Upgrade tests run it beside the current binary.
 
 use std::process::ExitCode;
 

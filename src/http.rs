@@ -35,19 +35,20 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections served at once. A further one replaces the idlest, or waits if all have a request in flight.
 const CONNECTIONS_MAX: usize = 64;
-/// How long requests under way may take to end after the order to stop.
+/// How long requests in flight may take to finish at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is answered.
+/// The body of a response.
 pub enum HttpBody {
-    /// All of it.
+    /// A buffered body.
     Whole(Bytes),
-    /// As it comes; an error breaks the connection off, so that nobody takes the rest for the whole.
+    /// A streamed body. An error aborts the connection, so that a client cannot mistake a partial body for a complete
+    /// one.
     Streamed(BoxStream<'static, io::Result<Bytes>>),
 }
 
 impl HttpBody {
-    /// Breaks a stream off when the server stops.
+    /// Aborts a stream when the server stops.
     pub fn body(self, stop: CancellationToken) -> UnsyncBoxBody<Bytes, io::Error> {
         match self {
             Self::Whole(bytes) => Full::new(bytes).map_err(|never| match never {}).boxed_unsync(),
@@ -63,7 +64,7 @@ impl HttpBody {
     }
 }
 
-/// The other end of a request's connection; in its extensions.
+/// The client's address, stored in the request's extensions.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpPeer(pub SocketAddr);
 
@@ -87,7 +88,7 @@ impl HttpServer {
         HttpServer { stop, tasks }
     }
 
-    /// Takes no more connections and waits for requests under way, up to two seconds.
+    /// Stops accepting connections, and waits up to two seconds for requests in flight.
     pub async fn stop(self) {
         self.stop.cancel();
         self.tasks.close();
@@ -172,24 +173,24 @@ async fn answer(
     Ok(response.map(|content| content.body(stop).map_err(guarded).boxed_unsync()))
 }
 
-/// An answer with a JSON body.
+/// A response with a JSON body.
 pub fn json(status: StatusCode, body: &impl Serialize) -> Response<HttpBody> {
     let mut bytes = serde_json::to_vec(body).expect("answers are always serializable");
     bytes.push(b'\n');
     with_type(status, "application/json", HttpBody::Whole(bytes.into()))
 }
 
-/// An answer with a text body.
+/// A response with a text body.
 pub fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<HttpBody> {
     with_type(status, content_type, HttpBody::Whole(body.into()))
 }
 
-/// An answer that says what is wrong: `{"error": …}`.
+/// An error response: `{"error": …}`.
 pub fn error(status: StatusCode, message: &str) -> Response<HttpBody> {
     json(status, &serde_json::json!({ "error": message }))
 }
 
-/// An answer that comes as it is made.
+/// A streamed response.
 pub fn streamed(content_type: &'static str, stream: BoxStream<'static, io::Result<Bytes>>) -> Response<HttpBody> {
     with_type(StatusCode::OK, content_type, HttpBody::Streamed(stream))
 }
@@ -205,7 +206,7 @@ fn with_type(status: StatusCode, content_type: &'static str, body: HttpBody) -> 
 
 #[cfg(test)]
 impl HttpBody {
-    /// What is answered as a whole.
+    /// The contents of a buffered body.
     pub fn whole(&self) -> &Bytes {
         match self {
             Self::Whole(bytes) => bytes,

@@ -1,21 +1,20 @@
-//! What distinguishes one release of the software from its neighbours, for those with whom it shares a cluster or a
-//! data directory. A parameter of the program, so that upgrades can be tested before there is anything to upgrade to.
+//! The versions that distinguish a release from its neighbours in a shared cluster or data directory. They are a
+//! parameter of the program, so that upgrades can be tested before a next release exists.
 
 use holdfast_replica::node::format::FORMAT;
 use holdfast_wire::handshake::VERSION;
 
-/// A release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
     /// `MAJOR.MINOR.PATCH`
     pub version: &'static str,
-    /// The newest version of the protocol between processes that it speaks; it speaks the one before, too.
+    /// The newest peer protocol version. The previous one is also supported.
     pub protocol: u8,
-    /// The form of new data directories; it takes older ones over.
+    /// The format version of new data directories. Older formats are also readable.
     pub format: u32,
 }
 
 impl Release {
-    /// This one.
+    /// The release of this binary.
     pub const CURRENT: Self = Self { version: env!("CARGO_PKG_VERSION"), protocol: VERSION, format: FORMAT };
 }

@@ -26,7 +26,7 @@ use crate::membership::Dial;
 
 pub const CLUSTER: ClusterId = ClusterId(77);
 
-/// What a script does with a request.
+/// The scripted reply to a request.
 pub enum ScriptedReply {
     /// Responds immediately.
     Now(ServiceResponse),

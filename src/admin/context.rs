@@ -1,4 +1,4 @@
-//! What admin operations work with, and the reads and writes of the root group that most of them need.
+//! The context of admin operations, and the reads and writes of the root group that most of them need.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ pub struct Admin {
     pub gateway: Option<Arc<GatewayMetrics>>,
 }
 
-/// What is needed to connect to remotes.
+/// The dependencies for connecting to remotes.
 #[derive(Clone)]
 pub struct RemoteAccess {
     /// Shared with this process's gateway, so that both connect in the same way.

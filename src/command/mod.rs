@@ -1,4 +1,4 @@
-//! What all commands share: exit codes, flags for settings, the connection to the admin API, input and output.
+//! Code that all commands share: exit codes, flags for settings, the connection to the admin API, input and output.
 
 pub mod api;
 pub mod confirm;

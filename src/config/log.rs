@@ -4,7 +4,7 @@ use super::key::ConfigKey;
 use super::layer::Layer;
 use super::{ConfigError, text};
 
-/// What log lines look like.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// Text on a terminal, JSON otherwise.

@@ -43,7 +43,7 @@ impl Period {
 pub enum LockMode {
     /// Callers who are allowed to bypass governance and request it.
     Governance,
-    /// Nobody, including the root user.
+    /// No user can override it, including the root user.
     Compliance,
 }
 

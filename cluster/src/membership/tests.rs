@@ -1,4 +1,4 @@
-//! What a gateway makes of heartbeats.
+//! Tests the gateway's view of the cluster, which it derives from heartbeats.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a path names: the service, a bucket or an object, read exactly as s3s reads it (percent-decoded first).
+//! Parses a path into the service, a bucket or an object, exactly as s3s does (percent-decoded first).
 
 use percent_encoding::percent_decode_str;
 

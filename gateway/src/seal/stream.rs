@@ -43,7 +43,7 @@ fn empty_chunk() -> BytesMut {
 struct EncryptingStream {
     key: SegmentKey,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
-    /// What did not fit into the last chunk.
+    /// The bytes that did not fit into the last chunk.
     waiting: Bytes,
     filled: BytesMut,
     number: u64,

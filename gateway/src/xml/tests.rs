@@ -6,7 +6,7 @@ use s3s::xml::{Deserialize, Deserializer};
 
 use super::*;
 
-/// What s3s makes of the keys of a bulk delete.
+/// The keys that s3s parses from a bulk delete.
 fn keys(document: &[u8]) -> Result<Vec<String>, (&'static str, String)> {
     let plain =
         plain(Operation::DeleteObjects, document).map_err(|refusal| (refusal.code, refusal.message.into_owned()))?;

@@ -119,7 +119,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!(span = 9, "something else");
             ended.tell();
-            // One too many: lost, and nobody waits.
+            // The queue is full, so the span is dropped without blocking.
             ended.tell();
         });
         let got = queue.recv().await.unwrap();

@@ -91,7 +91,7 @@ mod tests {
         }
     }
 
-    /// How often the runtime polls, and is woken, for a task that wakes itself so many times.
+    /// The number of runtime polls and wake-ups for a task that wakes itself `wakes` times.
     fn trips(mut wakes: usize) -> (usize, usize) {
         let mut task = pin!(poll_fn(|cx| match wakes.checked_sub(1) {
             None => Poll::Ready(()),

@@ -11,7 +11,7 @@ use super::write::knows;
 use super::*;
 use crate::fake::{err, unknown};
 
-/// What tells which shard has answered.
+/// A reply that identifies the responding shard.
 fn deleted(group: GroupId) -> Deleted {
     Deleted { version: Some(VersionId::Of(Seq { group, index: 9 })), marker: false }
 }
@@ -156,7 +156,7 @@ async fn many_deletes_wait_for_a_shard_that_does_not_know_the_bucket_yet_and_not
     let (answers, took) = timed(deleting).await;
     assert!(answers.iter().all(|answer| *answer == Err(RouteError::NoSuchBucket)), "{answers:?}");
     assert!(took >= Duration::from_millis(5) && took < Duration::from_secs(1), "{took:?}");
-    // A bucket made anew is no reason to wait.
+    // A recreated bucket causes no delay.
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(knows(8));
     let deleting = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(3), false);

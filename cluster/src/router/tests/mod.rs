@@ -91,7 +91,7 @@ impl Bench {
     }
 }
 
-/// What it came to, and how long it took.
+/// Returns the result of `work` and its duration.
 async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
     let start = Instant::now();
     (work.await, start.elapsed())

@@ -20,7 +20,7 @@ const CHUNK: usize = 64 << 10;
 
 type Chunks = BoxStream<'static, Result<Bytes, CallError>>;
 
-/// A body of so many chunks, counting how many were taken.
+/// A body of `count` chunks that counts how many were read.
 fn chunks(count: u64) -> (Chunks, Arc<AtomicU64>) {
     let taken = Arc::new(AtomicU64::new(0));
     let counter = taken.clone();
@@ -35,7 +35,7 @@ fn uploaded() -> ServiceResponse {
     Ok((Response::Uploaded { holders: vec![NodeId(1)] }, Body::empty()))
 }
 
-/// Takes so many bytes of the body (all, if it has fewer), then answers.
+/// Reads up to `bytes` bytes of the body, and then responds.
 fn take(bytes: usize, into: Arc<Mutex<Vec<BytesMut>>>, answer: ServiceResponse) -> ScriptedReply {
     ScriptedReply::Body(Box::new(move |body| {
         async move {
@@ -101,7 +101,7 @@ async fn a_body_of_a_mebibyte_is_sent_again_in_full() {
     }
 }
 
-/// What is kept of a body ends behind a mebibyte, wherever its pieces end.
+/// At most one MiB of a body is buffered for retries, regardless of its chunk boundaries.
 #[tokio::test(start_paused = true)]
 async fn pieces_of_any_size_are_kept_up_to_a_mebibyte() {
     for (piece, count) in [(65_521, 100), (1 << 20, 2), (3 << 20, 1), ((1 << 20) + 1, 2)] {

@@ -368,7 +368,7 @@ async fn inline_bytes_follow_their_bucket_to_another_shard() {
     assert!(matches!(blob, Err(RouteError::SlowDown(_))), "{blob:?}");
 }
 
-/// What the client names once is one write, however often it is sent; what was refused is another.
+/// A write with a client token is applied once, however often it is sent. After a rejection it counts as a new write.
 #[tokio::test(start_paused = true)]
 async fn a_refused_write_goes_on_under_another_id_that_follows_from_the_clients() {
     let bench = bench(1).await;

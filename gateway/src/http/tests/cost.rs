@@ -1,4 +1,4 @@
-//! What the outer layer costs: CPU per request of a gateway, less that of bare hyper and s3s behind the same requests.
+//! Measures the overhead of the outer layer: a gateway's CPU per request, minus that of bare hyper and s3s.
 //!
 //! `cargo test -p holdfast-gateway --release -- --ignored --nocapture cost`
 

@@ -23,7 +23,7 @@ use crate::auth::{IdentitySource, Keyring};
 use crate::s3::replica::Replica;
 use crate::s3::{S3Config, S3Service};
 
-/// What a client sees of a refusal: status and code.
+/// The status and error code of a rejection.
 type Refusal = (u16, &'static str);
 
 const DENIED: Refusal = (403, "AccessDenied");

@@ -62,7 +62,7 @@ impl ThreeNodes {
     }
 }
 
-/// Nobody listens there.
+/// A peer address with no listener.
 fn dead() -> PeerTarget {
     PeerTarget { address: "127.0.0.1:1".to_owned(), cluster: None, node: None }
 }

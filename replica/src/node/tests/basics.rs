@@ -155,13 +155,13 @@ async fn a_removed_node_that_is_started_again_is_a_member_of_nothing() {
     assert_eq!(cluster.get(3, bucket.id, "a/b", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"one"[..]));
 }
 
-/// Whoever reports what it lacks, and whoever waits until a node lacks nothing, must not see what has come.
+/// A blob that has arrived must not be reported as missing, or keep a caller waiting for missing blobs.
 #[tokio::test(start_paused = true)]
 async fn a_blob_that_is_here_is_not_missing_once_an_entry_names_it() {
     let cluster = Cluster::start(3, NodeConfig::default()).await;
     let bucket = cluster.create_bucket("photos").await.id;
     let group = cluster.shard_of(bucket, &"a/k".parse().unwrap());
-    // What was looked for at the start is settled.
+    // The startup scan for missing blobs has finished.
     sleep(Duration::from_secs(1)).await;
     cluster.put_blob(bucket, "a/k", Bytes::from(vec![7; 300_000])).await;
     let named = Instant::now();

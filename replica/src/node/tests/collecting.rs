@@ -1,4 +1,4 @@
-//! What the collector may take, and what not.
+//! Tests which blobs garbage collection may delete.
 
 use super::*;
 use crate::index::command::Command;

@@ -42,7 +42,7 @@ async fn a_leadership_that_does_not_move_holds_up_no_other() {
             cluster.until("the first leads", || member(0, shard).leads()).await;
         }
     }
-    // The second node hears nothing of what is offered to it.
+    // The second node does not receive the leadership offer.
     cluster.net.cut(&name(0), &name(1));
     let (began, first) = (Instant::now(), GroupId(1));
     let mut leaderships = LeadershipHandoff::new("of a test", Duration::from_secs(60));
@@ -55,7 +55,7 @@ async fn a_leadership_that_does_not_move_holds_up_no_other() {
     };
     let (_, took) = tokio::join!(moving, other);
     assert!(took < Duration::from_millis(100), "it waited for the first: {took:?}");
-    // Nobody took that one over before an election, if anybody did.
+    // That group had no new leader before an election.
     assert!(began.elapsed() > Duration::from_millis(200), "the first must have been slow: {:?}", began.elapsed());
 }
 

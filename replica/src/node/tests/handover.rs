@@ -5,7 +5,7 @@ use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
 use crate::custody::DeletionProof;
 
-/// Node 3 is drained, node 0 takes its place in the shard, and node 3 does not hear of it.
+/// Node 3 is drained and node 0 replaces it in the shard, without node 3 learning of that.
 async fn replaced_unawares() -> Stand {
     let stand = Stand::start(4, NodeConfig::default()).await;
     stand.isolate(3, true);

@@ -8,8 +8,8 @@ fn id(cluster: &Cluster, at: usize) -> NodeId {
     cluster.nodes[at].as_ref().expect("it runs").inner.host().expect("it knows who it is").id()
 }
 
-/// Whoever goes on may lack what was written while the members changed: it comes from the one that leaves, and stays
-/// there until then.
+/// The remaining members may lack writes from during the membership change. They fetch those from the leaving node,
+/// which keeps them until then.
 #[tokio::test(start_paused = true)]
 async fn who_leaves_keeps_its_copies_until_nobody_who_stays_lacks_them() {
     let cluster = Cluster::start(4, NodeConfig::default()).await;
@@ -39,7 +39,7 @@ async fn who_leaves_keeps_its_copies_until_nobody_who_stays_lacks_them() {
     }
 }
 
-/// One voter still hears a leader that has lost the others; with them it is a majority.
+/// One voter still receives heartbeats from a leader that has lost the others, and forms a majority with them.
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_a_majority_lets_the_others_elect() {
     let cluster = Cluster::start(4, NodeConfig { replicas: 4, ..NodeConfig::default() }).await;

@@ -185,7 +185,7 @@ async fn a_leader_answers_alone_only_what_nothing_can_change() {
         assert!(matches!(answer, Err(CallError::Unknown { .. })), "{write:?}: {answer:?}");
     }
 
-    // Nor what stands behind a change of the bucket that is not committed yet.
+    // The same holds for writes that follow an uncommitted change of the bucket.
     let known = group.index().bucket(bucket).unwrap();
     let frozen = Bucket { state: BucketState::Deleting, revision: known.revision + 1, ..(*known).clone() };
     let deadline = Instant::now() + Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! Read indexes while links break and heal: none may lie behind what somebody was told or shown before.
+//! Tests read indexes while links fail and recover. None may be lower than an index that a client has already observed.
 
 use super::*;
 use crate::group::RaftGroup;
@@ -148,7 +148,7 @@ fn node(cluster: &Cluster, at: usize) -> NodeId {
     cluster.nodes[at].as_ref().expect("it runs").inner.host().expect("it has joined").id()
 }
 
-/// Which membership the member on node `at`, which stands behind this leader, vouches for.
+/// The membership that the member on node `at` confirms, as a follower of this leader.
 async fn vouched(cluster: &Cluster, at: usize, term: u64, leader: NodeId) -> Option<Position> {
     let question = RoundQuery { group: GroupId(1), term, leader };
     match cluster.group(at).expect("it runs").answer(leader, &question).await {

@@ -11,7 +11,7 @@ use super::*;
 use crate::index::transplant;
 use crate::node::{Restore, RestoreError};
 
-/// What a backup keeps: rows of each group, and the blobs that they name.
+/// The contents of a backup: the rows of each group, and the blobs that they reference.
 #[derive(Default)]
 struct Kept {
     groups: BTreeMap<GroupId, Vec<Bytes>>,

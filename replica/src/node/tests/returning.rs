@@ -22,8 +22,8 @@ fn places(cluster: &Cluster) -> ([usize; 3], usize) {
     (members.try_into().expect("three members"), others[0])
 }
 
-/// The group has gone on without the one that left. Another voter, which slept meanwhile, believes in the old members
-/// still: it must not get the vote of an empty log.
+/// The group has continued without the node that left. A voter that was down meanwhile still has the old membership,
+/// and must not get the vote of an empty log.
 #[tokio::test(start_paused = true)]
 async fn who_comes_back_elects_nobody_who_has_slept_since() {
     let mut cluster = Cluster::start(4, NodeConfig::default()).await;

@@ -1,4 +1,4 @@
-//! A cluster whose majority is gone for good, founded anew from what one node has.
+//! Tests salvaging a cluster from one node after a permanent loss of quorum.
 
 use super::*;
 use crate::blob::BlobStore;

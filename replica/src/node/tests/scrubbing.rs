@@ -27,7 +27,7 @@ async fn wait(cluster: &Cluster, what: &str, within: Duration, condition: impl F
     }
 }
 
-/// One node that holds so many blobs of so many bytes.
+/// One node with `blobs` blobs of the given length.
 async fn holding(blobs: u32, len: usize, config: NodeConfig) -> Cluster {
     let cluster = Cluster::start(1, config).await;
     let bucket = cluster.create_bucket("photos").await.id;

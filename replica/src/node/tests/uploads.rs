@@ -1,4 +1,4 @@
-//! Large bodies that come in beside any voter, whoever leads.
+//! Tests large uploads that arrive at any voter, whichever node leads.
 
 use super::*;
 

@@ -181,7 +181,7 @@ impl Crashing {
                 store.log().flushed().await
             }
             Call::Append(entries) => {
-                // What an attempt before left is cut off, as a leader would have it.
+                // Truncate the entries of an earlier attempt, as a leader would.
                 let first = entries[0].log_id.index;
                 if store.log().position(first).is_some() {
                     let keep = first.checked_sub(1).and_then(|index| store.log().position(index));
