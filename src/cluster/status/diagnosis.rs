@@ -120,7 +120,7 @@ impl ClusterStatus {
             alike.entry((group.copies, group.copies_wanted, since)).or_default().push(group.title());
         }
         for ((copies, wanted, since), groups) in alike {
-            let of = if groups.len() == self.groups.len() { "everything".to_owned() } else { groups.join(", ") };
+            let of = if groups.len() == self.groups.len() { "all groups".to_owned() } else { groups.join(", ") };
             self.problem(Health::Degraded, format!("{copies} of {wanted} copies since {since}: {of}"));
         }
     }

@@ -183,7 +183,7 @@ fn a_down_node_degrades_the_cluster_and_does_not_count_as_leader() {
         status.problems,
         [
             "node n2 (id 2) at 127.0.0.1:7002 has been down for 4.0 s",
-            "2 of 3 copies since 2027-01-15 07:59:56 UTC: everything"
+            "2 of 3 copies since 2027-01-15 07:59:56 UTC: all groups"
         ]
     );
 }

@@ -363,7 +363,7 @@ pub enum Refusal {
     #[error("the bucket's quota is exceeded")]
     QuotaExceeded,
     /// No removed object is retained for the key.
-    #[error("the deleted object is no longer retained")]
+    #[error("no such deleted object is retained")]
     NotKept,
     /// An object exists under the key, and the undelete would replace it.
     #[error("an object already exists under this key")]
