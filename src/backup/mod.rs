@@ -44,90 +44,48 @@ pub use store::{BackupStore, StoreError, open};
 /// The content of `holdfast-backup`.
 const FORMAT: &[u8] = b"holdfast-backup 1\n";
 
-/// Why a backup was not made, listed or restored; one line each.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// Where it is kept.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The cluster.
     #[error(transparent)]
     Cluster(#[from] ClientError),
-    /// What the cluster sent are no rows of this version.
+    /// This version cannot read the index rows that the cluster sent.
     #[error("group {group}: {source}")]
-    Rows {
-        /// The group.
-        group: u32,
-        /// What is wrong.
-        source: IndexError,
-    },
-    /// Fewer or more bytes than the rows say.
-    #[error("blob {blob} of group {group}: {found} bytes came, {wanted} were expected")]
-    Length {
-        /// The group.
-        group: u32,
-        /// The blob.
-        blob: String,
-        /// What came.
-        found: u64,
-        /// What the rows say.
-        wanted: u64,
-    },
-    /// Rows of two moments do not belong together.
-    #[error("a shard was split meanwhile: begin again")]
+    Rows { group: u32, source: IndexError },
+    #[error("blob {blob} of group {group}: received {found} bytes, but expected {wanted}")]
+    Length { group: u32, blob: String, found: u64, wanted: u64 },
+    /// Rows from before and after a split do not fit together.
+    #[error("a shard was split during the backup: start the backup again")]
     Split,
     /// No member of its shard has a blob that the backup needs.
     #[error("blob {blob} cannot be read: {reason}")]
-    Unavailable {
-        /// The blob's id.
-        blob: String,
-        /// What the cluster answered.
-        reason: String,
-    },
-    /// Something else is kept there.
-    #[error("{0} holds something else than backups of this format")]
+    Unavailable { blob: String, reason: String },
+    #[error("{0} contains something other than backups of this format")]
     OtherFormat(String),
-    /// Bytes that are not what was written.
-    #[error("{name}: damaged or cut off")]
-    Damaged {
-        /// The file.
-        name: String,
-    },
-    /// No such backup.
-    #[error("there is no backup {0:?} (`holdfast backup list` shows those that are there)")]
+    #[error("{name}: the file is damaged or truncated")]
+    Damaged { name: String },
+    #[error("there is no backup {0:?} (`holdfast backup list` shows the backups)")]
     NoSuchBackup(String),
-    /// Blobs that it counts on would look as if nothing named them.
+    /// The blobs that it needs would look unreferenced.
     #[error(
-        "the backup {0} is being made, or was broken off: wait for it, or remove what there is of it \
-         (`holdfast backup remove`)"
+        "the backup {0} is still running or was interrupted: wait for it, or delete it with `holdfast backup remove`"
     )]
     Unfinished(String),
-    /// Blobs that were found may be gone in a moment.
+    /// Blobs that exist now may be deleted in a moment.
     #[error(
-        "{0}: old backups are being removed; try again when that is over (if it was broken off: `holdfast backup prune`)"
+        "{0}: old backups are being removed; try again afterwards (if the removal was interrupted, run `holdfast backup prune`)"
     )]
     Removing(String),
-    /// No backup at all.
     #[error("there is no backup in {0}")]
     Empty(String),
-    /// A manifest that this version cannot read.
-    #[error("{name}: not a manifest of a known version")]
-    Manifest {
-        /// The file.
-        name: String,
-    },
+    #[error("{name}: the file is not a manifest of a known version")]
+    Manifest { name: String },
     /// The data directory is in use.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The index cannot be opened.
     #[error("data directory {}: {source}", path.display())]
-    Index {
-        /// The directory.
-        path: PathBuf,
-        /// Why.
-        source: EngineError,
-    },
-    /// The directory cannot be made.
+    Index { path: PathBuf, source: EngineError },
     #[error(transparent)]
     Restore(#[from] RestoreError),
 }

@@ -148,6 +148,8 @@ fn unknown(definition: &clap::Command, words: &[&str]) -> Option<String> {
         } else if at.has_subcommands() && word.starts_with(|c: char| c.is_ascii_lowercase()) {
             match at.find_subcommand(word) {
                 Some(found) => at = found.clone(),
+                // It may be a value, as in `migrate BUCKET`.
+                None if at.get_positionals().next().is_some() => {}
                 None => return Some(format!("{} {word}", at.get_name())),
             }
         }

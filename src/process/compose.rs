@@ -208,7 +208,7 @@ impl Process {
             )
             .await?;
             let tasks = service.tasks().clone();
-            let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone());
+            let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
             registry.register(move |page| metrics::remote::migrations(page, &migrations.active()));
             (watched, keys) = (Some(counters.clone()), Some((keyring, service)));

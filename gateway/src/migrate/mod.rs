@@ -37,12 +37,14 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct MigrationJob {
     stores: Stores,
     clock: Arc<dyn Clock>,
+    /// The length of a day in lifecycle rules.
+    day_ms: u64,
     latest: Arc<Mutex<Vec<Migration>>>,
 }
 
 impl MigrationJob {
-    pub fn new(stores: Stores, clock: Arc<dyn Clock>) -> Self {
-        Self { stores, clock, latest: Arc::default() }
+    pub fn new(stores: Stores, clock: Arc<dyn Clock>, day_ms: u64) -> Self {
+        Self { stores, clock, day_ms, latest: Arc::default() }
     }
 
     /// Works on the migrations that no other gateway holds, until the future is dropped.
@@ -95,8 +97,12 @@ impl Job for MigrationJob {
         Ok(bucket)
     }
 
-    async fn step(&self, record: Migration, bucket: Arc<Bucket>) -> Result<Migration, MigrationError> {
-        self.stores.migrating(bucket, record.origin.clone()).step(record, self.clock.unix_millis()).await
+    async fn step(&self, mut record: Migration, bucket: Arc<Bucket>) -> Result<Migration, MigrationError> {
+        let migrating = self.stores.migrating(bucket, record.origin.clone());
+        if migrating.is_finished() && settings::has_settings(&record) {
+            migrating.copy_last_settings(&mut record, self.day_ms).await?;
+        }
+        migrating.step(record, self.clock.unix_millis()).await
     }
 }
 

@@ -2,14 +2,12 @@
 
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::moving::{KeySelection, Migration, SourceSettings};
-use http::Method;
 use roxmltree::Document;
-use s3s::S3ErrorCode;
 
+use super::source::{BucketSettings, CopyTime, configuration};
 use crate::s3::lock;
 use crate::store::migrating::{MigratingBucket, MigrationError};
-use crate::store::remote::request::OutgoingRequest;
-use crate::store::remote::{Product, RemoteStore};
+use crate::store::remote::Product;
 use crate::store::{RemoteError, RemoteRequestError};
 use crate::xml::stored;
 
@@ -58,22 +56,6 @@ impl From<MigrationError> for MigrationStartError {
     }
 }
 
-/// Reads a subresource of a remote bucket; `None` if it is not set or not supported.
-pub(super) async fn configuration(
-    store: &RemoteStore,
-    bucket: &str,
-    name: &str,
-) -> Result<Option<String>, RemoteRequestError> {
-    match store.text(&OutgoingRequest::new(Method::GET, bucket, "").with(name, "")).await {
-        // A store that does not know the subresource may list the bucket instead.
-        Ok(text) => Ok(Some(text).filter(|text| !text.trim().is_empty() && !text.contains("<ListBucketResult"))),
-        Err(error) if !error.has_code(&S3ErrorCode::NoSuchBucket) && matches!(error.status(), Some(404 | 501)) => {
-            Ok(None)
-        }
-        Err(error) => Err(error),
-    }
-}
-
 impl MigratingBucket {
     /// Reads the settings that the bucket adopts at the cutover.
     pub(super) async fn settings(&self, record: &Migration) -> Result<SourceSettings, MigrationStartError> {
@@ -93,6 +75,25 @@ impl MigratingBucket {
         let lock = lock.map(|text| lock::bucket_lock(Some(stored::read(&text)?))).transpose();
         let lock = lock.map_err(|_| malformed("object-lock"))?;
         Ok(SourceSettings { versioning, lock, encryption: encrypted.then(|| ENCRYPTED.to_owned()) })
+    }
+
+    /// Copies the settings that had to wait until the migration was finished.
+    pub(super) async fn copy_last_settings(&self, record: &mut Migration, day_ms: u64) -> Result<(), MigrationError> {
+        let read = async { BucketSettings::read(&*self.store().await?, &self.origin.at.bucket, day_ms).await };
+        let settings = match record.accepted == ["*"] {
+            true => Err("the source was not contacted".to_owned()),
+            false => read.await.map_err(|error| error.to_string()),
+        };
+        match settings {
+            Ok(settings) => {
+                record.notes.extend(settings.notes.clone());
+                for change in settings.due(&self.bucket, CopyTime::Finish) {
+                    self.local.router.change_bucket(self.bucket.name.clone(), change).await?;
+                }
+            }
+            Err(error) => record.notes.push(format!("not copied: lifecycle rules and the quota, if any: {error}")),
+        }
+        Ok(())
     }
 
     async fn expires_objects(&self) -> Result<bool, MigrationStartError> {
@@ -160,7 +161,7 @@ impl MigratingBucket {
 }
 
 /// Whether the migration also copies the settings in [`WITH_SETTINGS`].
-pub fn has_settings(record: &Migration) -> bool {
+pub(super) fn has_settings(record: &Migration) -> bool {
     record.notes.iter().any(|note| note == WITH_SETTINGS)
 }
 

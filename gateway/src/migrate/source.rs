@@ -1,12 +1,12 @@
 //! Reads what is needed to migrate a whole store: its buckets, and their settings as changes to local buckets.
 
+use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::usage::Quota;
 use http::Method;
-use s3s::S3Result;
 use s3s::dto::{BucketLifecycleConfiguration, CORSConfiguration, Tagging};
+use s3s::{S3ErrorCode, S3Result};
 
-use super::settings::configuration;
 use crate::s3::document::check_cors;
 use crate::s3::lifecycle::rules::of_rules;
 use crate::s3::tags;
@@ -26,7 +26,27 @@ pub struct BucketSettings {
     pub notes: Vec<String>,
 }
 
+/// When a setting is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyTime {
+    Start,
+    /// Any earlier, lifecycle rules would delete objects and a quota would reject them while they are being copied.
+    Finish,
+}
+
 impl BucketSettings {
+    /// The changes that are due. Settings that the local bucket already has are kept.
+    pub fn due(self, bucket: &Bucket, now: CopyTime) -> Vec<BucketChange> {
+        let is_due = |change: &BucketChange| match (change, now) {
+            (BucketChange::Tags(_), CopyTime::Start) => bucket.tags.is_empty(),
+            (BucketChange::Document(kind, _), CopyTime::Start) => bucket.document(*kind).is_none(),
+            (BucketChange::Lifecycle(_), CopyTime::Finish) => bucket.configuration.lifecycle.is_none(),
+            (BucketChange::Quota(_), CopyTime::Finish) => bucket.configuration.quota.is_none(),
+            _ => false,
+        };
+        self.changes.into_iter().map(|(_, change)| change).filter(is_due).collect()
+    }
+
     /// Reads the settings. `day_ms` is the length of a day in lifecycle rules.
     pub async fn read(store: &RemoteStore, bucket: &str, day_ms: u64) -> Result<Self, RemoteRequestError> {
         let read = async |name, evidence| {
@@ -53,6 +73,22 @@ impl BucketSettings {
                 self.notes.push(format!("not copied: {description}: {reason}"));
             }
         }
+    }
+}
+
+/// Reads a subresource of a remote bucket; `None` if it is not set or not supported.
+pub(super) async fn configuration(
+    store: &RemoteStore,
+    bucket: &str,
+    name: &str,
+) -> Result<Option<String>, RemoteRequestError> {
+    match store.text(&OutgoingRequest::new(Method::GET, bucket, "").with(name, "")).await {
+        // A store that does not know the subresource may list the bucket instead.
+        Ok(text) => Ok(Some(text).filter(|text| !text.trim().is_empty() && !text.contains("<ListBucketResult"))),
+        Err(error) if !error.has_code(&S3ErrorCode::NoSuchBucket) && matches!(error.status(), Some(404 | 501)) => {
+            Ok(None)
+        }
+        Err(error) => Err(error),
     }
 }
 

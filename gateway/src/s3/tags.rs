@@ -70,12 +70,15 @@ pub fn of_bucket(set: TagSet) -> S3Result<Vec<(String, String)>> {
     let tags = from_set(set)?;
     check(&tags, BUCKET_TAGS)?;
     for (name, value) in &tags {
-        let sound = match name.as_str() {
+        let valid = match name.as_str() {
             AckMode::TAG => AckMode::parse(value).is_some(),
             ReadMode::TAG => ReadMode::parse(value).is_some(),
-            other => !other.starts_with("holdfast."),
+            other if other.starts_with("holdfast.") => {
+                return Err(s3_error!(InvalidTag, "Unknown reserved tag {name}: use holdfast.ack or holdfast.read"));
+            }
+            _ => true,
         };
-        if !sound {
+        if !valid {
             return Err(s3_error!(InvalidTag, "Invalid value for the reserved tag {name}"));
         }
     }

@@ -8,7 +8,8 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::migrate::settings::{WITH_SETTINGS, has_settings};
+use holdfast_gateway::migrate::settings::WITH_SETTINGS;
+use holdfast_gateway::migrate::source::CopyTime;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::moving::{Migration, MigrationChange, MigrationFindings, MigrationStage};
@@ -16,7 +17,6 @@ use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::settings::CopyTime;
 use crate::admin::{Admin, AdminError, InvalidInput, MAX_ATTEMPTS};
 use crate::cluster::OperationError;
 use crate::resource::remote;
@@ -151,7 +151,9 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
         if let Some(settings) = settings
             && last(admin, &bucket).await?.is_none_or(|last| last.origin.stage == MigrationStage::Aborted)
         {
-            settings::apply(admin, &bucket, settings, CopyTime::Start).await?;
+            for change in settings.due(&bucket, CopyTime::Start) {
+                admin.change_bucket(name, change).await?;
+            }
         }
     } else if *spec != StartMigrationRequest::default() {
         return Err(InvalidInput::Body("`existing`, `owner` and `settings` need `from`".to_owned()).into());
@@ -183,17 +185,6 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
 
 /// Requests the final comparison, after which the migration completes if nothing is missing.
 pub async fn finish(admin: &Admin, name: &str, spec: &FinishMigrationRequest) -> Result<MigrationView, AdminError> {
-    let bucket = admin.bucket(name).await?;
-    let mut note = None;
-    if let Some(record) = last(admin, &bucket).await?.filter(has_settings) {
-        if spec.accept == ["*"] {
-            // The source is not contacted.
-            note = Some("not copied: lifecycle rules and the quota, if there are any".to_owned());
-        } else if record.origin.stage == MigrationStage::Compared {
-            let settings = settings::read(admin, &record.origin.at, name).await?;
-            settings::apply(admin, &bucket, settings, CopyTime::Finish).await?;
-        }
-    }
     let finish = |_: &Bucket, last: Option<Migration>| {
         let mut record = last.ok_or(MigrationStateError::Never)?;
         match record.origin.stage {
@@ -211,7 +202,6 @@ pub async fn finish(admin: &Admin, name: &str, spec: &FinishMigrationRequest) ->
             stage => return Err(MigrationStateError::Stage(stage)),
         }
         record.begin_pass(MigrationStage::Finishing);
-        record.notes.extend(note.clone());
         Ok(Migration { accepted: spec.accept.clone(), ..record })
     };
     update(admin, name, finish).await

@@ -2,7 +2,6 @@
 
 use holdfast_gateway::migrate::source::{self, BucketSettings};
 use holdfast_gateway::policy::{Policy, PolicyKind};
-use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteBucket;
 use schemars::JsonSchema;
@@ -19,14 +18,6 @@ pub struct SettingsView {
     pub copied: Vec<String>,
     /// The settings that cannot be copied, with the reasons.
     pub notes: Vec<String>,
-}
-
-/// When a setting is copied.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CopyTime {
-    Start,
-    /// Lifecycle rules would delete objects and a quota would reject them while the copy is compared.
-    Finish,
 }
 
 pub async fn source_buckets(admin: &Admin, name: &str) -> Result<Vec<String>, AdminError> {
@@ -50,26 +41,4 @@ pub(super) async fn read(admin: &Admin, at: &RemoteBucket, name: &str) -> Result
         settings.changes.insert(0, ("policy", BucketChange::Document(Document::Policy, Some(policy))));
     }
     Ok(settings)
-}
-
-/// Applies the settings that are due. Those that the bucket already has are kept.
-pub(super) async fn apply(
-    admin: &Admin,
-    bucket: &Bucket,
-    settings: BucketSettings,
-    now: CopyTime,
-) -> Result<(), AdminError> {
-    for (_, change) in settings.changes {
-        let (due, is_set) = match &change {
-            BucketChange::Tags(_) => (CopyTime::Start, !bucket.tags.is_empty()),
-            BucketChange::Document(kind, _) => (CopyTime::Start, bucket.document(*kind).is_some()),
-            BucketChange::Lifecycle(_) => (CopyTime::Finish, bucket.configuration.lifecycle.is_some()),
-            BucketChange::Quota(_) => (CopyTime::Finish, bucket.configuration.quota.is_some()),
-            BucketChange::Versioning(_) | BucketChange::Lock(_) => continue,
-        };
-        if due == now && !is_set {
-            admin.change_bucket(bucket.name.as_str(), change).await?;
-        }
-    }
-    Ok(())
 }

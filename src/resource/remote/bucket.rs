@@ -16,7 +16,7 @@ use http::Method;
 
 use super::CLASSIC_REGION;
 use super::request::{has_bucket, remote_error, send};
-use crate::admin::{Admin, AdminError};
+use crate::admin::{Admin, AdminError, InvalidInput};
 
 /// Whether this can be a bucket name in a remote, where legacy or different naming rules may apply.
 fn is_bucket_name(name: &str) -> bool {
@@ -35,7 +35,10 @@ pub async fn create(
     let parsed: BucketName = name.parse().map_err(|_| AdminError::BucketName(name.to_owned()))?;
     let at = RemoteBucket { remote: remote.to_owned(), bucket: existing.unwrap_or(name).to_owned() };
     if !is_bucket_name(&at.bucket) {
-        return Err(AdminError::BucketName(at.bucket));
+        let expected = "1 to 255 letters, digits, dots, hyphens and underscores";
+        return Err(
+            InvalidInput::Value { what: "the remote bucket's name".to_owned(), value: at.bucket, expected }.into()
+        );
     }
     match admin.bucket(name).await {
         Ok(bucket) if RemoteBucket::of(&bucket).as_ref() == Some(&at) => return Ok(bucket),

@@ -23,7 +23,7 @@ mod origin;
 mod pump;
 
 use origin::Origin;
-pub use origin::{GATEWAY, STRANGER};
+pub use origin::{GATEWAY, IMPORT, STRANGER};
 
 /// The conditions of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 /// The name of a standalone gateway.
 pub const GATEWAY: &str = "gateway";
-/// The name of a process that is neither a node nor a gateway of this test.
+/// The name of `holdfast import`.
+pub const IMPORT: &str = "import";
+/// The name of any other process.
 pub const STRANGER: &str = "stranger";
 
 /// The owner of a socket.
@@ -71,13 +73,13 @@ fn is_child(process: &Path) -> bool {
     parent.and_then(|parent| parent.parse::<u32>().ok()) == Some(std::process::id())
 }
 
-/// `--name` of a node's command line, or that it is a gateway.
+/// `--name` of a node's command line, or the command of another known process.
 fn name(process: &Path) -> Option<String> {
     let line = std::fs::read(process.join("cmdline")).ok()?;
     let line: Vec<_> = line.split(|byte| *byte == 0).map(String::from_utf8_lossy).collect();
     let named = line.iter().position(|argument| argument == "--name").and_then(|at| line.get(at + 1));
     match named {
         Some(name) => Some(name.clone().into_owned()),
-        None => line.iter().any(|argument| argument == GATEWAY).then(|| GATEWAY.to_owned()),
+        None => [GATEWAY, IMPORT].into_iter().find(|name| line.iter().any(|argument| argument == name)).map(str::to_owned),
     }
 }

@@ -40,15 +40,22 @@ impl GatewayPlan {
         let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
         let keys = keys();
         let root = RootKey::new(keys.access.clone(), SigningSecret::new(keys.secret)).expect("a valid key");
-        let mut service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys.access));
+        let mut s3 = S3Config::new(keys.access);
+        if self.tier.is_some() {
+            // Only bodies that are not stored inline are cached.
+            s3.inline_max = 2048;
+        }
+        let day_ms = s3.lifecycle_day_ms;
+        let mut service = S3Service::new(router.clone(), seams.random.clone(), s3);
         let mut buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
         if let Some(tier) = self.tier {
             let remotes = RemoteRegistry::new(Arc::new(router), &secret, remote_shared(&seams));
-            // The memory is small, so that many reads reach the tier.
-            let cache = BodyCache::new(Some(256 << 10), vec![tier], Some(&secret), seams.random.clone());
+            // Only one gateway also caches in memory, so that many reads reach the tier.
+            let cache =
+                BodyCache::new((self.name == "g1").then_some(8 << 20), vec![tier], Some(&secret), seams.random.clone());
             service = service.with_remotes(Arc::new(remotes)).with_cache(Some(Arc::new(cache)));
             buckets = Arc::new(service.clone());
-            tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone()).run(seams.clone()));
+            tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).run(seams.clone()));
         }
         let config = GatewayConfig::new(format!("{}:9000", self.name), root);
         let metrics = Arc::new(GatewayMetrics::default());

@@ -316,6 +316,7 @@ impl Course {
             let log = self.migration.clone();
             self.until("the migrations are finished", MIGRATED_WITHIN, |_| log.lock().result.is_some())?;
             log.lock().result.take().transpose().map_err(|violation| format!("migration: {violation}"))?;
+            self.cluster.net.set_distance(SOURCE, 0);
             self.note(format!("the cache tier had {} hits", self.cluster.tier.as_ref().map_or(0, |tier| tier.hits())));
         }
         let settled = |cluster: &Cluster| cluster.is_ready() && cluster.split_step().is_none();

@@ -189,7 +189,7 @@ async fn a_damaged_backup_is_not_restored() {
         let place = place.display().to_string();
         let refused =
             holdfast(cluster, 0, &["backup", "restore", &place, "--data", &data]).await.unwrap_err().to_string();
-        assert!(refused.contains("damaged or cut off"), "{refused}");
+        assert!(refused.contains("damaged or truncated"), "{refused}");
         let none = holdfast(cluster, 0, &["backup", "restore", &place, "--data", &data, "--backup", "x"]).await;
         assert!(none.unwrap_err().to_string().contains("there is no backup"));
         Ok(())

@@ -49,7 +49,7 @@ async fn the_wiped_sole_founder_waits_for_a_quorum_and_joins_its_own_cluster() {
             if logged && body.contains("needs its old volume") { Ok(()) } else { Err(body) }
         };
         wait::until("n1 to ask for its volume", READY_WITHIN, waits).await?;
-        status_says(cluster, 1, "it runs on an empty data directory").await?;
+        status_says(cluster, 1, "it is running on an empty data directory").await?;
 
         cluster.node(2).start()?;
         cluster.joined("n1", 1, 1).await?;

@@ -36,6 +36,17 @@ fn the_same_seed_gives_the_same_trace_in_every_process() {
 }
 
 #[test]
+fn a_migration_under_faults_loses_nothing_and_reads_through_the_cache() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["migrate", "--seed", "2", "--safety", "3", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    assert!(trace.contains("simulated is finished") && trace.contains("histories is finished"));
+    assert!(trace.contains("the cache tier had ") && !trace.contains("the cache tier had 0 hits"));
+}
+
+#[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.

@@ -158,16 +158,15 @@ const ABSENT: [(&str, &str); 8] = [
 
 /// The error that a status without a document stands for, provided that it really comes from S3.
 pub fn of_status(request: &OutgoingRequest, head: &Parts) -> Option<S3Error> {
-    if request.method != Method::HEAD {
-        let of_bucket = request.method == Method::GET && request.path[1..] == *request.bucket();
-        let (_, code) = ABSENT.iter().find(|(name, _)| request.query.iter().any(|(sent, _)| sent == name))?;
-        return (of_bucket && head.status == StatusCode::NOT_FOUND).then(|| error(head, code));
-    }
-    let code = match head.status {
-        StatusCode::NOT_FOUND => "NoSuchKey",
-        StatusCode::METHOD_NOT_ALLOWED => "MethodNotAllowed",
-        StatusCode::PRECONDITION_FAILED => "PreconditionFailed",
-        StatusCode::RANGE_NOT_SATISFIABLE => "InvalidRange",
+    let code = match (&request.method, head.status) {
+        (&Method::HEAD, StatusCode::NOT_FOUND) => "NoSuchKey",
+        (&Method::HEAD, StatusCode::METHOD_NOT_ALLOWED) => "MethodNotAllowed",
+        // Garage sends no document with these.
+        (&Method::HEAD | &Method::GET, StatusCode::PRECONDITION_FAILED) => "PreconditionFailed",
+        (&Method::HEAD | &Method::GET, StatusCode::RANGE_NOT_SATISFIABLE) => "InvalidRange",
+        (&Method::GET, StatusCode::NOT_FOUND) if request.path[1..] == *request.bucket() => {
+            ABSENT.iter().find(|(name, _)| request.query.iter().any(|(sent, _)| sent == name))?.1
+        }
         _ => return None,
     };
     Some(error(head, code))

@@ -32,7 +32,7 @@ impl Site {
     pub fn new(name: &str, program: &str) -> io::Result<Option<Self>> {
         let said = match tool::run(program, &["--version"]) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                println!("{name} is skipped: `{program}` is not on the PATH");
+                println!("{name} is left out: `{program}` is not on the PATH");
                 return Ok(None);
             }
             said => said?,

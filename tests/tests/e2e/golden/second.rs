@@ -108,7 +108,7 @@ pub async fn reconnect(cluster: &mut Cluster, golden: &Path) -> Result<Cluster, 
     must(remotes[0]["buckets"] == serde_json::json!([MIGRATING, REMOTE]), remotes.to_string())?;
     // It tries to connect only after it has decrypted the stored key.
     let (_, check) = cluster.holdfast(0, &["remote", "check", "old"]).await?;
-    must(check.contains("cannot be reached"), check)?;
+    must(check.contains("cannot connect"), check)?;
     let report = works(cluster, &["migrate", "status", MIGRATING], "").await?;
     must(report["stage"] == "copying" && report["keys"] == 0, report.to_string())?;
 
