@@ -1,8 +1,8 @@
-//! Making a backup.
+//! Creates a backup.
 //!
-//! The shards are cut one after the other, root last: what root then names, every shard knows or will be told again. Each
-//! cut is one moment of its group, and everything that was acknowledged before the backup began is in it. Then the blobs
-//! that the cuts name and the store lacks are copied, while the nodes hold back their collection.
+//! Shards are snapshotted one at a time, and the root group last, so that every shard either knows the state in root's
+//! snapshot or is sent it again. Each snapshot is consistent and contains every write that was acknowledged before the
+//! backup began. The referenced blobs that the store lacks are then copied, while garbage collection is suspended.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -25,11 +25,11 @@ use super::{BackupError, hold, remove};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::command::progress;
 
-/// Blobs under way at once.
+/// The number of blobs that are copied concurrently.
 const PARALLEL: usize = 8;
-/// A split that has begun is over, and shown to everybody, after so long.
+/// The time allowed for a running split to finish and become visible on all nodes.
 const SPLIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a stream that breaks off, or a whole pass, is attempted.
+/// The maximum number of attempts at an interrupted stream or a whole pass.
 const ATTEMPTS: usize = 3;
 
 /// Makes a backup of the cluster behind `client`.
@@ -40,8 +40,9 @@ pub async fn create(client: &AdminClient, store: &dyn BackupStore, seams: &Seams
     hold::during(hold, until_consistent(|| make(client, store, seams.clock.unix_millis()))).await
 }
 
-/// Starts over if the cluster changed under a pass; blobs that were copied already are not copied again. A shard may have been
-/// split just before its nodes got the hold. A shard that moves leaves behind the blobs of objects that were deleted after its cut.
+/// Starts over if the cluster changed under a pass; blobs that were copied already are not copied again. A shard may
+/// have been split just before its nodes got the hold. A shard that moves leaves behind the blobs of objects that were
+/// deleted after its cut.
 async fn until_consistent<T, F: Future<Output = Result<T, BackupError>>>(
     pass: impl Fn() -> F,
 ) -> Result<T, BackupError> {
@@ -80,7 +81,7 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
     if !given.iter().all(|(shard, range)| copied(shard) && fits(shard, range)) {
         return Err(BackupError::Split);
     }
-    // After the rows, before anything that is there is counted on: see `remove`.
+    // Check this after writing the rows and before relying on any existing blob; see `remove`.
     if remove::is_under_way(store).await? {
         return Err(BackupError::Removing(store.url().to_owned()));
     }
@@ -105,7 +106,8 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
     Ok(manifest)
 }
 
-/// Copies something, and from its start again if the stream breaks: the node that it came from may have died, and others have the same.
+/// Retries a copy from the start if its stream is interrupted. The node may have died, and other replicas have the
+/// data.
 async fn anew<T, F: Future<Output = Result<T, BackupError>>>(copy: impl Fn() -> F) -> Result<T, BackupError> {
     for _ in 1..ATTEMPTS {
         match copy().await {
@@ -116,20 +118,20 @@ async fn anew<T, F: Future<Output = Result<T, BackupError>>>(copy: impl Fn() -> 
     copy().await
 }
 
-/// `2026-11-20T16-59-03Z`.
+/// Formats a time as a backup name, such as `2026-11-20T16-59-03Z`.
 fn name_of(now_ms: u64) -> String {
     let at = OffsetDateTime::from_unix_timestamp((now_ms / 1000) as i64).unwrap_or(OffsetDateTime::UNIX_EPOCH);
     at.format(format_description!("[year]-[month]-[day]T[hour]-[minute]-[second]Z")).expect("every part is known")
 }
 
-/// A group's rows that were copied.
+/// A summary of a group's copied rows.
 struct GroupSnapshot {
     group: ManifestGroup,
-    /// The blobs that they name, with their bytes.
+    /// The referenced blobs and their sizes.
     blobs: Vec<(BlobId, u64)>,
-    /// The form of stored data that they need.
+    /// The format version that the rows require.
     form: u8,
-    /// What they say of the hash space.
+    /// The hash ranges that the rows record.
     ranges: Option<Ranges>,
 }
 

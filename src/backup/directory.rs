@@ -1,4 +1,4 @@
-//! Backups in a directory: each file is written beside its place, synced and renamed.
+//! Stores backups in a directory. Each file is written under a temporary name, synced and renamed.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,12 +13,12 @@ use holdfast_replica::file::{File, Files, Lane, OpenMode};
 
 use super::store::{BackupStore, BackupWriter, StoreError};
 
-/// Read at once.
+/// The size of one read, in bytes.
 const READ: usize = 1 << 20;
-/// Files being written end so.
+/// The suffix of temporary files.
 const PART: &str = "part";
 
-/// A directory.
+/// A backup store in a local directory.
 pub struct DirectoryStore {
     url: String,
     root: PathBuf,
@@ -28,7 +28,7 @@ pub struct DirectoryStore {
 }
 
 impl DirectoryStore {
-    /// The directory `path`; it is made when something is written.
+    /// Uses the directory `path`, which is created on the first write.
     pub fn new(path: &str, files: Arc<dyn Files>) -> Self {
         let lane = files.lane("backup");
         Self { url: path.to_owned(), root: PathBuf::from(path), files, lane, serial: AtomicU64::new(0) }

@@ -1,5 +1,5 @@
-//! A backup's hold on the nodes: while it lasts they collect no blob and split no shard. It is a lease, so the hold of a
-//! backup that was killed, or that a node of an earlier release cannot release, expires soon.
+//! A backup's hold on the nodes: while it lasts they collect no blob and split no shard. It is a lease, so the hold of
+//! a backup that was killed, or that a node of an earlier release cannot release, expires soon.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a backup is made of.
+//! The manifest and file layout of a backup.
 
 use futures::TryStreamExt;
 use serde::{Deserialize, Serialize};
@@ -6,48 +6,48 @@ use serde::{Deserialize, Serialize};
 use super::store::BackupStore;
 use super::{BackupError, FORMAT};
 
-/// The newest version of manifests that this program reads. One has that of the form of stored data that its rows need.
+/// The newest supported manifest version. A manifest's version is the format version that its rows require.
 const NEWEST: u32 = 2;
 const MARKER: &str = "holdfast-backup";
 
-/// A backup. Fields are added, never removed.
+/// The manifest of a backup. Fields may be added, but never removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The version of this form.
+    /// The format version.
     pub format: u32,
-    /// Its name: when it was begun, UTC.
+    /// The backup's name, which is its start time in UTC.
     pub name: String,
-    /// The cluster, 32 hexadecimal digits.
+    /// The cluster ID, as 32 hexadecimal digits.
     pub cluster: String,
-    /// The version of the program that made it.
+    /// The Holdfast version that created the backup.
     pub version: String,
-    /// When it was begun, Unix milliseconds.
+    /// The start time, in Unix milliseconds.
     pub created_ms: u64,
-    /// The cuts, in the order in which they were made: root last.
+    /// The group snapshots in the order in which they were taken, with the root group last.
     pub groups: Vec<ManifestGroup>,
-    /// Large objects' bytes that were copied for this backup; the others were there from earlier ones.
+    /// The number of blobs copied for this backup. The others were stored by earlier backups.
     pub copied_blobs: u64,
-    /// Their bytes.
+    /// The total size of the copied blobs.
     pub copied_bytes: u64,
 }
 
-/// One group's cut.
+/// The snapshot of one Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestGroup {
-    /// The group; 0 is root.
+    /// The group ID; 0 is the root group.
     pub id: u32,
-    /// The log index of which its rows are.
+    /// The log index of the snapshot.
     pub index: u64,
-    /// Bytes of its rows, inline bodies included.
+    /// The size of the rows in bytes, including inline bodies.
     pub rows_bytes: u64,
-    /// Blobs that its rows name.
+    /// The number of blobs that the rows reference.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of the referenced blobs.
     pub blob_bytes: u64,
 }
 
 impl Manifest {
-    /// Blobs of all groups, and their bytes.
+    /// Returns the number and total size of the blobs of all groups.
     pub fn blobs(&self) -> (u64, u64) {
         self.groups.iter().fold((0, 0), |(count, bytes), group| (count + group.blobs, bytes + group.blob_bytes))
     }
@@ -56,7 +56,7 @@ impl Manifest {
         format!("backups/{name}/manifest.json")
     }
 
-    /// Writes it: from now on there is a backup of its name.
+    /// Writes the manifest, which commits the backup.
     pub async fn save(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
         let bytes = serde_json::to_vec_pretty(self).expect("a manifest is always serializable");
         let mut writer = store.create(&Self::path(&self.name)).await?;
@@ -64,7 +64,7 @@ impl Manifest {
         Ok(writer.finish().await?)
     }
 
-    /// The manifest of this name.
+    /// Reads the manifest of the named backup.
     pub async fn load(store: &dyn BackupStore, name: &str) -> Result<Self, BackupError> {
         let path = Self::path(name);
         let bytes = whole(store, &path).await?.ok_or_else(|| BackupError::NoSuchBackup(name.to_owned()))?;
@@ -73,12 +73,12 @@ impl Manifest {
     }
 }
 
-/// The names of a group's rows and of a blob.
+/// Returns the path of a group's rows.
 pub fn group_path(name: &str, group: u32) -> String {
     format!("backups/{name}/group-{group}")
 }
 
-/// See [`group_path`].
+/// Returns the path of a blob.
 pub fn blob_path(blob: &str) -> String {
     format!("blobs/{}/{blob}", &blob[..2])
 }
@@ -89,7 +89,7 @@ async fn whole(store: &dyn BackupStore, name: &str) -> Result<Option<Vec<u8>>, B
     Ok(Some(chunks.concat()))
 }
 
-/// Makes sure that backups of this format are kept here; `make` marks an unmarked place.
+/// Checks that the location holds backups of this format. With `make`, an unmarked location is initialized.
 pub async fn check(store: &dyn BackupStore, make: bool) -> Result<(), BackupError> {
     match whole(store, MARKER).await? {
         Some(found) if found == FORMAT => Ok(()),
@@ -103,7 +103,7 @@ pub async fn check(store: &dyn BackupStore, make: bool) -> Result<(), BackupErro
     }
 }
 
-/// All backups, oldest first.
+/// Lists all backups, oldest first.
 pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     check(store, false).await?;
     let mut manifests = Vec::new();

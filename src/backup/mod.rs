@@ -1,15 +1,15 @@
-//! Backups of the store itself: made of a running cluster through its admin API, kept in a directory or an S3 bucket,
-//! restored into an empty data directory.
+//! Cluster backups. They are taken from a running cluster through its admin API, stored in a directory or an S3 bucket,
+//! and restored into an empty data directory.
 //!
 //! ```text
-//! holdfast-backup                      what this is: the line below
-//! blobs/<2 hex>/<32 hex>               bytes of large objects, named by their ids: written once, shared by all backups
+//! holdfast-backup                      format marker
+//! blobs/<2 hex>/<32 hex>               data of large objects, by blob ID; written once and shared by all backups
 //! backups/<name>/group-<id>            a group's rows: chunks as the admin API streams them
-//! backups/<name>/manifest.json         written last: without it there is no backup of that name
-//! removing                             there while old backups are removed
+//! backups/<name>/manifest.json         written last; commits the backup
+//! removing                             exists while old backups are being deleted
 //! ```
-//! Every file of rows and every blob ends with a trailer: the SHA-256 of what is before it, its length, and eight bytes
-//! that say so. Nothing is restored that does not match.
+//! Every file of rows and every blob ends with a trailer: the SHA-256 and length of its content, and an eight-byte
+//! magic number. A file that does not match its trailer is never restored.
 
 mod chunk;
 pub mod command;

@@ -1,6 +1,6 @@
-//! Which backups are the newest. A backup's date comes from the clock of the machine that made it and may be wrong. Its log
-//! indexes do not depend on a clock, but order only the backups of one cluster, and go back if a single node's volume is
-//! restored from a snapshot. So neither is trusted alone.
+//! Which backups are the newest. A backup's date comes from the clock of the machine that made it and may be wrong. Its
+//! log indexes do not depend on a clock, but order only the backups of one cluster, and go back if a single node's
+//! volume is restored from a snapshot. So neither is trusted alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,9 @@ fn progress(backup: &Manifest, now_ms: u64) -> (u128, bool, u64) {
     (indexes, backup.created_ms <= now_ms, backup.created_ms)
 }
 
-/// The names of the backups that `prune --keep` removes. Of each cluster, the `keep` backups with the highest log indexes
-/// stay, and the `keep` with the latest dates that are not in the future. With correct clocks these are the same.
+/// The names of the backups that `prune --keep` removes. Of each cluster, the `keep` backups with the highest log
+/// indexes stay, and the `keep` with the latest dates that are not in the future. With correct clocks these are the
+/// same.
 pub fn expired(backups: &[Manifest], keep: usize, now_ms: u64) -> BTreeSet<String> {
     let mut clusters: BTreeMap<&str, Vec<&Manifest>> = BTreeMap::new();
     backups.iter().for_each(|backup| clusters.entry(&backup.cluster).or_default().push(backup));
@@ -29,8 +30,8 @@ pub fn expired(backups: &[Manifest], keep: usize, now_ms: u64) -> BTreeSet<Strin
     expired
 }
 
-/// The backup that `restore` takes by default: the latest. One that is dated in the future counts only if its log indexes
-/// show that it is newer.
+/// The backup that `restore` takes by default: the latest. One that is dated in the future counts only if its log
+/// indexes show that it is newer.
 pub fn newest(backups: &[Manifest], now_ms: u64) -> Option<&Manifest> {
     let latest = backups.iter().max_by_key(|backup| (backup.created_ms <= now_ms, backup.created_ms))?;
     let future = backups.iter().filter(|backup| backup.cluster == latest.cluster && backup.created_ms > now_ms);

@@ -1,9 +1,8 @@
-//! Old backups go: first their manifests, then their rows, then every blob that no backup names any more.
+//! Deletes old backups: first their manifests, then their rows, then every unreferenced blob.
 //!
-//! A backup that is being made has rows and no manifest yet, and counts on blobs that are there. So nothing is removed
-//! while there is one, and none gets further than its rows while something is removed: whoever removes leaves a mark
-//! before it looks for rows without a manifest, and whoever makes one looks for the mark after its rows are written. At
-//! least one of the two sees the other, and gives way.
+//! A backup in progress has rows but no manifest, and relies on existing blobs, so creation and deletion must exclude
+//! each other. Deletion writes a marker and then looks for rows without a manifest. Creation writes its rows and then
+//! looks for the marker. At least one of the two sees the other and aborts.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -18,35 +17,35 @@ use super::trailer::CheckedFile;
 use super::{BackupError, order};
 use crate::command::progress;
 
-/// There while something is removed.
+/// The marker file that exists during a deletion.
 const MARK: &str = "removing";
-/// Files removed at once.
+/// The number of files that are deleted concurrently.
 const PARALLEL: usize = 8;
 
-/// What is to go.
+/// Selects the backups to delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupSelection {
-    /// These backups, or what was left of ones that were broken off.
+    /// The named backups, including the remains of interrupted ones.
     Named(Vec<String>),
-    /// All but so many of the newest of each cluster.
+    /// All but this many of each cluster's newest backups.
     AllBut(usize),
 }
 
-/// What went.
+/// The result of a deletion.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RemovedBackups {
-    /// The backups.
+    /// The names of the deleted backups.
     pub backups: Vec<String>,
-    /// Blobs that no backup names any more.
+    /// The number of unreferenced blobs that were deleted.
     pub blobs: u64,
-    /// Their bytes in the place, trailers included.
+    /// The stored size of those blobs, including trailers.
     pub bytes: u64,
 }
 
-/// Removes what is chosen, and all blobs that nothing names then.
+/// Deletes the selected backups, and all blobs that are then unreferenced.
 ///
 /// # Errors
-/// [`BackupError::Unfinished`] while another backup is being made; nothing was removed then.
+/// Returns [`BackupError::Unfinished`], without deleting anything, while another backup is in progress.
 pub async fn remove(
     store: &dyn BackupStore,
     choose: &BackupSelection,
@@ -59,7 +58,7 @@ pub async fn remove(
     removed
 }
 
-/// Whether something is being removed: then no backup may count on what it finds.
+/// Whether a deletion is in progress, in which case a new backup must not rely on existing blobs.
 pub async fn is_under_way(store: &dyn BackupStore) -> Result<bool, BackupError> {
     Ok(store.read(MARK).await?.is_some())
 }
@@ -95,12 +94,12 @@ async fn under_mark(
     if let Some(unfinished) = files.keys().find(|name| !whole(name) && !go.contains(*name)) {
         return Err(BackupError::Unfinished(unfinished.clone()));
     }
-    // What stays is read before anything goes: damaged rows would make blobs look as if nobody named them.
+    // Read the retained backups before deleting anything: damaged rows would make blobs look unreferenced.
     let stays: Vec<&Manifest> = manifests.iter().filter(|manifest| !go.contains(&manifest.name)).collect();
     let named = named(store, &stays).await?;
     for name in &go {
         let mut paths = files.remove(name).unwrap_or_default();
-        // The manifest first: a backup is whole or it is not there.
+        // Delete the manifest first, so that a partly deleted backup is never listed.
         paths.sort_by_key(|path| !path.ends_with("/manifest.json"));
         for path in paths {
             store.remove(&path).await?;
@@ -120,7 +119,7 @@ async fn under_mark(
     Ok(RemovedBackups { backups: go.into_iter().collect(), blobs: orphans.len() as u64, bytes })
 }
 
-/// The paths of all blobs that these backups name.
+/// Returns the paths of all blobs that these backups reference.
 async fn named(store: &dyn BackupStore, manifests: &[&Manifest]) -> Result<HashSet<String>, BackupError> {
     let groups = || manifests.iter().flat_map(|manifest| manifest.groups.iter().map(|group| (&manifest.name, group)));
     let bar = progress::bar("rows", groups().map(|(_, group)| group.rows_bytes).sum());
@@ -160,7 +159,7 @@ mod tests {
         writer.finish().await.unwrap();
     }
 
-    /// A backup without rows, so that it names no blob.
+    /// A backup without rows, which references no blob.
     async fn backup(store: &dyn BackupStore, name: &str, created_ms: u64) {
         let group = manifest::ManifestGroup { id: 0, index: 1, rows_bytes: 0, blobs: 0, blob_bytes: 0 };
         put(store, &manifest::group_path(name, 0), TrailerHasher::default().trailer().to_vec()).await;
@@ -191,7 +190,7 @@ mod tests {
             backup(&store, name, at as u64).await;
         }
         put(&store, "blobs/ab/abcd", vec![0; 10]).await;
-        // Rows and no manifest: it may count on that blob.
+        // A backup with rows but no manifest may rely on that blob.
         put(&store, &manifest::group_path("four", 0), vec![]).await;
         let refused = remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap_err();
         assert!(matches!(&refused, BackupError::Unfinished(name) if name == "four"), "{refused}");
@@ -206,7 +205,7 @@ mod tests {
         assert!(matches!(none, BackupError::NoSuchBackup(_)));
         assert_eq!(remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap().backups, ["one"]);
         assert_eq!(remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap(), RemovedBackups::default());
-        // Damaged rows of what stays stop everything.
+        // Damaged rows in a retained backup abort the deletion.
         put(&store, &manifest::group_path("three", 0), vec![7; 60]).await;
         put(&store, "blobs/ab/abce", vec![0; 10]).await;
         let damaged = remove(&store, &BackupSelection::AllBut(1), 9).await.unwrap_err();

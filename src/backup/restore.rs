@@ -1,5 +1,5 @@
-//! Restoring a backup into an empty data directory: the first node of a new cluster. Everything is verified: the trailer of
-//! every file, the length of every blob, and that none is missing.
+//! Restores a backup into an empty data directory, as the first node of a new cluster. Verifies the trailer of every
+//! file, and the presence and length of every blob.
 
 use std::sync::Arc;
 
@@ -21,21 +21,21 @@ use super::{BackupError, order};
 use crate::command::progress;
 use crate::process::lock::DataLock;
 
-/// Blobs under way at once.
+/// The number of blobs that are restored concurrently.
 const PARALLEL: usize = 4;
 
-/// What was restored.
+/// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Restored {
-    /// The backup.
+    /// The name of the backup.
     pub name: String,
-    /// The cluster that it was made of.
+    /// The ID of the cluster that was backed up.
     pub from_cluster: String,
-    /// Groups.
+    /// The number of Raft groups.
     pub groups: u64,
-    /// Large objects' bytes: how many pieces, each verified.
+    /// The number of blobs that were restored and verified.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of the blobs.
     pub blob_bytes: u64,
 }
 
@@ -62,7 +62,7 @@ pub async fn restore(
     let (blob_count, blob_bytes) = manifest.blobs();
     let bar = progress::bar("rows", manifest.groups.iter().map(|group| group.rows_bytes).sum());
     let mut groups = manifest.groups.clone();
-    // Root comes first: it says who the new node is.
+    // The root group is restored first, because it determines the new node's identity.
     groups.sort_by_key(|group| group.id);
     let mut wanted = Vec::new();
     for group in &groups {
@@ -88,7 +88,7 @@ async fn open(store: &dyn BackupStore, name: String) -> Result<CheckedFile, Back
     }
 }
 
-/// Restores a group's rows; what they name.
+/// Restores a group's rows, and returns the blobs that they reference.
 async fn rows(
     store: &dyn BackupStore,
     name: &str,
@@ -125,7 +125,7 @@ async fn blob(
     let mut file = open(store, manifest::blob_path(&id.to_string())).await?;
     let mut found = 0;
     let mut writer = restore.create_blob(group, id, created_ms)?;
-    // Dropped before its end, the writer keeps nothing.
+    // A writer that is dropped before it finishes discards its data.
     while let Some(bytes) = file.next().await? {
         bar.inc(bytes.len() as u64);
         found += bytes.len() as u64;

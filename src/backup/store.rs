@@ -1,4 +1,4 @@
-//! Where backups are kept: named, immutable files, in a directory or in an S3 bucket.
+//! Backup storage: named, immutable files in a directory or an S3 bucket.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,31 +13,25 @@ use super::directory::DirectoryStore;
 use super::s3::S3BackupStore;
 use crate::sdk::MissingCredentials;
 
-/// Why a store did not do what was asked; one line each.
+/// An error from a backup store. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// A file.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
-    File {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// An S3 request.
+    File { path: PathBuf, source: io::Error },
+    /// An S3 request failed.
     #[error("s3://{bucket}/{key}: {reason}")]
     S3 {
-        /// The bucket.
         bucket: String,
         /// The key or prefix.
         key: String,
-        /// What the SDK says.
+        /// The SDK's error message.
         reason: String,
     },
-    /// S3 without keys.
+    /// S3 credentials are missing.
     #[error(transparent)]
     NoKeys(#[from] MissingCredentials),
-    /// A URL that names no bucket.
+    /// The URL does not name a bucket.
     #[error("{0:?}: expected a directory or s3://BUCKET/PREFIX")]
     Url(String),
 }
@@ -45,28 +39,29 @@ pub enum StoreError {
 /// Named, immutable files. Names are relative paths with `/`.
 #[async_trait]
 pub trait BackupStore: Send + Sync {
-    /// As the user named it.
+    /// The location as the user specified it.
     fn url(&self) -> &str;
-    /// Names and lengths of all files whose names begin with this directory (which ends with `/`).
+    /// Lists the names and lengths of all files under a directory, whose name must end with `/`.
     async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError>;
-    /// Begins a file; it is there when its writer is finished, and not at all if that is dropped before.
+    /// Creates a file. It becomes visible when its writer finishes, and never if the writer is dropped first.
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError>;
-    /// Makes a file be there no more, which it may be already.
+    /// Deletes a file. Succeeds if the file does not exist.
     async fn remove(&self, name: &str) -> Result<(), StoreError>;
-    /// A file's bytes; `None` if there is no such file.
+    /// Reads a file; `None` if it does not exist.
     async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError>;
 }
 
 /// A file being written.
 #[async_trait]
 pub trait BackupWriter: Send {
-    /// Adds bytes.
+    /// Appends to the file.
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError>;
-    /// Makes the file be there, whole and durable.
+    /// Commits the file atomically and durably.
     async fn finish(self: Box<Self>) -> Result<(), StoreError>;
 }
 
-/// The store that `url` names: `s3://BUCKET/PREFIX`, or a directory. `endpoint` is for S3 elsewhere than at AWS.
+/// Opens the store at `url`, which is `s3://BUCKET/PREFIX` or a directory. `endpoint` selects an S3 store other than
+/// AWS.
 pub fn open(
     url: &str,
     endpoint: Option<String>,

@@ -1,5 +1,4 @@
-//! What proves that a file of a backup is whole: `SHA-256 of the bytes (32) | their length u64 LE | "HFSEAL1\n"` behind
-//! them.
+//! The integrity trailer at the end of a backup file: `SHA-256 of the content (32) | length u64 LE | "HFSEAL1\n"`.
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
@@ -10,10 +9,10 @@ use super::BackupError;
 use super::store::StoreError;
 
 const MARK: &[u8; 8] = b"HFSEAL1\n";
-/// Bytes of a trailer.
+/// The length of a trailer, in bytes.
 pub const TRAILER: u64 = 48;
 
-/// Sees bytes pass and makes their trailer.
+/// Computes the trailer of streamed content.
 #[derive(Default)]
 pub struct TrailerHasher {
     hash: Sha256,
@@ -21,18 +20,18 @@ pub struct TrailerHasher {
 }
 
 impl TrailerHasher {
-    /// Bytes pass.
+    /// Adds bytes to the hash.
     pub fn update(&mut self, bytes: &[u8]) {
         self.hash.update(bytes);
         self.len += bytes.len() as u64;
     }
 
-    /// How many have passed.
+    /// Returns the number of bytes hashed so far.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// The trailer of what has passed.
+    /// Returns the trailer for the bytes hashed so far.
     pub fn trailer(self) -> Bytes {
         let mut trailer = BytesMut::with_capacity(TRAILER as usize);
         trailer.extend_from_slice(&self.hash.finalize());
@@ -42,7 +41,7 @@ impl TrailerHasher {
     }
 }
 
-/// A file being read: its bytes as they come, without the trailer, which is checked at the end.
+/// Streams a file's content without its trailer, and verifies the trailer at the end.
 pub struct CheckedFile {
     name: String,
     stream: BoxStream<'static, Result<Bytes, StoreError>>,
@@ -51,15 +50,16 @@ pub struct CheckedFile {
 }
 
 impl CheckedFile {
-    /// The file `name`, as a store streams it.
+    /// Wraps the store's stream of the file `name`.
     pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, StoreError>>) -> Self {
         Self { name, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
     }
 
-    /// The next bytes; `None` when all of them came and were right.
+    /// Returns the next bytes; `None` once the whole file has been read and verified.
     ///
     /// # Errors
-    /// [`BackupError::Damaged`] at the end, when they were not: what came before must not be used.
+    /// Returns [`BackupError::Damaged`] at the end if verification fails. The bytes returned earlier must then be
+    /// discarded.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
         while let Some(chunk) = self.stream.next().await.transpose()? {
             self.held.extend_from_slice(&chunk);

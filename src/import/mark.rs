@@ -1,5 +1,5 @@
-//! Decides whether an object has to be copied, without comparing clocks. Every copy carries the source's ETag and a hash
-//! of its attributes in its metadata. Pure.
+//! Decides whether an object has to be copied, without comparing clocks. Every copy carries the source's ETag and a
+//! hash of its attributes in its metadata. Pure.
 
 use holdfast_gateway::store::{IMPORT_MARKS, ObjectHead, STORAGE_CLASSES, ServerEncryption, request_headers};
 use holdfast_wire::object::Attributes;

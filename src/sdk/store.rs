@@ -82,7 +82,8 @@ impl SdkBucket {
         }
     }
 
-    /// Returns the headers of an object as it is stored. Some stores describe a decompressed one unless gzip is accepted.
+    /// Returns the headers of an object as it is stored. Some stores describe a decompressed one unless gzip is
+    /// accepted.
     async fn headers(&self, request: HeadObjectFluentBuilder) -> Result<HeaderMap, StoreError> {
         let mut raw = RawHeaders::default();
         loop {

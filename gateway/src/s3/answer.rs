@@ -33,8 +33,8 @@ pub fn version_id(bucket: &Bucket, summary: &Summary) -> Option<String> {
     shown.then(|| summary.version().to_string())
 }
 
-/// Returns the storage class for a response; `None` means `STANDARD`. The archive classes are not shown, because clients
-/// would skip such an object although it can be read at once.
+/// Returns the storage class for a response; `None` means `STANDARD`. The archive classes are not shown, because
+/// clients would skip such an object although it can be read at once.
 pub fn storage_class(summary: &Summary) -> Option<String> {
     summary.storage_class.clone().filter(|class| !matches!(class.as_str(), "GLACIER" | "DEEP_ARCHIVE"))
 }

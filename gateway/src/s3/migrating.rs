@@ -199,7 +199,8 @@ fn read_source(
     ))
 }
 
-/// Gives the source's response the local version ID. The last chunk of a whole object is held back until it is verified.
+/// Gives the source's response the local version ID. The last chunk of a whole object is held back until it is
+/// verified.
 pub fn read_through(
     call: &Call,
     mut response: Response<s3s::Body>,

@@ -1,6 +1,6 @@
-//! Clients that upload blobs steadily and never overwrite them, and read them all at the end. Some ask for `ack=all`, and some
-//! stall between the upload and the write that names it. The blobs are tiny and bypass the S3 layer, so that many cost little
-//! CPU time; the simulated disks make them slow.
+//! Clients that upload blobs steadily, never overwrite them, and read them all at the end. Some request `ack=all`, and
+//! some stall between the upload and its commit. The blobs are tiny and bypass the S3 layer to save CPU time; the
+//! simulated disks make them slow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,20 +22,20 @@ use super::setup::Setup;
 use crate::body;
 use crate::rng::Rng;
 
-/// Bytes of each blob.
+/// The size of each blob, in bytes.
 const LEN: usize = 200;
-/// Uploads and reads side by side, before the faults and after them.
+/// The concurrency of uploads before the faults, and of reads after them.
 const PARALLEL: usize = 8;
-/// `ack=all` is asked for so many times less often.
+/// Uploads with `ack=all` are less frequent by this factor.
 const ALL_RARER: u32 = 3;
-/// Clients that stall, and for how long at most, milliseconds.
+/// The number of stalling clients, and their longest stall in milliseconds.
 const STALLING: u64 = 3;
 const STALL_MAX_MS: u64 = 3000;
-/// An object that cannot be read for so long after healing is lost.
+/// An object that is unreadable for this long after healing counts as lost.
 const READ_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// What was written. Clones are the same.
+/// The record of written objects. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Archive(Arc<Mutex<State>>);
 
@@ -55,17 +55,17 @@ impl Archive {
         self.0.lock().filled
     }
 
-    /// The blobs for which `ack=all` was answered since the last call.
+    /// Returns the blobs that were acknowledged with `ack=all` since the last call.
     pub fn take_acked_by_all(&self) -> Vec<BlobId> {
         std::mem::take(&mut self.0.lock().acked_by_all)
     }
 
-    /// Ends the uploads, and has everything read.
+    /// Stops the uploads and starts the final reads.
     pub fn finish(&self) {
         self.0.lock().finishing = true;
     }
 
-    /// How many objects were acknowledged and read again, or the first that was not; `None` until all are read.
+    /// Returns the number of acknowledged objects that were read back, or the first failure; `None` until all are read.
     pub fn verdict(&self) -> Option<Result<u64, String>> {
         self.0.lock().verdict.clone()
     }
@@ -95,7 +95,7 @@ impl Archive {
         self.0.lock().verdict = Some(read.map(|()| numbers.len() as u64));
     }
 
-    /// A write that fails promises nothing, and its key is not used again.
+    /// A failed write guarantees nothing, and its key is not reused.
     async fn put(&self, router: &Router, bucket: &Bucket, ack: AckMode, stall: Duration) {
         let number = {
             let mut state = self.0.lock();

@@ -1,4 +1,4 @@
-//! Who runs where: replica nodes with their disks, gateways, and the clients' host.
+//! The simulated topology: replica nodes with their disks, gateways, and the clients' host.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -46,7 +46,7 @@ pub struct HostClock {
 }
 
 impl HostClock {
-    /// Sets it so far off.
+    /// Sets the clock skew.
     pub fn jump(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::Relaxed);
     }
@@ -91,36 +91,37 @@ pub struct Volume {
 pub struct Machine {
     pub host: Host,
     pub disk: SimulatedFiles,
-    /// Its index, on the same disk as far as power cuts go.
+    /// The index engine, which loses power together with the disk.
     pub engine: MemoryEngine,
     /// The pace of its blob writes, and the blob files that it deletes.
     pub device: Device,
-    /// The node id that its disk was last seen to run under.
+    /// The node ID that was last seen on this disk.
     pub id: Option<NodeId>,
     /// Whether it is meant to run.
     pub duty: Duty,
-    /// What runs, once it has started.
+    /// The running node, once it has started.
     pub node: Arc<Mutex<Option<Node>>>,
-    /// Why its process ended by itself, or did not start.
+    /// The reason why the process exited or failed to start.
     pub died: Arc<Mutex<Option<String>>>,
     pub clock: HostClock,
-    /// Processes so far.
+    /// The number of processes started so far.
     pub lives: u64,
 }
 
 pub struct Cluster {
     pub net: SimNet,
     pub machines: Vec<Machine>,
-    /// Disks that the simulator has taken from nodes or damaged, as they were then. Each counts as long as its node votes.
+    /// Snapshots of disks from before the simulator removed or damaged them. Each counts as long as its node is a
+    /// voter.
     pub lost: BTreeMap<NodeId, SimulatedFiles>,
-    /// Machines that have got another volume since this was last emptied.
+    /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
-    /// What was drawn from the seed.
+    /// The settings drawn from the seed.
     pub setup: Setup,
     /// The addresses that gateways and clients dial.
     seeds: Vec<String>,
     gateways: Vec<Host>,
-    /// Processes of gateways so far.
+    /// The number of gateway processes started so far.
     gateway_lives: u64,
     /// The remote and the cache tier, if the scenario has them.
     source: Option<SourceStore>,
@@ -144,7 +145,7 @@ fn drawn_rate(rng: &mut Rng) -> u64 {
     950 + rng.below(101)
 }
 
-/// Replica number `at` as it is called.
+/// Returns the name of replica number `at`.
 pub fn name(at: usize) -> String {
     format!("n{}", at + 1)
 }
@@ -160,7 +161,7 @@ pub fn keys() -> Keys {
 }
 
 impl Cluster {
-    /// The shards that running nodes have, each with its range and its objects at the member that is furthest.
+    /// Returns the shards on running nodes, each with its range and object count on the most advanced member.
     pub fn shards(&self) -> BTreeMap<GroupId, (HashRange, u64)> {
         let mut found = Vec::new();
         for machine in &self.machines {
@@ -173,12 +174,12 @@ impl Cluster {
         found.into_iter().map(|(_, group, held)| (group, held)).collect()
     }
 
-    /// How far the split that is under way has come on any node.
+    /// Returns the step that the current split has reached on any node.
     pub fn split_step(&self) -> Option<SplitStep> {
         self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
 
-    /// The first replicas and two gateways, all starting.
+    /// Starts the initial replicas and two gateways.
     pub fn new(seed: u64, setup: Setup, scenario: Scenario) -> Self {
         let now = Arc::new(AtomicU64::new(0));
         let config = NodeConfig {
@@ -203,7 +204,7 @@ impl Cluster {
             lost: BTreeMap::new(),
             swapped: Vec::new(),
             setup,
-            // An operator may remove every first node.
+            // The operator may remove all of the initial nodes.
             seeds: (0..if scenario.has_operator() { MACHINES_MAX } else { setup.peers }).map(|at| peer(at).1).collect(),
             gateways: Vec::new(),
             gateway_lives: 0,
@@ -252,7 +253,7 @@ impl Cluster {
         }
     }
 
-    /// The process of a gateway dies with whatever is under way, and another one starts.
+    /// Kills a gateway with its in-flight requests, and restarts it.
     pub fn restart_gateway(&mut self, at: usize) {
         self.net.kill(&format!("g{}", at + 1), false);
         self.gateways[at].kill();
@@ -260,7 +261,7 @@ impl Cluster {
         self.start_gateway(at, self.gateway_lives);
     }
 
-    /// One more replica, starting: the first ones make the cluster, later ones ask to join it.
+    /// Starts another replica. The initial replicas bootstrap the cluster, and later ones join it.
     pub fn add(&mut self) -> usize {
         let at = self.machines.len();
         let clock = HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() };
@@ -281,7 +282,7 @@ impl Cluster {
         at
     }
 
-    /// From now on every disk takes its time for a blob.
+    /// Enables blob write latency on all disks.
     pub fn slow_down(&mut self) {
         self.slow = true;
         for (at, machine) in self.machines.iter_mut().enumerate() {
@@ -289,7 +290,7 @@ impl Cluster {
         }
     }
 
-    /// A router and an operator's handle on the clients' host, for what S3 has no request for.
+    /// Creates a router and an admin handle on the clients' host, for operations that S3 does not have.
     pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster, Seams)> + Send + use<> {
         let clock = HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() };
         let (seams, seeds) = (self.seams("c1", clock, 1), self.seeds.clone());
@@ -303,7 +304,7 @@ impl Cluster {
 
     fn seams(&self, host: &str, clock: HostClock, life: u64) -> Seams {
         let salt = host.bytes().fold(life, |salt, byte| salt.wrapping_mul(257) + u64::from(byte));
-        // Mixed, since the generators of neighbouring salts must not walk over the same numbers a step apart.
+        // Mix the salt, so that adjacent salts do not yield the same sequence shifted by one.
         let [seed, salt] = [self.seed, salt].map(|number| Rng::new(number).next_u64());
         let random = Seeded(Mutex::new(Rng::new(seed ^ salt.rotate_left(32))));
         Seams {
@@ -329,9 +330,9 @@ impl Cluster {
         self.ticks
     }
 
-    /// Starts the process of a replica that has none.
+    /// Starts a replica that is not running.
     pub fn start(&mut self, at: usize) {
-        // A machine that is back resets the streams of its earlier life, of which it knows nothing.
+        // A rebooted machine resets the connections from before its reboot.
         self.net.kill(&name(at), false);
         let machine = &mut self.machines[at];
         machine.lives += 1;
@@ -364,7 +365,7 @@ impl Cluster {
         });
     }
 
-    /// The process of a replica dies; its machine goes on.
+    /// Kills a replica's process. Its machine keeps running.
     pub fn kill(&mut self, at: usize) {
         self.net.kill(&name(at), false);
         let machine = &mut self.machines[at];
@@ -386,7 +387,7 @@ impl Cluster {
         }
     }
 
-    /// The machine of a replica loses its power: it falls silent, and what was not synced is lost, or a part of it.
+    /// Cuts the power of a replica's machine. It stops responding, and loses some or all of its unsynced data.
     pub fn cut_power(&mut self, at: usize, torn: bool, rng: &mut Rng) {
         self.net.kill(&name(at), true);
         let machine = &mut self.machines[at];
@@ -397,14 +398,14 @@ impl Cluster {
         machine.engine.cut_power(kept);
     }
 
-    /// A replica gets an empty volume in place of its own, which is returned. Its process must not run.
+    /// Replaces a replica's volume with an empty one, and returns the old volume. The process must not be running.
     pub fn wipe(&mut self, at: usize) -> Volume {
         let machine = &mut self.machines[at];
         let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
         let disk = SimulatedFiles::new(seed).with_clock(Arc::new(machine.clock.clone()));
         let old = self.mount(at, Volume { id: None, disk, engine: MemoryEngine::with_power_cuts() });
         if let Some(id) = old.id {
-            // A disk that was damaged before counts as it was then.
+            // A disk that was damaged earlier keeps its earlier snapshot.
             self.lost.entry(id).or_insert_with(|| old.disk.clone());
         }
         old
@@ -421,8 +422,8 @@ impl Cluster {
         }
     }
 
-    /// Destroys a machine that a command has declared unneeded. Unlike a lost disk, its disk counts for nothing. `heir` takes its
-    /// place in the `peers` of nodes that start from now on.
+    /// Destroys a machine that a command has declared safe to remove. Unlike a lost disk, its disk no longer counts as
+    /// a copy. `heir` replaces it in the `peers` of nodes that start later.
     pub fn retire(&mut self, at: usize, heir: usize) {
         self.kill(at);
         if let Some(id) = self.wipe(at).id {
@@ -435,7 +436,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a machine is the only one in `peers`, so that it has nobody to ask whether a cluster exists.
+    /// Whether a machine is the only one in `peers`, so that it cannot query a peer for an existing cluster.
     pub fn is_only_peer(&self, at: usize) -> bool {
         self.config.peers == [peer(at)]
     }
@@ -445,8 +446,8 @@ impl Cluster {
         (0..self.machines.len()).filter(|at| self.machines[*at].duty == Duty::On)
     }
 
-    /// One tick: bytes arrive, and every process runs a little, in an order drawn from the seed. A process that has
-    /// failed ends.
+    /// Runs one tick: delivers network traffic, and steps every process in an order drawn from the seed. Failed
+    /// processes exit.
     pub fn tick(&mut self) {
         self.ticks += 1;
         self.now.store(self.ticks, Ordering::Relaxed);
@@ -483,7 +484,7 @@ impl Cluster {
         self.machines[at].node.lock().as_ref()?.id()
     }
 
-    /// Whether every replica that is meant to run does, and says that it is ready.
+    /// Whether every replica that should be running is running and reports ready.
     pub fn is_ready(&self) -> bool {
         self.on_duty().map(|at| &self.machines[at]).all(|machine| {
             machine.host.runs() && machine.node.lock().as_ref().is_some_and(|node| node.not_ready().is_none())

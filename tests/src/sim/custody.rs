@@ -1,9 +1,10 @@
-//! The invariant *durable copies*: every blob that a committed entry names is on the disks of a majority of its shard's voters,
-//! of both sets during a joint change, and after `ack=all` on all voters that stay.
+//! Checks the invariant *durable copies*: every blob that a committed entry references is on the disks of a majority of
+//! its shard's voters (of both sets during joint consensus), and after `ack=all` on all remaining voters.
 //!
-//! It is checked in the tick in which a blob is first named, the voters change, a file of the blob is deleted or `ack=all` is
-//! answered. A file counts if it would survive a power cut and its node would serve it for that shard. A disk that the simulator
-//! took away counts with the files that it had; one that a command declared unneeded does not.
+//! It is checked in each tick in which a blob is first referenced, the voters change, a blob file is deleted or
+//! `ack=all` is acknowledged. A file counts if it would survive a power cut and its node would serve it for that shard.
+//! A disk that the simulator removed counts with the files that it had; one that a command declared safe to remove does
+//! not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,7 +19,7 @@ use super::cluster::{Cluster, name};
 pub enum Demand {
     /// A majority of the voters, as the custody guarantee requires.
     Majority,
-    /// One, on any node: what holds during a rolling upgrade, while older leaders promote learners that lack blobs.
+    /// One copy on any node. This holds during a rolling upgrade, while older leaders promote learners that lack blobs.
     LastCopy,
 }
 
@@ -29,13 +30,13 @@ pub struct Shard {
     pub applied: u64,
     /// One set, or two during a joint change.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// The shard that it was split off, and by which entry.
+    /// The parent shard, and the entry that split it.
     pub born: Option<(GroupId, u64)>,
-    /// The blobs that it names, and their lengths.
+    /// The referenced blobs and their lengths.
     blobs: BTreeMap<BlobId, u64>,
 }
 
-/// What is committed, and who must hold it.
+/// Tracks the committed blobs and the nodes that must store them.
 pub struct Custody {
     /// Every group that has applied an entry.
     pub groups: BTreeMap<GroupId, Shard>,
@@ -44,7 +45,7 @@ pub struct Custody {
 }
 
 impl Custody {
-    /// Before anything is committed.
+    /// Creates a checker with no committed state.
     pub fn new(demand: Demand) -> Self {
         Self { groups: BTreeMap::new(), acked_by_all: BTreeSet::new(), demand }
     }
@@ -54,8 +55,9 @@ impl Custody {
         self.groups.values().flat_map(|shard| &shard.voters)
     }
 
-    /// Checks what has changed in the last tick, and returns the changes of voters for the trace. `furthest` has the highest
-    /// applied index of each group and a machine that is there; `acked_by_all` the blobs for which `ack=all` was just answered.
+    /// Checks the changes of the last tick, and returns the voter changes for the trace. `furthest` has each group's
+    /// highest applied index and a machine that has reached it. `acked_by_all` has the blobs just acknowledged with
+    /// `ack=all`.
     pub fn check(
         &mut self,
         cluster: &Cluster,
@@ -139,7 +141,7 @@ impl Custody {
     }
 }
 
-/// A file that is looked for.
+/// Identifies a blob file to look for.
 struct BlobCopy {
     group: GroupId,
     blob: BlobId,
@@ -148,17 +150,17 @@ struct BlobCopy {
 
 impl BlobCopy {
     fn is_on(&self, cluster: &Cluster, node: NodeId) -> bool {
-        // A shard that was split off another one may have its file in that one's directory still.
+        // After a split, the file may still be in the parent shard's directory.
         let mut dirs = (1..=self.group.0).rev().map(GroupId);
         let Some(machine) = cluster.machines.iter().find(|machine| machine.id == Some(node)) else {
             return cluster.lost.get(&node).is_some_and(|disk| dirs.any(|under| self.is_under(disk, under)));
         };
-        // A node that does not run the shard now is asked when it does.
+        // A node that is not running the shard is checked once it does.
         let finds = |under| machine.node.lock().as_ref().and_then(|node| node.finds_under(self.group, under));
         dirs.any(|under| self.is_under(&machine.disk, under) && finds(under) != Some(false))
     }
 
-    /// A deletion is not synced, and a new file may not be: both must be there.
+    /// Deletions are not synced, and new files may not be, so the file must exist both now and after a power cut.
     fn is_under(&self, disk: &SimulatedFiles, under: GroupId) -> bool {
         let name = self.blob.to_string();
         let path = PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]));
@@ -166,7 +168,7 @@ impl BlobCopy {
     }
 }
 
-/// A group as the machine `at` has it, which has just applied the entry `applied`.
+/// Reads a group's state from the machine `at`, which has just applied the entry `applied`.
 fn read(cluster: &Cluster, at: usize, group: GroupId, applied: u64) -> Result<Shard, String> {
     let unreadable = |why: &str| format!("group {group} cannot be read on {}: {why}", name(at));
     let node = cluster.machines[at].node.lock();

@@ -1,4 +1,4 @@
-//! What lies between a node and its simulated disk: blobs take time to be synced, and every deletion of a blob file is noted.
+//! A layer between a node and its simulated disk that delays blob syncs and records blob file deletions.
 
 use std::io;
 use std::path::Path;
@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 
 /// A machine's storage device. It syncs one blob at a time.
 pub struct Device {
-    /// What a blob takes, milliseconds.
+    /// The time to sync one blob, in milliseconds.
     pub blob_ms: u64,
     /// The blobs of the running process that wait for their sync.
     queue: mpsc::Receiver<Job>,
-    /// The sync that is under way, and the milliseconds that it still takes.
+    /// The current sync, and its remaining time in milliseconds.
     syncing: Option<(Job, u64)>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
 }
@@ -25,14 +25,14 @@ impl Device {
         Self { blob_ms, queue: mpsc::channel().1, syncing: None, deleted: Arc::default() }
     }
 
-    /// The files of a process that starts. Syncs that an earlier process left never happen.
+    /// Returns the file system for a new process. Pending syncs of the previous process are discarded.
     pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
         let (syncs, queue) = mpsc::channel();
         (self.queue, self.syncing) = (queue, None);
         Arc::new(Attached { disk, syncs, deleted: self.deleted.clone() })
     }
 
-    /// Works for one millisecond.
+    /// Advances by one millisecond.
     pub fn step(&mut self) {
         while let Some((job, left)) = self.syncing.take().or_else(|| Some((self.queue.try_recv().ok()?, self.blob_ms)))
         {

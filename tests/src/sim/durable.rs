@@ -1,9 +1,9 @@
-//! What would be left if all machines lost their power in this moment: looked at on copies of their disks, from time to
-//! time, because every look costs as much as a start.
+//! Checks the state that would survive a power cut on all machines. The check runs on copies of the disks, and only
+//! periodically, because it costs as much as starting a node.
 //!
-//! - *durable quorum*: what anybody knows to be committed is on the disks of a majority of its group's voters;
-//! - *log matching*: where two logs have an entry of one leader at one place, they are the same up to there;
-//! - *what is durable stays*: a committed entry that was on a disk is there at every later look.
+//! - *durable quorum*: every entry known to be committed is on the disks of a majority of its group's voters;
+//! - *log matching*: two logs that have an entry from the same leader at the same index are identical up to it;
+//! - *what is durable stays*: a committed entry that was on a disk is still there at every later check.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,32 +17,32 @@ use holdfast_wire::id::{GroupId, NodeId};
 use super::cluster::{Cluster, name};
 use super::custody::{Custody, Shard};
 
-/// What earlier looks saw.
+/// The state seen by earlier checks.
 #[derive(Default)]
 pub struct Durable {
-    /// Committed entries that were on a machine's disk: up to which index.
+    /// The highest committed index that was seen on each machine's disk.
     held: BTreeMap<(GroupId, usize), u64>,
-    /// Logs of which the beginning was gone, at whatever look.
+    /// Logs that were found purged in any check.
     pub purged: BTreeSet<(GroupId, usize)>,
-    /// A machine whose disk is known to be damaged, until it has another: its log cannot be read.
+    /// A machine whose log is unreadable until its damaged disk is replaced.
     pub damaged: Option<usize>,
     /// Where the logs on lost disks end.
     lost: BTreeMap<NodeId, BTreeMap<GroupId, u64>>,
 }
 
 impl Durable {
-    /// A machine has a new disk.
+    /// Resets the state of a machine whose disk was replaced.
     pub fn forget(&mut self, at: usize) {
         self.held.retain(|(_, machine), _| *machine != at);
         self.damaged = self.damaged.filter(|damaged| *damaged != at);
     }
 
-    /// A group has left a machine. It may be back, with an empty log, before the next look.
+    /// Records that a group has left a machine. It may return with an empty log before the next check.
     pub fn forget_member(&mut self, member: (GroupId, usize)) {
         self.held.remove(&member);
     }
 
-    /// Looks at `cluster`, in which the places in `committed` are known to be committed; `custody` knows the voters.
+    /// Checks `cluster`, given the positions known to be `committed`. `custody` provides the voters.
     pub fn look(
         &mut self,
         cluster: &Cluster,
@@ -92,9 +92,10 @@ impl Durable {
                 let lost = self.lost.get(voter).and_then(|lasts| lasts.get(&group));
                 at.and_then(|at| lasts.get(&(group, at))).or(lost).is_some_and(|last| last >= applied)
             };
-            // What a shard began with is where the entry is that split it off.
+            // A shard's initial state is stored wherever the entry that split it off is.
             let parent = born.filter(|(_, at)| at == applied).map(|(parent, _)| parent);
-            // Once a joint membership is committed the leader may append the final one, which needs the new voters alone.
+            // Once a joint membership is committed the leader may append the final one, which needs the new voters
+            // alone.
             let Some(voters) = voters.last() else { continue };
             let holders = voters.iter().filter(|id| holds(*group, id) || parent.is_some_and(|of| holds(of, id)));
             let count = holders.count();
@@ -123,8 +124,8 @@ impl Durable {
                 ));
             }
         }
-        // A leader that was cut off has entries that nobody committed under numbers that others did. Logs that end with entries
-        // of the newest leader are those that hold what was committed before it, and what of its own was.
+        // A partitioned leader has uncommitted entries at indexes where others have committed different ones. Only logs
+        // that end with the newest leader's entries are sure to hold the committed entries.
         let newest =
             |of: GroupId| leaders.iter().filter(|((group, _), _)| *group == of).map(|(_, leader)| *leader).max();
         self.held = lasts
@@ -136,11 +137,11 @@ impl Durable {
     }
 }
 
-/// Entries of a log in order: where each stands, and a hash of what it says.
+/// The entries of a log in order, each as its position and a hash of its content.
 type Entries = Vec<(Position, u64)>;
 
-/// Whether two logs are the same up to the last place at which both have an entry of one leader; if not, where they
-/// differ.
+/// Checks that two logs are identical up to their last common entry from the same leader. Otherwise returns the index
+/// at which they differ.
 fn matching(one: &[(Position, u64)], two: &[(Position, u64)]) -> Result<(), u64> {
     let (Some((first, _)), Some((other, _))) = (one.first(), two.first()) else { return Ok(()) };
     let begin = first.index.max(other.index);

@@ -1,18 +1,18 @@
-//! A host: a process with a runtime of its own, whose time passes only in steps. Dropping the runtime is the process's
-//! death: every task ends where it stands.
+//! A simulated host: a process with its own runtime, whose time advances only in steps. Dropping the runtime kills the
+//! process and cancels all its tasks.
 
 use std::future::Future;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 
-/// The host. Without a process nothing happens on it.
+/// A host, which is idle unless it has a process.
 pub struct Host {
     runtime: Option<Runtime>,
-    /// Its process does not run for so many steps.
+    /// The number of steps for which the process stays paused.
     paused: u64,
     missed: Duration,
-    /// How fast its clock goes, thousandths of the true speed, and what of a step it owes.
+    /// The clock rate in thousandths of real speed, and the fraction of a step that is carried over.
     rate: u64,
     owed: u64,
 }
@@ -23,11 +23,11 @@ impl Default for Host {
     }
 }
 
-/// A clock that goes as it should.
+/// The rate of a clock without drift.
 const EVEN: u64 = 1000;
 
 impl Host {
-    /// Starts a process; one that ran dies.
+    /// Starts a process, killing the previous one.
     pub fn start(&mut self, main: impl Future<Output = ()> + Send + 'static) {
         self.kill();
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -46,7 +46,7 @@ impl Host {
         self.paused > 0
     }
 
-    /// The process is not scheduled for so many steps, while its clock goes on (`SIGSTOP`).
+    /// Pauses the process for `steps` steps while its clock keeps running (`SIGSTOP`).
     pub fn pause(&mut self, steps: u64) {
         self.paused = steps;
     }
@@ -56,25 +56,25 @@ impl Host {
         self.paused = 0;
     }
 
-    /// Lets the host's clock go faster or slower: so many thousandths of the true speed.
+    /// Sets the clock rate, in thousandths of real speed.
     pub fn drift(&mut self, rate: u64) {
         self.rate = rate;
     }
 
-    /// Does something more in the process.
+    /// Spawns a task in the process.
     pub fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         if let Some(runtime) = &self.runtime {
             runtime.spawn(work);
         }
     }
 
-    /// The process ends at once.
+    /// Kills the process immediately.
     pub fn kill(&mut self) {
         drop(self.runtime.take());
         (self.paused, self.missed) = (0, Duration::ZERO);
     }
 
-    /// Lets the process run for `time`: by its own clock a whole number of such steps, which now and then is none or two.
+    /// Runs the process for one step of `time`. With clock drift, it occasionally runs zero or two steps.
     pub fn step(&mut self, time: Duration) {
         let Some(runtime) = &self.runtime else { return };
         self.owed += self.rate;

@@ -1,5 +1,5 @@
-//! What must be true after every tick, by the names of `docs/invariants.md`. Looked at from outside, over all replicas
-//! and over time.
+//! The invariants that are checked after every tick, named as in `docs/invariants.md`. They are observed externally,
+//! across all replicas and over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +16,15 @@ struct Seen {
     life: u64,
 }
 
-/// What has been seen so far.
+/// The history that the invariants are checked against.
 #[derive(Default)]
 pub struct Watch {
-    /// Who led in each term.
+    /// The leaders of each term.
     leaders: BTreeSet<(GroupId, u64, NodeId)>,
-    /// Who began to lead in a term in which a higher node had begun, and what was committed there then.
+    /// Leaders that started after a higher node had started in the same term, and their commit position at that time.
     late: BTreeMap<(GroupId, u64, NodeId), u64>,
     members: BTreeMap<(GroupId, usize), Seen>,
-    /// The hash over all changes up to each place that somebody was seen at, and who was first.
+    /// The state hash at each observed position, and the node that reached it first.
     applied: BTreeMap<(GroupId, u64), (u64, usize)>,
     /// The id of the cluster that was bootstrapped first.
     cluster: Option<ClusterId>,
@@ -32,19 +32,19 @@ pub struct Watch {
     pub committed: BTreeMap<GroupId, u64>,
     /// The highest index of each group that was applied, and the machine that applied it first.
     pub furthest: BTreeMap<GroupId, (u64, usize)>,
-    /// Groups that have left a running machine since this was last emptied.
+    /// Groups that have left a running machine since this list was last cleared.
     pub left: Vec<(GroupId, usize)>,
-    /// Places and terms compared.
+    /// The number of positions and terms compared.
     pub checks: u64,
 }
 
 impl Watch {
-    /// A replica lost everything: what it forgets is no violation.
+    /// Resets the state of a wiped replica, whose data loss is not a violation.
     pub fn forget(&mut self, at: usize) {
         self.members.retain(|(_, member), _| *member != at);
     }
 
-    /// Checks the cluster as it is now; what is wrong, if anything.
+    /// Checks the current state of the cluster, and returns the first violation.
     pub fn check(&mut self, cluster: &Cluster) -> Result<(), String> {
         for (at, machine) in cluster.machines.iter().enumerate() {
             let node = machine.node.lock();
@@ -55,7 +55,7 @@ impl Watch {
                 return Err(format!("one cluster: {} has bootstrapped or joined a second cluster", name(at)));
             }
             let statuses = node.statuses();
-            // A group that has left a running node may come back, and begins anew.
+            // A group that has left a running node may return with an empty state.
             self.members.retain(|(group, member), seen| {
                 let left =
                     *member == at && seen.life == machine.lives && statuses.iter().all(|status| status.group != *group);
@@ -80,7 +80,7 @@ impl Watch {
                 if status.term < before.term {
                     return Err(format!("term goes back: {}: {} → {}", who(), before.term, status.term));
                 }
-                // Within a life what is committed and applied only grows; after a restart it may be found out anew.
+                // The commit and applied indexes only grow while a process runs. They may be lower after a restart.
                 if before.life == machine.lives
                     && (status.committed < before.committed || status.applied < before.applied)
                 {
@@ -99,7 +99,7 @@ impl Watch {
                     applied: status.applied,
                     life: machine.lives,
                 };
-                // State-machine safety, as far as places are seen between ticks.
+                // State-machine safety, for the positions that are observed between ticks.
                 if let Some((place, hash)) = node.applied_hash(group) {
                     let (known, by) = *self.applied.entry((group, place)).or_insert((hash, at));
                     if known != hash {
@@ -121,9 +121,9 @@ impl Watch {
         Ok(())
     }
 
-    /// Election safety. Votes are ordered by term, then node: within a term a later leader has a higher id, and the one
-    /// before it may believe in itself for a while. Who hears late of votes that were given before a higher node got them
-    /// may begin to lead even then, but nothing is committed by it: every majority has promised the higher one otherwise.
+    /// Election safety. Votes are ordered by term, then node ID, so a later leader in the same term has a higher ID,
+    /// and its predecessor may act as leader for a while. A node that receives delayed votes may still become leader,
+    /// but cannot commit anything, because a majority has since voted for the higher node.
     fn election(&mut self, status: &GroupStatus, who: &str) -> Result<(), String> {
         let (RaftRole::Leader, Some(own)) = (status.role, status.leader) else { return Ok(()) };
         let led = (status.group, status.term, own);
@@ -141,7 +141,7 @@ impl Watch {
         }
     }
 
-    /// Leader completeness, for a moment at which everybody is whole: whoever leads has all that was ever committed.
+    /// Leader completeness, checked while all nodes are healthy: each leader has every entry that was ever committed.
     pub fn complete(&self, cluster: &Cluster) -> Result<(), String> {
         for (at, machine) in cluster.machines.iter().enumerate() {
             let node = machine.node.lock();

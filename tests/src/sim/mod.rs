@@ -1,13 +1,13 @@
-//! Whole clusters in one thread and in simulated time: gateways with the whole S3 layer, replica nodes, and clients, each
-//! host on a runtime of its own whose clock only the simulation moves, over a network ([`net`]) and disks
-//! (`holdfast_replica::file::SimulatedFiles`) that lose what a real one may lose. Everything follows from one seed.
+//! Deterministic simulation of whole clusters in one thread: gateways with the full S3 layer, replica nodes and
+//! clients. Each host has its own runtime and simulated clock. The network ([`net`]) and the disks
+//! (`holdfast_replica::file::SimulatedFiles`) fail as real ones do. One seed determines the whole run.
 //!
-//! Why not turmoil, which steps runtimes in the same way: its cut links lose bytes for good, where TCP holds them back, it
-//! has no disks, and it would add io features to tokio in every build of the workspace.
+//! turmoil steps runtimes in the same way, but is not used: its partitions drop bytes that TCP would retransmit, it has
+//! no disks, and it would add I/O features to tokio in every build of the workspace.
 //!
-//! From the bottom up: [`net`], [`host`] (a process: its runtime can be dropped, paused, restarted), [`cluster`] (who
-//! runs where), [`faults`] and [`operator`] (what is done to them, drawn from the seed), [`invariants`] and [`custody`]
-//! (checked after every tick), [`run`] (safety phase, liveness phase, verdict).
+//! The layers, from the bottom up: [`net`], [`host`] (a process that can be killed, paused and restarted), [`cluster`]
+//! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`] and [`custody`] (checked
+//! after every tick), and [`run`] (safety phase, liveness phase, result).
 
 mod archive;
 pub mod cluster;

@@ -1,8 +1,8 @@
-//! The simulated network: streams between named hosts with latency, cut links and dead ends.
+//! The simulated network: streams between named hosts, with latency, partitions and dead peers.
 //!
-//! Streams are reliable and ordered, as TCP's are: a lost segment is a late one, a cut link holds everything back until
-//! it heals, the death of a process resets its streams, and a host that loses power says nothing at all. Bytes move only
-//! in [`SimNet::advance`], so that nothing depends on the order in which hosts run within a tick.
+//! Streams are reliable and ordered, as in TCP. A lost segment arrives late, a partition delays everything until it
+//! heals, a killed process resets its streams, and a host that loses power stops responding. Bytes move only in
+//! [`SimNet::advance`], so nothing depends on the order in which hosts run within a tick.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -20,14 +20,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::rng::Rng;
 
-/// Bytes under way in one direction of a stream.
+/// The maximum number of bytes in flight in one direction of a stream.
 const WINDOW: usize = 256 << 10;
 /// A lost segment is sent again after this long.
 const RETRANSMIT_US: u64 = 200_000;
-/// Between looks whether a link that is cut has healed, for those who connect over it.
+/// The interval at which a pending connect checks whether its link has healed.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
-/// The network. Clones are the same one.
+/// The network. Clones share their state.
 #[derive(Clone)]
 pub struct SimNet(Arc<Mutex<State>>);
 
@@ -35,7 +35,7 @@ struct State {
     rng: Rng,
     now_us: u64,
     latency_us: (u64, u64),
-    /// Of a thousand segments, so many are lost.
+    /// The segment loss rate, in thousandths.
     loss: u64,
     listeners: BTreeMap<String, Queue>,
     streams: BTreeMap<u64, Stream>,
@@ -56,9 +56,9 @@ struct Queue {
 struct Stream {
     hosts: [String; 2],
     pipes: [Pipe; 2],
-    /// Ends that still exist.
+    /// The number of ends that are still open.
     ends: u8,
-    /// Nothing moves any more and nobody is told: a host has lost its power.
+    /// Whether a host has lost power, which stalls the stream without notifying the peer.
     dead: bool,
 }
 
@@ -68,7 +68,7 @@ struct Pipe {
     last_due: u64,
     arrived: VecDeque<Bytes>,
     bytes: usize,
-    /// The writer has ended; when that arrives.
+    /// The time at which the writer's close arrives.
     fin: Option<u64>,
     ended: bool,
     reset: bool,
@@ -103,7 +103,7 @@ impl SimNet {
         Arc::new(HostNet { net: self.clone(), host: name.to_owned() })
     }
 
-    /// Lets time pass and whatever is due arrive.
+    /// Advances time and delivers the segments that are due.
     pub fn advance(&self, us: u64) {
         let state = &mut *self.0.lock();
         state.now_us += us;
@@ -142,7 +142,7 @@ impl SimNet {
         (state.latency_us, state.loss) = ((100, 1500), 0);
     }
 
-    /// Latency from `min` to `max` microseconds, and lost segments of a thousand.
+    /// Sets the latency range in microseconds, and the loss rate in thousandths.
     pub fn weather(&self, min: u64, max: u64, loss: u64) {
         let state = &mut *self.0.lock();
         (state.latency_us, state.loss) = ((min, max), loss);
@@ -153,10 +153,10 @@ impl SimNet {
         self.0.lock().distant = Some((host.to_owned(), us));
     }
 
-    /// The end of a host's process: its listeners are gone and its streams are reset, or, when its power is gone too,
-    /// simply silent.
+    /// Closes the listeners of a killed process and resets its streams. After a power cut (`silent`), the streams stall
+    /// instead.
     pub fn kill(&self, host: &str, silent: bool) {
-        // Streams that nobody has accepted yet take the lock when they are dropped: after the state, which stands below.
+        // Unaccepted streams take the lock when they are dropped, so they must be dropped after the guard below.
         let mut gone = Vec::new();
         let state = &mut *self.0.lock();
         let listeners: Vec<_> = state.listeners.keys().filter(|address| host_of(address) == host).cloned().collect();
@@ -237,7 +237,7 @@ fn nowhere() -> SocketAddr {
 impl Listener for SimListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn Connection>, SocketAddr)>> {
         Box::pin(std::future::poll_fn(|cx| {
-            // Without the queue the process is dead: nothing comes any more.
+            // If the queue is gone, the process is dead and no connection will arrive.
             let state = &mut *self.net.0.lock();
             let Some(queue) = state.listeners.get_mut(&self.address) else { return Poll::Pending };
             match queue.accepted.pop_front() {
@@ -339,7 +339,7 @@ impl Drop for End {
         let state = &mut *self.net.0.lock();
         let Some(stream) = state.streams.get_mut(&self.id) else { return };
         stream.ends -= 1;
-        // What comes for an end that is gone is answered with a reset.
+        // Data for a closed end causes a reset.
         let pipe = &mut stream.pipes[1 - self.side];
         pipe.reset |= !stream.dead;
         pipe.wake();

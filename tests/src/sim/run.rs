@@ -1,5 +1,5 @@
-//! A run: the workload under faults with the invariants after every tick (safety), then without faults until everything
-//! is whole and serves (liveness), then the result of all checkers.
+//! One simulation run: the workload under faults with invariant checks after every tick (safety), then without faults
+//! until the cluster has recovered (liveness), then the final checkers.
 
 use std::fmt;
 use std::path::Path;
@@ -29,12 +29,12 @@ use crate::client::raw::{Raw, Wire};
 use crate::history::workload::{Finished, Plan, Workload};
 use crate::rng::Rng;
 
-/// How a run is made.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What is done to the cluster.
+    /// The faults to inject.
     pub scenario: Scenario,
-    /// Everything follows from it.
+    /// The seed, which determines the whole run.
     pub seed: u64,
     /// Length of the safety phase.
     pub safety: Duration,
@@ -45,42 +45,42 @@ pub struct Options {
     pub demand: Demand,
 }
 
-/// Between looks at what is durable, ms.
+/// The interval between durability checks, in milliseconds.
 const LOOK_EVERY: u64 = 457;
-/// Forming the cluster may take this long.
+/// The timeout for bootstrapping the cluster.
 const FORMED_WITHIN: u64 = 20_000;
-/// After the last fault everything must be whole after this long, and have served.
+/// The timeout for recovering and serving requests after the last fault.
 const WHOLE_WITHIN: u64 = 40_000;
 /// After the last fault the operator's commands, and the moves that they began, must end within this long.
 const MOVED_WITHIN: u64 = 60_000;
 /// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
 const MIGRATED_WITHIN: u64 = 90_000;
-/// Operations that must go through after healing.
+/// The number of operations that must succeed after healing.
 const SERVED: u64 = 60;
 /// The final scan may take this long.
 const SCAN_WITHIN: u64 = 120_000;
 
-/// What a run came to.
+/// The result of a run.
 pub struct Run {
-    /// Lines of what happened.
+    /// The trace, one event per line.
     pub trace: Vec<String>,
-    /// What was wrong; `None`: nothing.
+    /// The failure, if any.
     pub violation: Option<String>,
-    /// Things that happened.
+    /// The run's counters.
     pub figures: Figures,
 }
 
-/// Numbers of a run.
+/// The counters of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
     pub simulated_ms: u64,
-    /// Faults that were there.
+    /// The number of injected faults.
     pub faults: u64,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: u64,
     /// Acknowledged writes among them.
     pub acknowledged: u64,
-    /// Invariants looked at.
+    /// The number of invariant checks.
     pub checks: u64,
     /// Logs of groups that were purged on some machine.
     pub purged: u64,
@@ -144,14 +144,14 @@ struct Course {
     archive: Archive,
     operator: Option<Operator>,
     migration: Arc<Mutex<MigrationLog>>,
-    /// When to look at what is durable.
+    /// The time of the next durability check.
     look_ms: u64,
     scenario: Scenario,
     adversary: Adversary,
     trace: Vec<String>,
 }
 
-/// Where work of the clients' host leaves its result.
+/// Receives the result of a task on the clients' host.
 type Slot<T> = Arc<Mutex<Option<T>>>;
 
 impl Course {

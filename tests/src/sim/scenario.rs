@@ -1,4 +1,4 @@
-//! Which faults a run has.
+//! The fault scenarios of the simulation.
 
 use std::fmt;
 use std::time::Duration;
@@ -26,19 +26,20 @@ pub enum Scenario {
     Transfer,
     /// Machines lose their power in the moment of an election.
     Election,
-    /// Half of the writes ask for the leader's word alone, and leaders die.
+    /// Half of the writes are acknowledged by the leader alone, and leaders are killed.
     Early,
     /// The collector runs every 25 milliseconds, among the faults of [`Mixed`](Self::Mixed).
     Collect,
-    /// Four nodes, of which one after the other is drained, among kills and partitions.
+    /// Four nodes are drained in turn, during kills and partitions.
     Members,
     /// A bit of a log flips while its machine is off.
     LogRot,
     /// A replica loses its disk, and others are killed, paused and cut off while it gets everything back.
     Wipe,
-    /// Nothing: the workload alone.
+    /// The workload runs without faults.
     Calm,
-    /// Wall clocks jump by up to an hour and every clock goes up to 5 % too fast or too slow, among kills and partitions.
+    /// Wall clocks jump by up to an hour and every clock goes up to 5 % too fast or too slow, among kills and
+    /// partitions.
     Clocks,
     /// Bytes of blobs cannot be read any more (`EIO`), among kills.
     Latent,
@@ -50,11 +51,12 @@ pub enum Scenario {
     Split,
     /// New shards are split again at once, also while a node is away and has yet to apply the split before.
     Cascade,
-    /// All keys are in one directory, which comes to lie in many shards.
+    /// All keys are in one directory, which ends up spanning many shards.
     Directory,
     /// Nodes of three zones join and are drained while shards are split.
     Spread,
-    /// An operator adds, drains and removes nodes, splits shards and makes backups, several at once, among other faults.
+    /// An operator adds, drains and removes nodes, splits shards and makes backups, several at once, among other
+    /// faults.
     Operator,
     /// An operator adds new nodes and decommissions all old ones at once, while shards are split.
     Turnover,
@@ -80,7 +82,7 @@ const SIMPLE: [Scenario; 9] = [
 ];
 
 impl Scenario {
-    /// All of them.
+    /// All scenarios.
     pub const ALL: [Self; 29] = [
         Self::Mixed,
         Self::Kill,
@@ -113,7 +115,7 @@ impl Scenario {
         Self::Migrate,
     ];
 
-    /// By its name.
+    /// Parses a scenario's name.
     pub fn of(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|scenario| scenario.to_string() == text)
     }
@@ -122,11 +124,11 @@ impl Scenario {
     pub fn strikes(self) -> Vec<Self> {
         match self {
             Self::Mixed => SIMPLE.to_vec(),
-            // Rot apart, which the collector has nothing to do with.
+            // Bit rot is excluded, because it does not involve garbage collection.
             Self::Collect => vec![Self::Kill, Self::Power, Self::Partition, Self::Weather, Self::Transfer],
             Self::Members => vec![Self::Members, Self::Members, Self::Kill, Self::Partition, Self::Power],
             Self::Early => vec![Self::Early, Self::Early, Self::Partition],
-            // Without an election for a while there is none to wait for.
+            // Trigger elections, so that there are some to wait for.
             Self::Election => vec![Self::Early, Self::Transfer],
             Self::Clocks => vec![Self::Clocks, Self::Clocks, Self::Kill, Self::Partition, Self::Transfer],
             Self::Latent => vec![Self::Latent, Self::Latent, Self::Kill],
@@ -148,12 +150,12 @@ impl Scenario {
         }
     }
 
-    /// So many nodes, if that is enough for the scenario.
+    /// Returns the requested node count, adjusted to what the scenario needs.
     pub fn nodes(self, asked: usize) -> usize {
         if matches!(self, Self::Members | Self::Spread) { asked.max(4) } else { asked }
     }
 
-    /// Between two rounds of the collector.
+    /// The garbage collection interval.
     pub fn collects_every(self) -> Duration {
         match self {
             Self::Collect | Self::Undelete => Duration::from_millis(25),
@@ -164,12 +166,13 @@ impl Scenario {
         }
     }
 
-    /// How old bytes without an entry may become: longer than any request here lasts, where clocks do not jump.
+    /// The maximum age of an uncommitted blob. It exceeds the duration of any request unless clocks jump.
     pub fn upload_max(self) -> Duration {
         Duration::from_secs(if self == Self::Collect || self.has_operator() { 15 } else { 24 * 3600 })
     }
 
-    /// How many times as long as usual faults are injected. Moves and migrations take seconds, and are to meet faults.
+    /// The multiplier for the length of the fault phase. Moves and migrations take seconds, and must overlap with
+    /// faults.
     pub fn length(self) -> u64 {
         match self {
             Self::Migrate => 3,
@@ -183,7 +186,7 @@ impl Scenario {
         matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence)
     }
 
-    /// Whether copies of blobs go bad.
+    /// Whether blob copies are corrupted.
     pub fn rots(self) -> bool {
         self.strikes().iter().any(|strike| matches!(strike, Self::Rot | Self::Latent))
     }
@@ -198,7 +201,7 @@ impl Scenario {
         self == Self::Clocks
     }
 
-    /// So many voters every group should have.
+    /// The replication factor.
     pub fn copies(self) -> u8 {
         if self == Self::Grow { 5 } else { 3 }
     }

@@ -6,9 +6,9 @@ use super::run::Options;
 use super::scenario::Scenario;
 use crate::rng::Rng;
 
-/// Nodes that a cluster has at most at one time.
+/// The maximum number of nodes at one time.
 pub const NODES_MAX: usize = 7;
-/// Machines that a run uses at most, retired ones included.
+/// The maximum number of machines in a run, including retired ones.
 pub const MACHINES_MAX: usize = 9;
 
 /// How a cluster is set up.
@@ -32,7 +32,7 @@ pub struct Setup {
     pub upload_every: Duration,
     /// Whether further uploads ask for `ack=all`.
     pub ack_all: bool,
-    /// What the slowest disk takes for a blob, milliseconds. Uploads alone keep it busy for less than half of the time.
+    /// The slowest disk's time per blob, in milliseconds. Uploads alone keep it less than half busy.
     slowest_ms: u64,
     /// The seed of the run.
     pub seed: u64,
@@ -84,7 +84,7 @@ impl Setup {
         }
     }
 
-    /// What the disk of machine `at` takes for a blob, milliseconds.
+    /// Returns the time per blob of the disk of machine `at`, in milliseconds.
     pub fn blob_ms(&self, at: usize) -> u64 {
         let mut rng = Rng::new(Rng::new(self.seed).next_u64() ^ at as u64);
         self.slowest_ms / rng.pick(&[1, 1, 2, 10])

@@ -1,5 +1,5 @@
-//! A client that deletes and overwrites what it needs, and brings it back: it knows at any time what must still be there
-//! to be brought back, and with which bytes.
+//! A client that deletes, overwrites and undeletes objects. It tracks which objects must still be recoverable, and
+//! their contents.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +19,18 @@ use super::archive::{create_bucket, get};
 use super::cluster::UNDELETE;
 use crate::rng::Rng;
 
-/// What came of it.
+/// The state and results of the client.
 #[derive(Debug, Default)]
 pub struct Regret {
-    /// Objects that came back and were read.
+    /// The number of objects that were undeleted and read back.
     pub back: u64,
-    /// Those that had been gone for too long.
+    /// The number of objects whose undelete window had expired.
     pub too_late: u64,
-    /// What must not be.
+    /// The violation that was found, if any.
     pub violations: Vec<String>,
-    /// It is to end.
+    /// Tells the client to stop.
     pub enough: bool,
-    /// It has ended.
+    /// Whether the client has stopped.
     pub ended: bool,
 }
 
@@ -41,14 +41,14 @@ struct Thing {
     text: String,
 }
 
-/// One key: what it holds, and what is gone and since when at the earliest.
+/// One key's current object, and its deleted objects with their earliest possible deletion times.
 struct Shelf {
     key: ObjectKey,
     holds: Option<Thing>,
     gone: Vec<(Thing, Instant)>,
 }
 
-/// Does so in a bucket of its own, until it is told that it is enough.
+/// Runs the client in its own bucket until it is told to stop.
 pub async fn regret(router: Router, mut rng: Rng, told: Arc<Mutex<Regret>>) {
     let bucket = create_bucket(&router, "regret").await;
     for number in 0.. {
@@ -62,7 +62,7 @@ pub async fn regret(router: Router, mut rng: Rng, told: Arc<Mutex<Regret>>) {
             sleep(Duration::from_millis(rng.below(400))).await;
             match one(&router, &bucket, &mut shelf, &mut rng, number * 100 + step, &told).await {
                 Ok(()) => {}
-                // Nobody knows what this key holds now: on to another one.
+                // The state of this key is now unknown, so continue with another.
                 Err(_) => break,
             }
         }
@@ -115,7 +115,7 @@ async fn one(
     let violation = |what: String| told.lock().violations.push(format!("{key}: {what}"));
     match write(router, bucket, &key, Write::Undelete(undelete)).await {
         Ok(WriteOutcome::Stored { seq, .. }) => {
-            // The newest by its number is what goes without saying.
+            // The newest object is the default, so its number can be omitted.
             shelf.gone.sort_by_key(|(thing, _)| thing.seq);
             let Some((thing, _)) = shelf.gone.pop() else {
                 violation("an object was restored although none was deleted".to_owned());
@@ -142,13 +142,13 @@ async fn one(
         Err(RouteError::Refused(Refusal::NotKept)) => {
             shelf.gone.sort_by_key(|(thing, _)| thing.seq);
             if let Some((_, since)) = shelf.gone.pop() {
-                // It was decided now at the latest, and gone when its deletion began at the earliest.
+                // The decision was made no later than now, and the deletion took effect no earlier than it began.
                 let at_most = since.elapsed();
                 if at_most < UNDELETE {
                     let ms = at_most.as_millis();
                     violation(format!("evicted at most {ms} ms after its deletion"));
                 }
-                // All of it is older.
+                // All deleted objects are older than the window.
                 shelf.gone.clear();
                 told.lock().too_late += 1;
             }

@@ -1,5 +1,5 @@
-//! The proxy for remote buckets. A request is authorized locally, rebuilt, signed again and sent to the remote. Bodies are
-//! streamed, and the remote's response is passed on with local names.
+//! The proxy for remote buckets. A request is authorized locally, rebuilt, signed again and sent to the remote. Bodies
+//! are streamed, and the remote's response is passed on with local names.
 
 mod bulk;
 mod cached;

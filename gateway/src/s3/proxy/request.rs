@@ -53,7 +53,8 @@ const FORWARDED_AMZ_HEADERS: [&str; 19] = [
     "x-amz-write-offset-bytes",
 ];
 
-/// Headers that policies decide about. They are written from the intent that was authorized, never copied from the client.
+/// Headers that policies decide about. They are written from the intent that was authorized, never copied from the
+/// client.
 const AUTHORIZED: [(&str, ActionKey); 8] = [
     ("x-amz-metadata-directive", ActionKey::MetadataDirective),
     ("x-amz-object-lock-legal-hold", ActionKey::LegalHold),

@@ -1,4 +1,4 @@
-//! Operations through s3s, as HTTP, against a replica in memory.
+//! Tests operations as HTTP requests through s3s, against an in-memory replica.
 
 mod cached;
 mod forms;
@@ -46,7 +46,7 @@ struct Gateway {
 
 struct Reply {
     status: StatusCode,
-    /// What the server makes of it.
+    /// Converts the response as the server does.
     chosen: Option<StatusCode>,
     headers: HeaderMap,
     body: Bytes,
@@ -237,7 +237,7 @@ async fn no_client_waits_until_what_it_uploaded_in_vain_is_reclaimed() {
         assert_eq!(put.element("Code"), code, "{}", put.text());
     }
     assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
-    // This replica takes a blob with the write that names it, refused or not.
+    // This replica consumes a blob with the write that references it, even if the write is rejected.
     assert_eq!(gateway.uncommitted().await, 1, "the collector's");
 }
 
@@ -313,7 +313,7 @@ async fn copies_within_and_across_shards() {
     let gateway = Gateway::start().await;
     let body = pattern(2 * MIB);
     let put = gateway.put("s/a+b", &[("content-type", "text/x"), ("x-amz-meta-a", "1")], body.clone()).await;
-    // Enough root directories for both shards to be among them.
+    // Use enough top-level directories to cover both shards.
     for target in ["s/copy", "t1/copy", "t2/copy", "t3/copy", "t4/copy"] {
         let copy = gateway.put(target, &[("x-amz-copy-source", "bucket/s/a%2Bb")], "").await;
         assert_eq!(copy.status, StatusCode::OK, "{}", copy.text());

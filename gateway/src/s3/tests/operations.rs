@@ -9,7 +9,7 @@ const PAGE: &str = include_str!("../../../../docs/s3-compatibility.md");
 /// Operations that s3s knows.
 const ALL: usize = 114;
 
-/// What the page says of each operation: `yes`, `stub` or `refused`.
+/// Returns the documented support level of each operation: `yes`, `stub` or `refused`.
 fn documented() -> BTreeMap<String, &'static str> {
     let table = PAGE.split_once("<!-- begin: operations -->").expect("the table begins").1;
     let table = table.split_once("<!-- end: operations -->").expect("the table ends").0;

@@ -1,4 +1,4 @@
-//! A replica of one node in memory: root and two shards over one table, enough to carry S3's operations.
+//! An in-memory, single-node replica for S3 tests. The root group and two shards share one table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,23 +47,23 @@ pub struct Tables {
 pub struct Replica(pub Arc<Mutex<Tables>>);
 
 impl Replica {
-    /// How many writes there were.
+    /// Returns the number of writes so far.
     pub fn writes(&self) -> u64 {
         let tables = self.0.lock();
         tables.index + tables.changes
     }
 
-    /// Forgets everything.
+    /// Clears all state.
     pub fn clear(&self) {
         *self.0.lock() = Tables::default();
     }
 
-    /// The keys that are there, in order.
+    /// Returns the stored keys, in order.
     pub fn keys(&self) -> Vec<String> {
         self.0.lock().objects.keys().cloned().collect()
     }
 
-    /// Puts an object there.
+    /// Stores an object directly.
     pub fn set(&self, key: &str, text: &'static str) {
         let mut tables = self.0.lock();
         let (key, etag) = (key.parse().unwrap(), "0".repeat(32));
@@ -71,7 +71,7 @@ impl Replica {
         tables.store(Seq::default(), &key, Attributes::default(), etag, None, Vec::new(), bytes);
     }
 
-    /// The bucket's objects are in another store, as its document says.
+    /// Makes the bucket remote, as described by its document.
     pub fn away(&self, at: &str) {
         let mut tables = self.0.lock();
         tables.configuration.documents.insert(Document::Elsewhere, at.to_owned());

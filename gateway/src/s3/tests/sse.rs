@@ -35,7 +35,7 @@ fn borrowed<'a>(headers: &'a [(&'static str, String)]) -> Vec<(&'a str, &'a str)
     headers.iter().map(|(name, value)| (*name, value.as_str())).collect()
 }
 
-/// Whether a run of the plain bytes is among those that the replica keeps under this key.
+/// Whether the bytes that the replica stores under this key contain a run of the plaintext.
 fn leaks(gateway: &Gateway, key: &str, plain: &[u8]) -> bool {
     let stored = gateway.replica.stored(key);
     let probe = &plain[..plain.len().min(24)];

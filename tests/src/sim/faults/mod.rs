@@ -1,6 +1,5 @@
-//! What is done to a cluster, drawn from the seed. Within a run the faults stay such that nothing acknowledged may be
-//! lost: any set of machines may lose its power, but at most one replica at a time loses its disk, and only when the
-//! others are whole.
+//! Fault injection, drawn from the seed. The faults never justify losing an acknowledged write: any set of machines may
+//! lose power, but only one replica at a time loses its disk, and only while the others are healthy.
 
 mod split;
 mod strike;
@@ -15,16 +14,16 @@ use super::cluster::{Cluster, Duty, name};
 use super::scenario::Scenario;
 use crate::rng::Rng;
 
-/// So many nodes a cluster that grows comes to.
+/// The final node count of a growing cluster.
 pub const GROWN: usize = 5;
 
 /// A node checks its blob store every two seconds, and ends if a sync has failed.
 const FAILED_SYNC_NOTICED_MS: u64 = 2500;
 
-/// What happened, for the trace.
+/// A line for the trace.
 pub type Event = String;
 
-/// The one who does it.
+/// Injects the faults.
 pub struct Adversary {
     scenario: Scenario,
     rng: Rng,
@@ -36,13 +35,13 @@ pub struct Adversary {
     relented_ms: Option<u64>,
     /// Replicas that lost everything.
     pub wiped: Vec<usize>,
-    /// The replica whose log rots, once it does.
+    /// The replica whose log was corrupted, if any.
     pub rotten: Option<usize>,
-    /// Blobs of which copies were spoilt, and on which machines.
+    /// The blobs with corrupted copies, and the machines that hold those copies.
     spoilt: BTreeMap<PathBuf, BTreeSet<usize>>,
-    /// The one that is to hold nothing.
+    /// The node that is being drained.
     drained: Option<usize>,
-    /// The highest term of each group, and when the power goes because one rose.
+    /// The highest term of each group, and the time of the power cut that a new term has triggered.
     terms: BTreeMap<GroupId, u64>,
     cut_ms: Option<u64>,
     /// When the next split may be ordered.
@@ -50,12 +49,11 @@ pub struct Adversary {
     ambush: Option<split::Ambush>,
     /// No new fault begins while this is set.
     pub holds_off: bool,
-    /// Faults of each kind that were really there.
+    /// The number of injected faults of each kind.
     pub installed: u64,
 }
 
 impl Adversary {
-    /// For a scenario and a seed.
     pub fn new(scenario: Scenario, seed: u64) -> Self {
         let rng = Rng::new(seed ^ 0x6661_756c_7473_0000);
         Self {
@@ -78,7 +76,7 @@ impl Adversary {
         }
     }
 
-    /// Does what is due; what it did.
+    /// Runs the action that is due, and returns its event.
     pub fn act(&mut self, cluster: &mut Cluster) -> Option<Event> {
         let now = cluster.now_ms();
         if self.next_ms == 0 {
@@ -94,18 +92,18 @@ impl Adversary {
             cluster.start(machine);
             return Some(format!("{} starts", name(machine)));
         }
-        // A process that ended by itself is started again, as a supervisor does.
+        // Restart a process that has exited, as a supervisor would.
         for at in 0..cluster.machines.len() {
             if !cluster.machines[at].host.runs() && !self.is_down(cluster, at) {
                 let why = cluster.machines[at].died.lock().clone().unwrap_or_default();
                 if self.rotten == Some(at) && why.starts_with("not started") && self.wiped.is_empty() {
-                    // It says that it cannot be trusted; whoever runs it gives it an empty disk.
+                    // The node reports corruption, so the operator gives it an empty disk.
                     cluster.wipe(at);
                     self.wiped.push(at);
                     self.down.push((at, now + 200));
                     return Some(format!("{} is replaced: {why}", name(at)));
                 }
-                // What a failed sync left is as good as lost.
+                // Data left by a failed sync counts as lost.
                 cluster.cut_power(at, true, &mut self.rng);
                 self.down.push((at, now + 200));
                 return Some(format!("{} has exited: {why}", name(at)));
@@ -135,7 +133,7 @@ impl Adversary {
         }
         self.next_ms = now + 400 + self.rng.below(1500);
         let scenario = match self.scenario {
-            // What the others are to happen among comes first.
+            // Set up the scenario's background condition before the other faults.
             Scenario::Grow if cluster.machines.len() < GROWN => Scenario::Grow,
             Scenario::Absence if self.installed == 0 => Scenario::Absence,
             Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
@@ -146,22 +144,22 @@ impl Adversary {
         Some(event)
     }
 
-    /// Whether no fault lasts.
+    /// Whether no fault is active.
     pub fn is_idle(&self) -> bool {
         self.heal_ms.is_none() && self.down.is_empty()
     }
 
-    /// Whether a node whose log has rotted is off or starting: it will say that it cannot be trusted, and has to get an empty disk.
+    /// Whether a node with a corrupt log is down or starting. It will report the corruption and need an empty disk.
     pub fn owes_a_disk(&self, cluster: &Cluster) -> bool {
         self.wiped.is_empty() && self.rotten.is_some_and(|at| cluster.machines[at].node.lock().is_none())
     }
 
-    /// Whether a node is still away for longer than an upload may take: the run waits for its return.
+    /// Whether a node is still in an outage that outlasts the upload timeout. The run waits for its return.
     pub fn awaits_a_return(&self) -> bool {
         self.scenario == Scenario::Absence && !self.down.is_empty()
     }
 
-    /// Restarts a node that has noticed only after the end of all faults that a sync failed before it.
+    /// Restarts a node that detected a failed sync only after all faults had ended.
     pub fn restart_late(&mut self, cluster: &mut Cluster) -> Option<Event> {
         self.relented_ms.filter(|ended| cluster.now_ms() < ended + FAILED_SYNC_NOTICED_MS)?;
         let failed_sync = |why: &String| why.contains("a sync of the blob store has failed");
@@ -195,7 +193,8 @@ impl Adversary {
         }
     }
 
-    /// Cuts the power a few milliseconds after a term has risen: votes have just been given, and perhaps not yet stored.
+    /// Cuts the power a few milliseconds after a term has risen: votes have just been given, and perhaps not yet
+    /// stored.
     fn watch_elections(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
         for machine in &cluster.machines {
             let node = machine.node.lock();
@@ -226,7 +225,7 @@ impl Adversary {
     }
 }
 
-/// A machine that leads something, if one does.
+/// Picks a machine that leads a group, if any does.
 fn leader(cluster: &Cluster, rng: &mut Rng) -> Option<usize> {
     let leads = |at: &usize| {
         let node = cluster.machines[*at].node.lock();

@@ -1,4 +1,4 @@
-//! Orders to split, one after the other, and faults that lie in wait for a step of them.
+//! Requests splits one at a time, and injects faults at chosen steps of them.
 
 use holdfast_replica::node::SplitStep;
 use holdfast_wire::heartbeat::RaftRole;
@@ -11,17 +11,17 @@ use crate::sim::scenario::Scenario;
 const STEPS: [SplitStep; 5] =
     [SplitStep::Ordered, SplitStep::Preparing, SplitStep::Decided, SplitStep::Applied, SplitStep::Started];
 
-/// A fault that waits for a split.
+/// A fault that is triggered by a step of a split.
 #[derive(Clone, Copy)]
 pub(super) struct Ambush {
     shard: GroupId,
     step: SplitStep,
-    /// Ticks behind that step.
+    /// The delay after that step, in ticks.
     delay: u64,
 }
 
 impl Adversary {
-    /// Orders the next split if none is under way.
+    /// Requests the next split if none is in progress.
     pub(super) fn order_split(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
         if now < self.split_ms || cluster.split_step().is_some() {
             return None;
@@ -34,14 +34,14 @@ impl Adversary {
             _ => shards.keys().nth(self.rng.below(shards.len().max(1) as u64) as usize),
         }?;
         let asked = cluster.machines[root].node.lock().as_ref()?.split(shard);
-        // Refused or begun, both are fine.
+        // The request may be rejected.
         cluster.machines[root].host.spawn(async move { drop(asked.await) });
         let ambush = Ambush { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
         self.ambush = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(ambush);
         Some(format!("shard {shard} is asked to split"))
     }
 
-    /// Strikes if the split has come so far.
+    /// Injects the pending fault if the split has reached its step.
     pub(super) fn spring(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
         let ambush = self.ambush.as_mut().filter(|ambush| cluster.split_step() >= Some(ambush.step))?;
         if ambush.delay > 0 {

@@ -1,4 +1,4 @@
-//! The single faults.
+//! The individual faults.
 
 use std::path::{Path, PathBuf};
 
@@ -14,11 +14,11 @@ use crate::sim::scenario::Scenario;
 use crate::sim::source::SOURCE;
 
 impl Adversary {
-    /// Does something of this kind; `None` if that is not possible now.
+    /// Injects a fault of this kind; `None` if that is not possible now.
     pub(super) fn strike(&mut self, scenario: Scenario, cluster: &mut Cluster, now: u64) -> Option<Event> {
         let count = cluster.machines.len();
         let any = self.rng.below(count as u64) as usize;
-        // Who leads is hit half of the time.
+        // Target a leader half of the time.
         let one = if self.rng.percent(50) { leader(cluster, &mut self.rng).unwrap_or(any) } else { any };
         let outage = 50 + self.rng.below(2500);
         if self.is_down(cluster, one) {
@@ -82,7 +82,7 @@ impl Adversary {
                 Some(format!("{many} disks from {} on fail to sync soon", name(one)))
             }
             Scenario::Rot => {
-                // One of three may have been away when it was written.
+                // One of the three replicas may have been down when the blob was written.
                 let most = if self.scenario == Scenario::Rot { count - 1 } else { 1 };
                 let files = self.spoilable(cluster, one, most);
                 if files.is_empty() {
@@ -101,7 +101,7 @@ impl Adversary {
                 Some(format!("a bit of {} of {} flips", file.display(), name(one)))
             }
             Scenario::Latent => {
-                // One of three may have been away when it was written.
+                // One of the three replicas may have been down when the blob was written.
                 let files = self.spoilable(cluster, one, 1);
                 if files.is_empty() {
                     return None;
@@ -136,7 +136,7 @@ impl Adversary {
                 let (group, to, service): (_, NodeId, _) = group?;
                 let asked = service.call(Request::TransferLeader { group, to }, Body::empty());
                 cluster.machines[one].host.spawn(async move {
-                    // Refused or done, both are fine.
+                    // The request may be rejected.
                     let _ = asked.await;
                 });
                 Some(format!("{} transfers leadership of group {group} to node {to}", name(one)))
@@ -144,7 +144,7 @@ impl Adversary {
             Scenario::Split | Scenario::Cascade | Scenario::Directory | Scenario::Spread => None,
             Scenario::Operator | Scenario::Turnover | Scenario::Volumes => None,
             Scenario::Absence => {
-                // Its files are older than any upload when it returns: by the time that has passed, or by its clock.
+                // When the node returns, its files are older than the upload timeout, by elapsed time or by its clock.
                 let long = self.installed == 0 && self.rng.percent(25);
                 let outage = if long { self.scenario.upload_max().as_millis() as u64 + outage } else { 2500 + outage };
                 let skew_ms = if long { 0 } else { 25 * 3_600_000 };
@@ -248,7 +248,7 @@ impl Adversary {
                 apart(cluster, &hosts);
                 format!("{one} is cut off from all hosts")
             }
-            // It may believe that it leads, and clients reach it.
+            // The node may still act as leader, and clients can reach it.
             4 | 5 => {
                 apart(cluster, &replicas);
                 format!("{one} is cut off from the other replicas")
@@ -271,8 +271,8 @@ impl Adversary {
         cluster.machines[at].duty != Duty::On || self.down.iter().any(|(down, _)| *down == at)
     }
 
-    /// The blobs on a machine of which a copy may be spoilt, with copies on so many machines at most: where all are, there
-    /// is nothing to serve.
+    /// Returns the blobs on a machine that may be corrupted. At most `most` machines get a corrupt copy, so that an
+    /// intact one remains.
     fn spoilable(&self, cluster: &Cluster, at: usize, most: usize) -> Vec<PathBuf> {
         let mut files = cluster.blob_files(at);
         files.retain(|file| {
@@ -281,12 +281,12 @@ impl Adversary {
         files
     }
 
-    /// Flips a bit in a log segment behind which others were written: bytes that were synced, beyond any doubt.
+    /// Flips a bit in a log segment that is followed by others, and has therefore certainly been synced.
     fn rot_log(&mut self, cluster: &mut Cluster, at: usize) -> Option<Event> {
         let (disk, root) = (&cluster.machines[at].disk, Path::new("/data/log"));
         let mut files: Vec<String> = disk.read_dir(root).ok()?.into_iter().map(|entry| entry.name).collect();
         files.sort();
-        // The newest ones are written to, or prepared for their turn.
+        // The newest segments are active or preallocated.
         files.truncate(files.len().saturating_sub(3));
         let file = root.join(files.last()?);
         let place = self.rng.next_u64();
@@ -303,7 +303,7 @@ impl Adversary {
     }
 }
 
-/// Asks root, wherever it is led, to let a node give everything away, or to let it hold things again.
+/// Asks the root group's leader to drain a node, or to cancel the drain.
 pub(super) fn drain(cluster: &Cluster, node: usize, drain: bool) {
     let Some(id) = cluster.node_id(node) else { return };
     for machine in &cluster.machines {
@@ -318,7 +318,7 @@ pub(super) fn drain(cluster: &Cluster, node: usize, drain: bool) {
         let asked = Request::Root(RootRequest::DrainNode { request, node: id, drain });
         let asked = running.service().call(asked, Body::empty());
         machine.host.spawn(async move {
-            // Refused or done, both are fine.
+            // The request may be rejected.
             let _ = asked.await;
         });
     }

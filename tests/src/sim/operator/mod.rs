@@ -1,7 +1,8 @@
-//! An operator drawn from the seed. It runs the product's own logic of `holdfast cluster` and `holdfast backup`, several commands
-//! at once, and destroys a disk in the tick after a command has allowed that.
+//! An operator drawn from the seed. It runs the product's own logic of `holdfast cluster` and `holdfast backup`,
+//! several commands at once, and destroys a disk in the tick after a command has allowed that.
 //!
-//! Each job is a task on the clients' host. What it does to machines it hands to the simulation, which does it between two ticks.
+//! Each job is a task on the clients' host. What it does to machines it hands to the simulation, which does it between
+//! two ticks.
 
 mod nodes;
 mod shards;
@@ -26,10 +27,10 @@ use super::run::Options;
 use super::scenario::Scenario;
 use crate::rng::Rng;
 
-/// Between two polls of a command that waits.
+/// The polling interval of a waiting command.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What the operator may set out to do.
+/// A task of the operator.
 #[derive(Clone, Copy, Debug)]
 enum Job {
     /// Add up to three nodes.
@@ -57,19 +58,19 @@ fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
     }
 }
 
-/// What a job may look at and change between two ticks.
+/// The state that a job may read and change between two ticks.
 struct Site<'a> {
     cluster: &'a mut Cluster,
     custody: &'a Custody,
     roster: &'a mut Roster,
-    /// Whether no fault lasts.
+    /// Whether no fault is active.
     calm: bool,
 }
 
-/// What the jobs know of one another.
+/// The state that jobs use to coordinate.
 #[derive(Default)]
 struct Roster {
-    /// Machines that a job is about; no other job touches them.
+    /// Machines that a job has claimed. No other job touches them.
     claimed: BTreeSet<usize>,
     /// Whether a node runs without its volume, and has not been replaced.
     swapping: bool,
@@ -78,7 +79,7 @@ struct Roster {
 }
 
 impl Site<'_> {
-    /// The nodes that have joined and that no job is about.
+    /// Returns the nodes that have joined and that no job has claimed.
     fn staying(&self) -> Vec<(usize, NodeId)> {
         let free = self.cluster.on_duty().filter(|at| !self.roster.claimed.contains(at));
         free.filter_map(|at| Some((at, self.cluster.machines[at].id?))).collect()
@@ -97,18 +98,18 @@ impl Site<'_> {
 
 type Action = Box<dyn FnOnce(&mut Site<'_>) + Send>;
 
-/// What passes between the jobs and the simulation.
+/// The state shared between the jobs and the simulation.
 #[derive(Default)]
 struct Shared {
     actions: Vec<Action>,
     events: Vec<Event>,
-    /// What is waited for, by subject, for the report of a run that stands still.
+    /// The reason why each subject is waiting, for the report of a stalled run.
     waits: BTreeMap<String, String>,
     violation: Option<String>,
     done: bool,
 }
 
-/// What every job works with.
+/// The context that all jobs use.
 #[derive(Clone)]
 struct Desk {
     admin: Admin,
@@ -155,7 +156,7 @@ impl Desk {
         outcome.map(|outcome| self.shared.lock().report(outcome)).boxed()
     }
 
-    /// Begins jobs for `span`, waits for their end, and then for the end of every move.
+    /// Starts jobs for `span`, then waits for them and for all replica moves to finish.
     async fn work(self, options: Options, span: Duration) {
         let mut rng = Rng::new(options.seed ^ 0x6f70_6572_6174_6f72);
         let (mut job, later) = jobs(options.scenario);
@@ -224,7 +225,8 @@ impl Operator {
         Self { shared, roster: Roster::default() }
     }
 
-    /// Does what the jobs have asked for, and returns what happened, or what a job has found wrong. `calm`: no fault lasts.
+    /// Runs the jobs' queued actions, and returns their events or a job's failure. `calm` means that no fault is
+    /// active.
     pub fn act(&mut self, cluster: &mut Cluster, custody: &Custody, calm: bool) -> Result<Vec<Event>, String> {
         let actions = std::mem::take(&mut self.shared.lock().actions);
         let mut site = Site { cluster, custody, roster: &mut self.roster, calm };

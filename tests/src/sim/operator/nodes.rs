@@ -15,10 +15,10 @@ use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
 
-/// A command that is refused for so long is given up.
+/// A command is abandoned after being rejected for this long.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
 
-/// The process that is asked may hear of a drain so much later than it was ordered.
+/// The maximum delay until the queried process learns of a drain.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 /// How a node is decommissioned.
@@ -113,7 +113,7 @@ impl Desk {
         .await
     }
 
-    /// Lets the node stay after all; whether it is still in the cluster.
+    /// Cancels a node's removal, and returns whether the node is still in the cluster.
     async fn release(&self, subject: &str, at: usize, id: NodeId) -> bool {
         self.at_site(move |site| site.cluster.resume(at)).await;
         if !self.drain(subject, id, false).await {
@@ -149,7 +149,7 @@ impl Desk {
             if self.release(subject, at, id).await {
                 return;
             }
-            // An attempt without an answer has removed it all the same.
+            // An attempt whose response was lost has removed the node.
             self.remove(subject, id, None).await;
         }
         while way == Way::DrainAndInspect
@@ -187,7 +187,8 @@ impl Desk {
         }
     }
 
-    /// `holdfast cluster drained --wait`; whether the node is empty. It is not if an earlier cancellation has arrived late.
+    /// `holdfast cluster drained --wait`; whether the node is empty. It is not if an earlier cancellation has arrived
+    /// late.
     async fn drained(&self, subject: &str, id: NodeId) -> bool {
         let began = Instant::now();
         loop {
@@ -200,7 +201,8 @@ impl Desk {
         }
     }
 
-    /// `holdfast cluster remove --yes`; whether it has succeeded. Refusals are taken for final after `give_up_after`.
+    /// Runs `holdfast cluster remove --yes`, and returns whether it succeeded. Rejections are final after
+    /// `give_up_after`.
     async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
         let (began, mut listed) = (Instant::now(), true);
         loop {
@@ -213,7 +215,7 @@ impl Desk {
             };
             match progress {
                 Ok(DrainProgress::Removed { .. }) => return true,
-                // In the second case an attempt without an answer has gone through.
+                // In the second case, an attempt whose response was lost has succeeded.
                 Ok(DrainProgress::Leaving { .. })
                 | Err(OperationError::NoSuchNode(_) | OperationError::Refused(RootRefusal::NoSuchNode))
                     if listed =>

@@ -31,7 +31,8 @@ impl Desk {
         self.note(format!("split shard {shard}: {outcome}"));
     }
 
-    /// What `holdfast backup create` asks of the cluster: hold, cut every shard, and copy the blobs that the cuts name.
+    /// Sends the requests of `holdfast backup create`: takes a hold, snapshots every shard, and copies the referenced
+    /// blobs.
     pub(super) async fn back_up(&self) -> Result<(), String> {
         let until = Instant::now() + HOLD;
         let mut copied = 0;

@@ -26,7 +26,8 @@ impl Site<'_> {
         self.custody.voter_sets().any(|voters| voters.contains(&id) && voters.len() <= 2)
     }
 
-    /// Takes the volume of a node, unless that could lose what was acknowledged or let the node rightly bootstrap a cluster.
+    /// Takes the volume of a node, unless that could lose what was acknowledged or let the node rightly bootstrap a
+    /// cluster.
     fn take_volume(&mut self, rng: &mut Rng) -> Option<Swap> {
         let staying = self.staying();
         let only_peer = staying.iter().find(|(at, _)| self.cluster.is_only_peer(*at));
