@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use holdfast_tests::sim::custody::Demand;
+use holdfast_tests::sim::custody::CopyRequirement;
 use holdfast_tests::sim::run::{Options, run};
 use holdfast_tests::sim::scenario::Scenario;
 use holdfast_wire::planted::PlantedBug;
@@ -102,7 +102,7 @@ fn main() -> ExitCode {
         safety: Duration::from_secs(arguments.safety),
         nodes: arguments.nodes,
         shards: 2,
-        demand: if arguments.old_leaders { Demand::LastCopy } else { Demand::Majority },
+        demand: if arguments.old_leaders { CopyRequirement::LastCopy } else { CopyRequirement::Majority },
     };
     let run = run(&options);
     if let Some(path) = &arguments.trace

@@ -13,7 +13,7 @@ use crate::client::raw::{Call, Raw};
 use crate::cluster::node::Node;
 use crate::cluster::{Cluster, Options, READY_WITHIN};
 use crate::plot::bars::{self, Group};
-use crate::proxy::{GATEWAY, Proxy, Weather};
+use crate::proxy::{GATEWAY, LinkConditions, Proxy};
 use crate::redis::RedisServer;
 use crate::wait;
 
@@ -30,7 +30,7 @@ pub async fn run() -> Result<String, Box<dyn Error>> {
     let there = Cluster::start_with(Options { nodes: 1, shards: 1, ..Options::default() }).await?;
     let mut proxy = Proxy::bind(1).await?;
     proxy.serve(there.gateways());
-    proxy.set_both(GATEWAY, "n1", Weather { latency: AWAY, ..Weather::FINE });
+    proxy.set_both(GATEWAY, "n1", LinkConditions { latency: AWAY, ..LinkConditions::FINE });
     buckets(&here, &there, &proxy.dialled()[0]).await?;
     overhead(&here, &there).await?;
 

@@ -27,7 +27,7 @@ pub use origin::{GATEWAY, IMPORT, STRANGER};
 
 /// The conditions of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weather {
+pub struct LinkConditions {
     /// Whether anything gets through.
     pub open: bool,
     /// How long each byte takes.
@@ -40,7 +40,10 @@ pub struct Weather {
     pub singly: usize,
 }
 
-impl Weather {
+/// The former name of [`LinkConditions`], which the import tests still use.
+pub type Weather = LinkConditions;
+
+impl LinkConditions {
     /// A healthy link.
     pub const FINE: Self = Self { open: true, latency: Duration::ZERO, jitter: Duration::ZERO, rate: None, singly: 0 };
     /// A black hole: nothing gets through, and neither side is notified.
@@ -99,15 +102,15 @@ impl Counts {
 
 /// All links, by sender and receiver.
 #[derive(Default)]
-struct Links(Mutex<BTreeMap<(String, String), watch::Sender<Weather>>>);
+struct Links(Mutex<BTreeMap<(String, String), watch::Sender<LinkConditions>>>);
 
 impl Links {
-    fn with<T>(&self, from: &str, to: &str, run: impl FnOnce(&watch::Sender<Weather>) -> T) -> T {
+    fn with<T>(&self, from: &str, to: &str, run: impl FnOnce(&watch::Sender<LinkConditions>) -> T) -> T {
         let mut links = self.0.lock();
-        run(links.entry((from.into(), to.into())).or_insert_with(|| watch::Sender::new(Weather::FINE)))
+        run(links.entry((from.into(), to.into())).or_insert_with(|| watch::Sender::new(LinkConditions::FINE)))
     }
 
-    fn watch(&self, from: &str, to: &str) -> watch::Receiver<Weather> {
+    fn watch(&self, from: &str, to: &str) -> watch::Receiver<LinkConditions> {
         self.with(from, to, watch::Sender::subscribe)
     }
 }
@@ -156,21 +159,21 @@ impl Proxy {
     }
 
     /// Sets the conditions from `from` to `to`, which are node names or [`GATEWAY`].
-    pub fn set(&self, from: &str, to: &str, weather: Weather) {
-        self.links.with(from, to, |link| link.send_replace(weather));
+    pub fn set(&self, from: &str, to: &str, conditions: LinkConditions) {
+        self.links.with(from, to, |link| link.send_replace(conditions));
     }
 
     /// Sets the conditions in both directions.
-    pub fn set_both(&self, one: &str, other: &str, weather: Weather) {
-        self.set(one, other, weather);
-        self.set(other, one, weather);
+    pub fn set_both(&self, one: &str, other: &str, conditions: LinkConditions) {
+        self.set(one, other, conditions);
+        self.set(other, one, conditions);
     }
 
     /// Sets the conditions of every link between these processes.
-    pub fn set_all(&self, names: &[&str], weather: Weather) {
+    pub fn set_all(&self, names: &[&str], conditions: LinkConditions) {
         for from in names {
             for to in names.iter().filter(|to| *to != from) {
-                self.set(from, to, weather);
+                self.set(from, to, conditions);
             }
         }
     }
@@ -178,7 +181,7 @@ impl Proxy {
     /// Restores every link.
     pub fn heal(&self) {
         for link in self.links.0.lock().values() {
-            link.send_replace(Weather::FINE);
+            link.send_replace(LinkConditions::FINE);
         }
     }
 

@@ -10,10 +10,10 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Counts, Weather};
+use super::{Counts, LinkConditions};
 use crate::rng::Rng;
 
-type Link = watch::Receiver<Weather>;
+type Link = watch::Receiver<LinkConditions>;
 
 /// The size of one read, and the number of reads in flight. Together they bound throughput under latency.
 const CHUNK: usize = 16 << 10;
@@ -24,7 +24,7 @@ async fn passes(link: &mut Link, counts: &Counts) {
     if !link.borrow_and_update().open {
         counts.kept.fetch_add(1, Ordering::Relaxed);
         // The sender lives as long as the proxy, and so does this task.
-        let _ = link.wait_for(|weather| weather.open).await;
+        let _ = link.wait_for(|conditions| conditions.open).await;
     }
 }
 
@@ -91,7 +91,7 @@ async fn pump(mut near: ReadHalf<'_>, far: WriteHalf<'_>, link: Link, counts: &C
             if read == 0 {
                 return Ok(());
             }
-            let Weather { latency, jitter, .. } = *sees.borrow();
+            let LinkConditions { latency, jitter, .. } = *sees.borrow();
             let shift = jitter.mul_f64(rng.below(2001) as f64 / 1000.0);
             let due = Instant::now() + (latency + shift).saturating_sub(jitter);
             if send.send((due, buffer[..read].to_vec())).await.is_err() {
@@ -116,7 +116,7 @@ async fn write(
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             passes(&mut link, counts).await;
-            let Weather { rate, singly, .. } = *link.borrow();
+            let LinkConditions { rate, singly, .. } = *link.borrow();
             let single = bytes.len() - rest.len() < singly;
             let step = if single { 1 } else { rest.len() };
             far.write_all(&rest[..step]).await?;

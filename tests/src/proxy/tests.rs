@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
 
-use super::{Proxy, STRANGER, Weather};
+use super::{LinkConditions, Proxy, STRANGER};
 
 const SOON: Duration = Duration::from_millis(150);
 const LATE: Duration = Duration::from_secs(20);
@@ -41,7 +41,7 @@ async fn said(stream: &mut TcpStream, within: Duration) -> bool {
 async fn what_a_shut_link_keeps_back_comes_when_it_opens() {
     for (from, to) in [(STRANGER, "n1"), ("n1", STRANGER)] {
         let (proxy, mut stream) = echo().await;
-        proxy.set(from, to, Weather::SHUT);
+        proxy.set(from, to, LinkConditions::SHUT);
         assert!(!said(&mut stream, SOON).await, "{from} to {to} is shut");
         assert!(proxy.counts().kept() > 0);
         proxy.heal();
@@ -55,7 +55,7 @@ async fn what_a_shut_link_keeps_back_comes_when_it_opens() {
 #[tokio::test]
 async fn an_end_is_kept_back_as_well() {
     let (proxy, mut stream) = echo().await;
-    proxy.set_both(STRANGER, "n1", Weather::SHUT);
+    proxy.set_both(STRANGER, "n1", LinkConditions::SHUT);
     stream.shutdown().await.unwrap();
     assert!(timeout(SOON, stream.read(&mut [0; 1])).await.is_err(), "nobody is told");
     proxy.heal();
@@ -78,20 +78,23 @@ async fn weather_slows_and_splits_and_loses_nothing() {
     let (proxy, mut stream) = echo().await;
     let counted = || (proxy.counts().delayed(), proxy.counts().held_ms(), proxy.counts().single());
     assert_eq!(counted(), (0, 0, 0), "nothing is wrong yet");
-    let slow = Weather { latency: Duration::from_millis(60), ..Weather::FINE };
+    let slow = LinkConditions { latency: Duration::from_millis(60), ..LinkConditions::FINE };
     proxy.set_all(&[STRANGER, "n1"], slow);
     let began = Instant::now();
     assert!(said(&mut stream, LATE).await);
     assert!(began.elapsed() >= Duration::from_millis(120), "both ways take 60 ms");
     assert_eq!(counted(), (10, 0, 0), "five bytes both ways");
-    for weather in [Weather { rate: Some(100_000), ..Weather::FINE }, Weather { singly: 300, ..Weather::FINE }] {
-        proxy.set_all(&[STRANGER, "n1"], weather);
+    for conditions in [
+        LinkConditions { rate: Some(100_000), ..LinkConditions::FINE },
+        LinkConditions { singly: 300, ..LinkConditions::FINE },
+    ] {
+        proxy.set_all(&[STRANGER, "n1"], conditions);
         let sent: Vec<u8> = (0..20_000u32).map(|number| number as u8).collect();
         let mut back = vec![0; sent.len()];
         let (mut from, mut to) = stream.split();
         let both = async { tokio::try_join!(to.write_all(&sent), from.read_exact(&mut back)) };
         timeout(LATE, both).await.unwrap().unwrap();
-        assert_eq!(back, sent, "{weather:?}");
+        assert_eq!(back, sent, "{conditions:?}");
     }
     let (delayed, held, single) = counted();
     assert!(delayed == 10 && held >= 400 && single >= 600, "20,000 bytes both ways: {held} ms, {single} segments");

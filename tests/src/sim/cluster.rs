@@ -71,9 +71,9 @@ impl Random for Seeded {
 
 /// Whether a machine is meant to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum RunState {
     /// A supervisor restarts its process.
-    On,
+    Enabled,
     /// The operator has stopped it.
     Stopped,
     /// It is decommissioned, and its disk is destroyed.
@@ -98,7 +98,7 @@ pub struct Machine {
     /// The node ID that was last seen on this disk.
     pub id: Option<NodeId>,
     /// Whether it is meant to run.
-    pub duty: Duty,
+    pub run_state: RunState,
     /// The running node, once it has started.
     pub node: Arc<Mutex<Option<Node>>>,
     /// The reason why the process exited or failed to start.
@@ -272,7 +272,7 @@ impl Cluster {
             engine: MemoryEngine::with_power_cuts(),
             device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }),
             id: None,
-            duty: Duty::On,
+            run_state: RunState::Enabled,
             node: Arc::default(),
             died: Arc::default(),
             clock,
@@ -376,13 +376,13 @@ impl Cluster {
     /// The operator stops a replica.
     pub fn stop(&mut self, at: usize) {
         self.kill(at);
-        self.machines[at].duty = Duty::Stopped;
+        self.machines[at].run_state = RunState::Stopped;
     }
 
     /// The operator starts a replica again, if it is stopped.
     pub fn resume(&mut self, at: usize) {
-        if self.machines[at].duty == Duty::Stopped {
-            self.machines[at].duty = Duty::On;
+        if self.machines[at].run_state == RunState::Stopped {
+            self.machines[at].run_state = RunState::Enabled;
             self.start(at);
         }
     }
@@ -429,7 +429,7 @@ impl Cluster {
         if let Some(id) = self.wipe(at).id {
             self.lost.remove(&id);
         }
-        self.machines[at].duty = Duty::Retired;
+        self.machines[at].run_state = RunState::Retired;
         if self.config.peers.contains(&peer(at)) {
             self.config.peers.retain(|known| *known != peer(at) && *known != peer(heir));
             self.config.peers.push(peer(heir));
@@ -442,8 +442,8 @@ impl Cluster {
     }
 
     /// The machines that are meant to run.
-    pub fn on_duty(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.machines.len()).filter(|at| self.machines[*at].duty == Duty::On)
+    pub fn enabled_machines(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..self.machines.len()).filter(|at| self.machines[*at].run_state == RunState::Enabled)
     }
 
     /// Runs one tick: delivers network traffic, and steps every process in an order drawn from the seed. Failed
@@ -486,7 +486,7 @@ impl Cluster {
 
     /// Whether every replica that should be running is running and reports ready.
     pub fn is_ready(&self) -> bool {
-        self.on_duty().map(|at| &self.machines[at]).all(|machine| {
+        self.enabled_machines().map(|at| &self.machines[at]).all(|machine| {
             machine.host.runs() && machine.node.lock().as_ref().is_some_and(|node| node.not_ready().is_none())
         })
     }

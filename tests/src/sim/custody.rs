@@ -16,7 +16,7 @@ use super::cluster::{Cluster, name};
 
 /// How many copies of each blob there must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Demand {
+pub enum CopyRequirement {
     /// A majority of the voters, as the custody guarantee requires.
     Majority,
     /// One copy on any node. This holds during a rolling upgrade, while older leaders promote learners that lack blobs.
@@ -41,12 +41,12 @@ pub struct Custody {
     /// Every group that has applied an entry.
     pub groups: BTreeMap<GroupId, Shard>,
     acked_by_all: BTreeSet<BlobId>,
-    demand: Demand,
+    demand: CopyRequirement,
 }
 
 impl Custody {
     /// Creates a checker with no committed state.
-    pub fn new(demand: Demand) -> Self {
+    pub fn new(demand: CopyRequirement) -> Self {
         Self { groups: BTreeMap::new(), acked_by_all: BTreeSet::new(), demand }
     }
 
@@ -124,8 +124,8 @@ impl Custody {
             voters.iter().filter(|voter| copy.is_on(cluster, **voter)).take(needed).count() == needed
         };
         let (holds, invariant) = match self.demand {
-            Demand::Majority => (shard.voters.iter().all(is_enough), "durable copies"),
-            Demand::LastCopy => (nodes().any(|node| copy.is_on(cluster, node)), "last copy"),
+            CopyRequirement::Majority => (shard.voters.iter().all(is_enough), "durable copies"),
+            CopyRequirement::LastCopy => (nodes().any(|node| copy.is_on(cluster, node)), "last copy"),
         };
         if holds {
             return Ok(());

@@ -18,7 +18,7 @@ struct Seen {
 
 /// The history that the invariants are checked against.
 #[derive(Default)]
-pub struct Watch {
+pub struct InvariantChecker {
     /// The leaders of each term.
     leaders: BTreeSet<(GroupId, u64, NodeId)>,
     /// Leaders that started after a higher node had started in the same term, and their commit position at that time.
@@ -38,7 +38,7 @@ pub struct Watch {
     pub checks: u64,
 }
 
-impl Watch {
+impl InvariantChecker {
     /// Resets the state of a wiped replica, whose data loss is not a violation.
     pub fn forget(&mut self, at: usize) {
         self.members.retain(|(_, member), _| *member != at);

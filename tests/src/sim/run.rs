@@ -13,16 +13,16 @@ use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
 use super::cluster::{Cluster, keys, name};
-use super::custody::{Custody, Demand};
+use super::custody::{CopyRequirement, Custody};
 use super::durable::Durable;
 use super::faults::{Adversary, GROWN};
-use super::invariants::Watch;
+use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
 use super::scenario::Scenario;
 use super::setup::Setup;
 use super::source::SOURCE;
-use super::undelete::{self, Regret};
+use super::undelete::{self, UndeleteState};
 use crate::check::replicas::{self, Replica};
 use crate::check::{CheckResult, Report};
 use crate::client::raw::{Raw, Wire};
@@ -42,7 +42,7 @@ pub struct Options {
     pub nodes: usize,
     pub shards: u32,
     /// How many copies of each blob there must be.
-    pub demand: Demand,
+    pub demand: CopyRequirement,
 }
 
 /// The interval between durability checks, in milliseconds.
@@ -67,12 +67,12 @@ pub struct Run {
     /// The failure, if any.
     pub violation: Option<String>,
     /// The run's counters.
-    pub figures: Figures,
+    pub figures: RunStats,
 }
 
 /// The counters of a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Figures {
+pub struct RunStats {
     pub simulated_ms: u64,
     /// The number of injected faults.
     pub faults: u64,
@@ -88,7 +88,7 @@ pub struct Figures {
     pub shards: u64,
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for RunStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards } = self;
         write!(
@@ -111,34 +111,34 @@ impl Run {
 
 pub fn run(options: &Options) -> Run {
     let setup = Setup::draw(options);
-    let mut course = Course {
+    let mut simulation = Simulation {
         cluster: Cluster::new(options.seed, setup, options.scenario),
         custody: Custody::new(options.demand),
         archive: Archive::default(),
         operator: None,
         migration: Arc::default(),
-        watch: Watch::default(),
+        watch: InvariantChecker::default(),
         durable: Durable::default(),
         look_ms: 0,
         scenario: options.scenario,
         adversary: Adversary::new(options.scenario, options.seed),
         trace: vec![format!("scenario {} seed {}: {setup:?}", options.scenario, options.seed)],
     };
-    let mut figures = Figures::default();
-    let violation = course.through(options, &mut figures).err();
+    let mut figures = RunStats::default();
+    let violation = simulation.through(options, &mut figures).err();
     if let Some(violation) = &violation {
-        course.note(format!("VIOLATION: {violation}"));
+        simulation.note(format!("VIOLATION: {violation}"));
     }
-    figures.simulated_ms = course.cluster.now_ms();
-    figures.faults = course.adversary.installed;
-    figures.checks = course.watch.checks;
-    figures.purged = course.durable.purged.len() as u64;
-    Run { trace: course.trace, violation, figures }
+    figures.simulated_ms = simulation.cluster.now_ms();
+    figures.faults = simulation.adversary.installed;
+    figures.checks = simulation.watch.checks;
+    figures.purged = simulation.durable.purged.len() as u64;
+    Run { trace: simulation.trace, violation, figures }
 }
 
-struct Course {
+struct Simulation {
     cluster: Cluster,
-    watch: Watch,
+    watch: InvariantChecker,
     durable: Durable,
     custody: Custody,
     archive: Archive,
@@ -154,7 +154,7 @@ struct Course {
 /// Receives the result of a task on the clients' host.
 type Slot<T> = Arc<Mutex<Option<T>>>;
 
-impl Course {
+impl Simulation {
     fn note(&mut self, what: String) {
         self.trace.push(format!("{:>7} {what}", self.cluster.now_ms()));
     }
@@ -191,7 +191,7 @@ impl Course {
     }
 
     fn until(&mut self, what: &str, within: u64, mut done: impl FnMut(&Cluster) -> bool) -> Result<(), String> {
-        self.until_seen(what, within, |course| done(&course.cluster))
+        self.until_seen(what, within, |simulation| done(&simulation.cluster))
     }
 
     fn until_seen(&mut self, what: &str, within: u64, mut done: impl FnMut(&Self) -> bool) -> Result<(), String> {
@@ -210,7 +210,7 @@ impl Course {
     }
 
     fn complaints(&self) -> Vec<String> {
-        let machines = self.cluster.on_duty().map(|at| (at, &self.cluster.machines[at]));
+        let machines = self.cluster.enabled_machines().map(|at| (at, &self.cluster.machines[at]));
         machines
             .map(|(at, machine)| {
                 let node = machine.node.lock();
@@ -230,11 +230,11 @@ impl Course {
             .collect()
     }
 
-    fn through(&mut self, options: &Options, figures: &mut Figures) -> Result<(), String> {
+    fn through(&mut self, options: &Options, figures: &mut RunStats) -> Result<(), String> {
         self.until("the cluster is formed", FORMED_WITHIN, Cluster::is_ready)?;
         let Setup { nodes, replicas, settles, .. } = self.cluster.setup;
-        self.until_seen("clients may begin", FORMED_WITHIN, |course| {
-            !settles || course.custody.voter_sets().all(|voters| voters.len() == nodes.min(replicas.into()))
+        self.until_seen("clients may begin", FORMED_WITHIN, |simulation| {
+            !settles || simulation.custody.voter_sets().all(|voters| voters.len() == nodes.min(replicas.into()))
         })?;
         let wire = Wire(self.cluster.client_net());
         let gateways = self.cluster.gateways();
@@ -275,7 +275,9 @@ impl Course {
         self.until("the clients' host is connected", 1000, |_| connected.lock().is_some())?;
         let (router, admin, seams) = connected.lock().take().ok_or("the clients' host has no router")?;
         self.cluster.clients.spawn(self.archive.clone().write(router.clone(), self.cluster.setup));
-        self.until_seen("the archive has its first objects", FORMED_WITHIN, |course| course.archive.is_filled())?;
+        self.until_seen("the archive has its first objects", FORMED_WITHIN, |simulation| {
+            simulation.archive.is_filled()
+        })?;
         self.cluster.slow_down();
         if migrates {
             self.begin_migration(MigrationOperator::new(admin.clone(), seams, plan.clone()), options.seed)?;
@@ -286,10 +288,10 @@ impl Course {
         self.cluster.clients.spawn(async move { *slot.lock() = Some(Workload::start(plan)) });
         self.until("clients run", 1000, |_| workload.lock().is_some())?;
 
-        let regret: Arc<Mutex<Regret>> = Arc::default();
+        let undelete_state: Arc<Mutex<UndeleteState>> = Arc::default();
         if options.scenario == Scenario::Undelete {
             let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
-            self.cluster.clients.spawn(undelete::regret(router, rng, regret.clone()));
+            self.cluster.clients.spawn(undelete::run_client(router, rng, undelete_state.clone()));
         }
         let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * options.scenario.length();
         self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, end));
@@ -305,11 +307,11 @@ impl Course {
             }
             self.tick()?;
         }
-        self.adversary.relent(&mut self.cluster);
+        self.adversary.clear_faults(&mut self.cluster);
         self.note("all faults end".to_owned());
         if operated {
-            self.until_seen("commands and moves have ended under steady uploads", MOVED_WITHIN, |course| {
-                course.operator.as_ref().is_some_and(Operator::is_done)
+            self.until_seen("commands and moves have ended under steady uploads", MOVED_WITHIN, |simulation| {
+                simulation.operator.as_ref().is_some_and(Operator::is_done)
             })?;
         }
         if migrates {
@@ -325,21 +327,21 @@ impl Course {
         let wanted = operations(&workload) + if operated { SERVED / 6 } else { SERVED };
         self.until("operations resume", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
         if options.scenario == Scenario::Undelete {
-            let wanted = regret.lock().back + 3;
+            let wanted = undelete_state.lock().back + 3;
             self.until("objects are undeleted", WHOLE_WITHIN, |_| {
-                let told = regret.lock();
+                let told = undelete_state.lock();
                 told.back >= wanted || !told.violations.is_empty()
             })?;
-            regret.lock().enough = true;
-            self.until("the undelete client has finished", WHOLE_WITHIN, |_| regret.lock().ended)?;
-            let told = std::mem::take(&mut *regret.lock());
+            undelete_state.lock().enough = true;
+            self.until("the undelete client has finished", WHOLE_WITHIN, |_| undelete_state.lock().ended)?;
+            let told = std::mem::take(&mut *undelete_state.lock());
             self.note(format!("{} objects were undeleted, {} were too old", told.back, told.too_late));
             if let Some(violation) = told.violations.first() {
                 return Err(format!("undelete: {violation}"));
             }
             figures.acknowledged += told.back;
         }
-        self.judge(workload, figures)
+        self.check_results(workload, figures)
     }
 
     fn begin_migration(&mut self, operator: MigrationOperator, seed: u64) -> Result<(), String> {
@@ -357,7 +359,7 @@ impl Course {
         Ok(())
     }
 
-    fn judge(&mut self, workload: Arc<Mutex<Option<Workload>>>, figures: &mut Figures) -> Result<(), String> {
+    fn check_results(&mut self, workload: Arc<Mutex<Option<Workload>>>, figures: &mut RunStats) -> Result<(), String> {
         let scanned: Slot<(Finished, Vec<String>)> = Slot::default();
         let slot = scanned.clone();
         let running = workload.lock().take();
@@ -369,8 +371,8 @@ impl Course {
             }
         });
         self.archive.finish();
-        self.until_seen("everything is read again", SCAN_WITHIN, |course| {
-            scanned.lock().is_some() && course.archive.verdict().is_some()
+        self.until_seen("everything is read again", SCAN_WITHIN, |simulation| {
+            scanned.lock().is_some() && simulation.archive.verdict().is_some()
         })?;
         figures.acknowledged += self.archive.verdict().ok_or("the archive has no result")??;
         let (finished, unread) = scanned.lock().take().ok_or("the scan has no result")?;
@@ -403,7 +405,7 @@ impl Course {
     /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. Blobs with injected bit rot
     /// are excused if nothing, not even a scrub, has read them since.
     fn sound(&mut self) -> Result<(), String> {
-        for at in self.cluster.on_duty().collect::<Vec<_>>() {
+        for at in self.cluster.enabled_machines().collect::<Vec<_>>() {
             self.cluster.kill(at);
             let machine = &self.cluster.machines[at];
             let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
@@ -439,7 +441,7 @@ impl Course {
                 })
         };
         self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, whole)?;
-        let held = self.cluster.on_duty().map(|at| {
+        let held = self.cluster.enabled_machines().map(|at| {
             let node = self.cluster.machines[at].node.lock();
             let digests = node.iter().flat_map(|node| node.digests());
             let states = digests.map(|(group, applied, hash)| ReplicaDigest { group, applied, hash }).collect();

@@ -21,7 +21,7 @@ use crate::rng::Rng;
 
 /// The state and results of the client.
 #[derive(Debug, Default)]
-pub struct Regret {
+pub struct UndeleteState {
     /// The number of objects that were undeleted and read back.
     pub back: u64,
     /// The number of objects whose undelete window had expired.
@@ -36,31 +36,31 @@ pub struct Regret {
 
 /// An object that was put, by its number.
 #[derive(Clone)]
-struct Thing {
+struct WrittenObject {
     seq: Seq,
     text: String,
 }
 
 /// One key's current object, and its deleted objects with their earliest possible deletion times.
-struct Shelf {
+struct KeyModel {
     key: ObjectKey,
-    holds: Option<Thing>,
-    gone: Vec<(Thing, Instant)>,
+    holds: Option<WrittenObject>,
+    gone: Vec<(WrittenObject, Instant)>,
 }
 
 /// Runs the client in its own bucket until it is told to stop.
-pub async fn regret(router: Router, mut rng: Rng, told: Arc<Mutex<Regret>>) {
+pub async fn run_client(router: Router, mut rng: Rng, told: Arc<Mutex<UndeleteState>>) {
     let bucket = create_bucket(&router, "regret").await;
     for number in 0.. {
         let key: ObjectKey = format!("{number}").try_into().expect("a key");
-        let mut shelf = Shelf { key, holds: None, gone: Vec::new() };
+        let mut model = KeyModel { key, holds: None, gone: Vec::new() };
         for step in 0..12 {
             if told.lock().enough {
                 told.lock().ended = true;
                 return;
             }
             sleep(Duration::from_millis(rng.below(400))).await;
-            match one(&router, &bucket, &mut shelf, &mut rng, number * 100 + step, &told).await {
+            match one(&router, &bucket, &mut model, &mut rng, number * 100 + step, &told).await {
                 Ok(()) => {}
                 // The state of this key is now unknown, so continue with another.
                 Err(_) => break,
@@ -76,12 +76,12 @@ async fn write(router: &Router, bucket: &Bucket, key: &ObjectKey, write: Write) 
 async fn one(
     router: &Router,
     bucket: &Bucket,
-    shelf: &mut Shelf,
+    model: &mut KeyModel,
     rng: &mut Rng,
     number: u64,
-    told: &Mutex<Regret>,
+    told: &Mutex<UndeleteState>,
 ) -> Result<(), RouteError> {
-    let key = shelf.key.clone();
+    let key = model.key.clone();
     let began = Instant::now();
     let choice = rng.below(10);
     if choice < 4 {
@@ -97,8 +97,8 @@ async fn one(
             body: NewBody::Inline(Bytes::from(text.clone().into_bytes())),
         };
         if let WriteOutcome::Stored { seq, .. } = write(router, bucket, &key, Write::Put(put)).await? {
-            let before = shelf.holds.replace(Thing { seq, text });
-            shelf.gone.extend(before.map(|thing| (thing, began)));
+            let before = model.holds.replace(WrittenObject { seq, text });
+            model.gone.extend(before.map(|thing| (thing, began)));
         }
         return Ok(());
     }
@@ -106,28 +106,28 @@ async fn one(
         let keys = vec![DeleteKey::current(key.clone(), WriteCondition::default())];
         let delete = Write::Delete { bucket: bucket.id, keys, bypass_governance: false };
         write(router, bucket, &key, delete).await?;
-        shelf.gone.extend(shelf.holds.take().map(|thing| (thing, began)));
+        model.gone.extend(model.holds.take().map(|thing| (thing, began)));
         return Ok(());
     }
-    let seq = shelf.gone.last().filter(|_| choice == 9).map(|(thing, _)| thing.seq);
+    let seq = model.gone.last().filter(|_| choice == 9).map(|(thing, _)| thing.seq);
     let replace = rng.percent(50);
     let undelete = Undelete { bucket: bucket.id, key: key.clone(), seq, replace };
     let violation = |what: String| told.lock().violations.push(format!("{key}: {what}"));
     match write(router, bucket, &key, Write::Undelete(undelete)).await {
         Ok(WriteOutcome::Stored { seq, .. }) => {
             // The newest object is the default, so its number can be omitted.
-            shelf.gone.sort_by_key(|(thing, _)| thing.seq);
-            let Some((thing, _)) = shelf.gone.pop() else {
+            model.gone.sort_by_key(|(thing, _)| thing.seq);
+            let Some((thing, _)) = model.gone.pop() else {
                 violation("an object was restored although none was deleted".to_owned());
                 return Ok(());
             };
-            if shelf.holds.is_some() && !replace {
+            if model.holds.is_some() && !replace {
                 violation("the current object was replaced without a request to replace it".to_owned());
             }
-            let before = shelf.holds.replace(Thing { seq, text: thing.text });
-            shelf.gone.extend(before.map(|thing| (thing, began)));
+            let before = model.holds.replace(WrittenObject { seq, text: thing.text });
+            model.gone.extend(before.map(|thing| (thing, began)));
             let found = get(router, bucket, &key).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-            let wanted = shelf.holds.as_ref().map(|thing| thing.text.as_str());
+            let wanted = model.holds.as_ref().map(|thing| thing.text.as_str());
             if found.as_deref() != wanted {
                 violation(format!("{wanted:?} was restored, but {found:?} was read"));
             }
@@ -135,13 +135,13 @@ async fn one(
         }
         Ok(other) => violation(format!("unexpected undelete result: {other:?}")),
         Err(RouteError::Refused(Refusal::InTheWay)) => {
-            if shelf.holds.is_none() || replace {
+            if model.holds.is_none() || replace {
                 violation("undelete was refused although no current object blocks it".to_owned());
             }
         }
         Err(RouteError::Refused(Refusal::NotKept)) => {
-            shelf.gone.sort_by_key(|(thing, _)| thing.seq);
-            if let Some((_, since)) = shelf.gone.pop() {
+            model.gone.sort_by_key(|(thing, _)| thing.seq);
+            if let Some((_, since)) = model.gone.pop() {
                 // The decision was made no later than now, and the deletion took effect no earlier than it began.
                 let at_most = since.elapsed();
                 if at_most < UNDELETE {
@@ -149,7 +149,7 @@ async fn one(
                     violation(format!("evicted at most {ms} ms after its deletion"));
                 }
                 // All deleted objects are older than the window.
-                shelf.gone.clear();
+                model.gone.clear();
                 told.lock().too_late += 1;
             }
         }

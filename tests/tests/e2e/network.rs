@@ -8,7 +8,7 @@ use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::Failure;
 use holdfast_tests::fault;
 use holdfast_tests::history::gap::Through;
-use holdfast_tests::proxy::{Counts, GATEWAY, Proxy, Weather};
+use holdfast_tests::proxy::{Counts, GATEWAY, LinkConditions, Proxy};
 use holdfast_tests::storm::{Storm, line, rounds};
 use holdfast_tests::wait;
 use holdfast_wire::id::Seq;
@@ -109,19 +109,19 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
                 let others = [(victim + 1) % 3, (victim + 2) % 3];
                 *(if step == 0 { &mut in_minority } else { &mut in_majority }) += 1;
                 let cut = |proxy: &Proxy| {
-                    others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], Weather::SHUT));
+                    others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], LinkConditions::SHUT));
                 };
                 whole.push(spell((cluster, proxy, &storm), ("partition", "full partition"), others[0], cut).await?);
             }
             // Long runs cut all six directions. Short runs cut each node's input and output once.
             let directions = [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)];
             for (from, to) in directions.into_iter().take(if rounds(1) > 1 { 6 } else { 3 }) {
-                let cut = |proxy: &Proxy| proxy.set(NODES[from], NODES[to], Weather::SHUT);
+                let cut = |proxy: &Proxy| proxy.set(NODES[from], NODES[to], LinkConditions::SHUT);
                 let what = format!("{} is not heard by {}", NODES[from], NODES[to]);
                 one_way.push(spell((cluster, proxy, &storm), ("one-way-partition", &what), from, cut).await?);
             }
             let (left, right) = (round % 3, (round + 1) % 3);
-            let cut = |proxy: &Proxy| proxy.set_both(NODES[left], NODES[right], Weather::SHUT);
+            let cut = |proxy: &Proxy| proxy.set_both(NODES[left], NODES[right], LinkConditions::SHUT);
             let what = ("one-way-partition", "partial partition");
             bridges.push(spell((cluster, proxy, &storm), what, (round + 2) % 3, cut).await?);
         }
@@ -151,7 +151,7 @@ async fn a_node_that_dies_without_a_word_keeps_no_request_for_ever() {
             let victim = cluster.leader(1 + (round % SHARDS) as u32, GAP * 3).await?;
             let others = [(victim + 1) % 3, (victim + 2) % 3];
             let (kept, began) = (proxy.counts().kept(), Instant::now());
-            others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], Weather::SHUT));
+            others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], LinkConditions::SHUT));
             cluster.node(victim).kill();
             storm.goes_on(began + Duration::from_millis(100), 60).await?;
             let gap = storm.gaps(began).into_values().max().unwrap_or_default();
@@ -177,9 +177,13 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
     proxied(Options::default(), async |cluster, proxy| -> Test {
         let storm =
             Storm::through(Through::Every, cluster, SHARDS, |plan| (plan.seed, plan.large) = (53, false)).await?;
-        let slow = Weather { latency: Duration::from_millis(50), jitter: Duration::from_millis(20), ..Weather::FINE };
-        let narrow = Weather { rate: Some(1_000_000), ..Weather::FINE };
-        let bytewise = Weather { singly: 512, ..Weather::FINE };
+        let slow = LinkConditions {
+            latency: Duration::from_millis(50),
+            jitter: Duration::from_millis(20),
+            ..LinkConditions::FINE
+        };
+        let narrow = LinkConditions { rate: Some(1_000_000), ..LinkConditions::FINE };
+        let bytewise = LinkConditions { singly: 512, ..LinkConditions::FINE };
         type Count = fn(&Counts) -> u64;
         for (what, weather, operations, count, unit) in [
             ("50 ± 20 ms", slow, 100, Counts::delayed as Count, "bytes delayed"),
@@ -260,7 +264,7 @@ async fn a_gateway_cut_off_from_one_shard_answers_for_the_others_and_lists_nothi
         let listed = raw.call(whole.clone()).await?;
         assert_eq!((listed.status, found(&listed.text())), (StatusCode::OK, count));
         let (kept, cut) = (proxy.counts().kept(), Instant::now());
-        proxy.set_both(GATEWAY, "n3", Weather::SHUT);
+        proxy.set_both(GATEWAY, "n3", LinkConditions::SHUT);
         let mut longest = Duration::ZERO;
         for round in 0..rounds(1) {
             // Send them concurrently, because requests that cannot be served are slow to fail.
@@ -301,7 +305,7 @@ async fn a_gateway_cut_off_from_one_shard_answers_for_the_others_and_lists_nothi
         assert!(longest < DEADLINE, "{longest:?}");
 
         if rounds(1) > 1 {
-            NODES.iter().for_each(|node| proxy.set_both(GATEWAY, node, Weather::SHUT));
+            NODES.iter().for_each(|node| proxy.set_both(GATEWAY, node, LinkConditions::SHUT));
             let reply = raw.call(Call::object(Method::GET, "spread", &keys[0][0])).await?;
             assert_eq!(reply.status, StatusCode::SERVICE_UNAVAILABLE, "{}", reply.text());
         }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
-use super::cluster::{Cluster, Duty, name};
+use super::cluster::{Cluster, RunState, name};
 use super::scenario::Scenario;
 use crate::rng::Rng;
 
@@ -46,7 +46,7 @@ pub struct Adversary {
     cut_ms: Option<u64>,
     /// When the next split may be ordered.
     split_ms: u64,
-    ambush: Option<split::Ambush>,
+    split_fault: Option<split::SplitFault>,
     /// No new fault begins while this is set.
     pub holds_off: bool,
     /// The number of injected faults of each kind.
@@ -70,7 +70,7 @@ impl Adversary {
             terms: BTreeMap::new(),
             cut_ms: None,
             split_ms: 0,
-            ambush: None,
+            split_fault: None,
             holds_off: false,
             installed: 0,
         }
@@ -86,7 +86,7 @@ impl Adversary {
             let (machine, _) = self.down.remove(at);
             cluster.machines[machine].disk.heal();
             // The operator may have stopped, destroyed or started it meanwhile.
-            if cluster.machines[machine].duty != Duty::On || cluster.machines[machine].host.runs() {
+            if cluster.machines[machine].run_state != RunState::Enabled || cluster.machines[machine].host.runs() {
                 return None;
             }
             cluster.start(machine);
@@ -124,7 +124,7 @@ impl Adversary {
             return Some(event);
         }
         if self.scenario.splits()
-            && let Some(event) = self.spring(cluster, now).or_else(|| self.order_split(cluster, now))
+            && let Some(event) = self.trigger_split_fault(cluster, now).or_else(|| self.order_split(cluster, now))
         {
             return Some(event);
         }
@@ -165,7 +165,9 @@ impl Adversary {
         let failed_sync = |why: &String| why.contains("a sync of the blob store has failed");
         let ended = |at: &usize| {
             let machine = &cluster.machines[*at];
-            !machine.host.runs() && machine.duty == Duty::On && machine.died.lock().as_ref().is_some_and(failed_sync)
+            !machine.host.runs()
+                && machine.run_state == RunState::Enabled
+                && machine.died.lock().as_ref().is_some_and(failed_sync)
         };
         let at = (0..cluster.machines.len()).find(ended)?;
         cluster.cut_power(at, true, &mut self.rng);
@@ -174,7 +176,7 @@ impl Adversary {
     }
 
     /// Clears all injected faults.
-    pub fn relent(&mut self, cluster: &mut Cluster) {
+    pub fn clear_faults(&mut self, cluster: &mut Cluster) {
         self.relented_ms = Some(cluster.now_ms());
         cluster.net.heal();
         for at in 0..cluster.machines.len() {
@@ -182,7 +184,7 @@ impl Adversary {
             machine.disk.heal();
             machine.disk.set_capacity(1 << 40);
             machine.host.resume();
-            if !machine.host.runs() && machine.duty == Duty::On {
+            if !machine.host.runs() && machine.run_state == RunState::Enabled {
                 cluster.start(at);
             }
         }

@@ -13,7 +13,7 @@ const STEPS: [SplitStep; 5] =
 
 /// A fault that is triggered by a step of a split.
 #[derive(Clone, Copy)]
-pub(super) struct Ambush {
+pub(super) struct SplitFault {
     shard: GroupId,
     step: SplitStep,
     /// The delay after that step, in ticks.
@@ -36,19 +36,20 @@ impl Adversary {
         let asked = cluster.machines[root].node.lock().as_ref()?.split(shard);
         // The request may be rejected.
         cluster.machines[root].host.spawn(async move { drop(asked.await) });
-        let ambush = Ambush { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
-        self.ambush = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(ambush);
+        let split_fault = SplitFault { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
+        self.split_fault = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(split_fault);
         Some(format!("shard {shard} is asked to split"))
     }
 
     /// Injects the pending fault if the split has reached its step.
-    pub(super) fn spring(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
-        let ambush = self.ambush.as_mut().filter(|ambush| cluster.split_step() >= Some(ambush.step))?;
-        if ambush.delay > 0 {
-            ambush.delay -= 1;
+    pub(super) fn trigger_split_fault(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
+        let split_fault =
+            self.split_fault.as_mut().filter(|split_fault| cluster.split_step() >= Some(split_fault.step))?;
+        if split_fault.delay > 0 {
+            split_fault.delay -= 1;
             return None;
         }
-        let Ambush { shard, step, .. } = self.ambush.take()?;
+        let SplitFault { shard, step, .. } = self.split_fault.take()?;
         let mut victims = match self.rng.below(3) {
             0 => vec![leader_of(cluster, GroupId::ROOT)?],
             1 => vec![leader_of(cluster, shard)?],

@@ -9,7 +9,7 @@ use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::Body;
 
 use super::{Adversary, Event, GROWN, leader};
-use crate::sim::cluster::{Cluster, Duty, name};
+use crate::sim::cluster::{Cluster, RunState, name};
 use crate::sim::scenario::Scenario;
 use crate::sim::source::SOURCE;
 
@@ -84,7 +84,7 @@ impl Adversary {
             Scenario::Rot => {
                 // One of the three replicas may have been down when the blob was written.
                 let most = if self.scenario == Scenario::Rot { count - 1 } else { 1 };
-                let files = self.spoilable(cluster, one, most);
+                let files = self.corruptible_blobs(cluster, one, most);
                 if files.is_empty() {
                     return None;
                 }
@@ -102,7 +102,7 @@ impl Adversary {
             }
             Scenario::Latent => {
                 // One of the three replicas may have been down when the blob was written.
-                let files = self.spoilable(cluster, one, 1);
+                let files = self.corruptible_blobs(cluster, one, 1);
                 if files.is_empty() {
                     return None;
                 }
@@ -268,12 +268,12 @@ impl Adversary {
     }
 
     pub(super) fn is_down(&self, cluster: &Cluster, at: usize) -> bool {
-        cluster.machines[at].duty != Duty::On || self.down.iter().any(|(down, _)| *down == at)
+        cluster.machines[at].run_state != RunState::Enabled || self.down.iter().any(|(down, _)| *down == at)
     }
 
     /// Returns the blobs on a machine that may be corrupted. At most `most` machines get a corrupt copy, so that an
     /// intact one remains.
-    fn spoilable(&self, cluster: &Cluster, at: usize, most: usize) -> Vec<PathBuf> {
+    fn corruptible_blobs(&self, cluster: &Cluster, at: usize, most: usize) -> Vec<PathBuf> {
         let mut files = cluster.blob_files(at);
         files.retain(|file| {
             self.spoilt.get(file).is_none_or(|machines| machines.contains(&at) || machines.len() < most)

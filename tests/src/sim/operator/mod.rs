@@ -20,8 +20,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, Duty};
-use super::custody::{Custody, Demand};
+use super::cluster::{Cluster, RunState};
+use super::custody::{CopyRequirement, Custody};
 use super::faults::Event;
 use super::run::Options;
 use super::scenario::Scenario;
@@ -59,7 +59,7 @@ fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
 }
 
 /// The state that a job may read and change between two ticks.
-struct Site<'a> {
+struct ClusterAccess<'a> {
     cluster: &'a mut Cluster,
     custody: &'a Custody,
     roster: &'a mut Roster,
@@ -78,16 +78,16 @@ struct Roster {
     needs_calm: bool,
 }
 
-impl Site<'_> {
+impl ClusterAccess<'_> {
     /// Returns the nodes that have joined and that no job has claimed.
     fn staying(&self) -> Vec<(usize, NodeId)> {
-        let free = self.cluster.on_duty().filter(|at| !self.roster.claimed.contains(at));
+        let free = self.cluster.enabled_machines().filter(|at| !self.roster.claimed.contains(at));
         free.filter_map(|at| Some((at, self.cluster.machines[at].id?))).collect()
     }
 
     /// Machines that are not retired.
     fn size(&self) -> usize {
-        self.cluster.machines.iter().filter(|machine| machine.duty != Duty::Retired).count()
+        self.cluster.machines.iter().filter(|machine| machine.run_state != RunState::Retired).count()
     }
 
     /// Whether a disk is missing that groups may still count on.
@@ -96,7 +96,7 @@ impl Site<'_> {
     }
 }
 
-type Action = Box<dyn FnOnce(&mut Site<'_>) + Send>;
+type Action = Box<dyn FnOnce(&mut ClusterAccess<'_>) + Send>;
 
 /// The state shared between the jobs and the simulation.
 #[derive(Default)]
@@ -111,14 +111,17 @@ struct Shared {
 
 /// The context that all jobs use.
 #[derive(Clone)]
-struct Desk {
+struct JobContext {
     admin: Admin,
     shared: Arc<Mutex<Shared>>,
 }
 
-impl Desk {
+impl JobContext {
     /// Has `action` run before the next tick.
-    async fn at_site<T: Send + 'static>(&self, action: impl FnOnce(&mut Site<'_>) -> T + Send + 'static) -> T {
+    async fn with_cluster<T: Send + 'static>(
+        &self,
+        action: impl FnOnce(&mut ClusterAccess<'_>) -> T + Send + 'static,
+    ) -> T {
         let (done, result) = oneshot::channel();
         self.shared.lock().actions.push(Box::new(move |site| drop(done.send(action(site)))));
         result.await.expect("the simulation runs every action")
@@ -167,7 +170,7 @@ impl Desk {
             let skipped = match job {
                 Job::Split => splits_left == 0,
                 // With older leaders a lost disk may have had the last copy.
-                Job::SwapVolume => options.demand == Demand::LastCopy,
+                Job::SwapVolume => options.demand == CopyRequirement::LastCopy,
                 _ => false,
             };
             if !skipped {
@@ -186,7 +189,7 @@ impl Desk {
     async fn await_moves(&self) {
         loop {
             let places = self.admin.view().map(|view| view.layout.map.groups.clone()).unwrap_or_default();
-            let moving = self.at_site(move |site| {
+            let moving = self.with_cluster(move |site| {
                 let wanted = places.iter().map(|place| (place.group, place.voters.iter().copied().collect()));
                 let mut wanted = wanted.collect::<BTreeMap<_, BTreeSet<_>>>();
                 let moving = site.custody.groups.iter().filter_map(|(group, shard)| {
@@ -219,9 +222,9 @@ pub struct Operator {
 impl Operator {
     /// Starts an operator who begins jobs until `end_ms`.
     pub fn start(options: &Options, cluster: &Cluster, admin: Admin, end_ms: u64) -> Self {
-        let desk = Desk { admin, shared: Arc::default() };
-        let shared = desk.shared.clone();
-        cluster.clients.spawn(desk.work(options.clone(), Duration::from_millis(end_ms - cluster.now_ms())));
+        let context = JobContext { admin, shared: Arc::default() };
+        let shared = context.shared.clone();
+        cluster.clients.spawn(context.work(options.clone(), Duration::from_millis(end_ms - cluster.now_ms())));
         Self { shared, roster: Roster::default() }
     }
 
@@ -229,7 +232,7 @@ impl Operator {
     /// active.
     pub fn act(&mut self, cluster: &mut Cluster, custody: &Custody, calm: bool) -> Result<Vec<Event>, String> {
         let actions = std::mem::take(&mut self.shared.lock().actions);
-        let mut site = Site { cluster, custody, roster: &mut self.roster, calm };
+        let mut site = ClusterAccess { cluster, custody, roster: &mut self.roster, calm };
         actions.into_iter().for_each(|action| action(&mut site));
         let mut shared = self.shared.lock();
         shared.violation.take().map_or_else(|| Ok(std::mem::take(&mut shared.events)), Err)

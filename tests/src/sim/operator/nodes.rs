@@ -10,7 +10,7 @@ use holdfast_wire::id::NodeId;
 use holdfast_wire::request::RootRefusal;
 use tokio::time::{Instant, sleep};
 
-use super::Desk;
+use super::JobContext;
 use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
@@ -23,7 +23,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 /// How a node is decommissioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum DecommissionMethod {
     /// `drain`; its disk is destroyed as soon as `drained` says that it is empty; `remove`.
     Drain,
     /// The same, but the operator first waits until its disk has no blob.
@@ -34,24 +34,24 @@ enum Way {
     StopAndRemove(Duration),
 }
 
-impl Way {
+impl DecommissionMethod {
     fn draw(rng: &mut Rng) -> Self {
         let stopped = Self::StopAndRemove(Duration::from_millis(2000 + rng.below(6000)));
         *rng.pick(&[Self::Drain, Self::Drain, Self::DrainAndInspect, Self::Remove, Self::Remove, stopped])
     }
 }
 
-impl Desk {
+impl JobContext {
     /// Adds up to `count` nodes, and waits until they have joined.
     pub(super) async fn grow(&self, count: usize) {
-        let added = self.at_site(move |site| {
+        let added = self.with_cluster(move |site| {
             let room = (NODES_MAX - site.size()).min(MACHINES_MAX - site.cluster.machines.len());
             (0..count.min(room)).map(|_| site.cluster.add()).collect::<Vec<_>>()
         });
         for at in added.await {
             let subject = format!("add {}", name(at));
             while self
-                .at_site(move |site| site.cluster.machines[at].id.is_none() && !site.roster.claimed.contains(&at))
+                .with_cluster(move |site| site.cluster.machines[at].id.is_none() && !site.roster.claimed.contains(&at))
                 .await
             {
                 self.wait(&subject, "it has not joined").await;
@@ -63,16 +63,17 @@ impl Desk {
     /// Decommissions up to `count` nodes at once.
     pub(super) async fn shrink(&self, count: usize, mut rng: Rng) {
         let leaving = self.claim(count, Rng::new(rng.next_u64())).await;
-        join_all(leaving.into_iter().map(|(at, id)| self.decommission(at, id, Way::draw(&mut rng)))).await;
+        join_all(leaving.into_iter().map(|(at, id)| self.decommission(at, id, DecommissionMethod::draw(&mut rng))))
+            .await;
     }
 
     /// Replaces all nodes by new ones.
     pub(super) async fn turn_over(&self, mut rng: Rng) {
-        let old = self.at_site(|site| site.staying()).await;
+        let old = self.with_cluster(|site| site.staying()).await;
         self.grow(old.len().max(3)).await;
         let claimed: Vec<usize> = old.iter().map(|(at, _)| *at).collect();
-        self.at_site(move |site| site.roster.claimed.extend(claimed)).await;
-        let way = Way::draw(&mut rng);
+        self.with_cluster(move |site| site.roster.claimed.extend(claimed)).await;
+        let way = DecommissionMethod::draw(&mut rng);
         if rng.percent(70) {
             join_all(old.into_iter().map(|(at, id)| self.decommission(at, id, way))).await;
             return;
@@ -95,7 +96,7 @@ impl Desk {
 
     /// Claims up to `count` nodes that may leave: one always stays, and three while a disk is missing.
     async fn claim(&self, count: usize, mut rng: Rng) -> Vec<(usize, NodeId)> {
-        self.at_site(move |site| {
+        self.with_cluster(move |site| {
             let mut staying = site.staying();
             let keep = if site.roster.needs_calm {
                 usize::MAX
@@ -115,26 +116,28 @@ impl Desk {
 
     /// Cancels a node's removal, and returns whether the node is still in the cluster.
     async fn release(&self, subject: &str, at: usize, id: NodeId) -> bool {
-        self.at_site(move |site| site.cluster.resume(at)).await;
+        self.with_cluster(move |site| site.cluster.resume(at)).await;
         if !self.drain(subject, id, false).await {
             return false;
         }
-        self.at_site(move |site| site.roster.claimed.remove(&at)).await;
+        self.with_cluster(move |site| site.roster.claimed.remove(&at)).await;
         self.conclude(subject, "the node stays");
         true
     }
 
-    async fn decommission(&self, at: usize, id: NodeId, way: Way) {
+    async fn decommission(&self, at: usize, id: NodeId, way: DecommissionMethod) {
         let subject = &format!("{way:?} {} (node {id})", name(at));
         self.note(format!("{subject}: begins"));
         let allowed = match way {
-            Way::Drain | Way::DrainAndInspect => self.drain(subject, id, true).await && self.drained(subject, id).await,
-            Way::Remove => self.remove(subject, id, Some(GIVE_UP_AFTER)).await,
-            Way::StopAndRemove(pause) => {
-                self.at_site(move |site| site.cluster.stop(at)).await;
+            DecommissionMethod::Drain | DecommissionMethod::DrainAndInspect => {
+                self.drain(subject, id, true).await && self.drained(subject, id).await
+            }
+            DecommissionMethod::Remove => self.remove(subject, id, Some(GIVE_UP_AFTER)).await,
+            DecommissionMethod::StopAndRemove(pause) => {
+                self.with_cluster(move |site| site.cluster.stop(at)).await;
                 let restart = async {
                     sleep(pause).await;
-                    self.at_site(move |site| site.cluster.resume(at)).await;
+                    self.with_cluster(move |site| site.cluster.resume(at)).await;
                     self.note(format!("{subject}: the node is started again"));
                     std::future::pending().await
                 };
@@ -152,19 +155,19 @@ impl Desk {
             // An attempt whose response was lost has removed the node.
             self.remove(subject, id, None).await;
         }
-        while way == Way::DrainAndInspect
-            && let left @ 1.. = self.at_site(move |site| site.cluster.blob_files(at).len()).await
+        while way == DecommissionMethod::DrainAndInspect
+            && let left @ 1.. = self.with_cluster(move |site| site.cluster.blob_files(at).len()).await
         {
             self.wait(subject, format!("it is drained, and its disk has {left} blobs")).await;
         }
-        self.at_site(move |site| {
-            let others = || site.cluster.on_duty().filter(|other| *other != at);
+        self.with_cluster(move |site| {
+            let others = || site.cluster.enabled_machines().filter(|other| *other != at);
             let heir = site.staying().first().map(|(heir, _)| *heir).or(others().next()).unwrap_or(at);
             site.cluster.retire(at, heir);
         })
         .await;
         self.note(format!("{subject}: its disk is destroyed"));
-        if matches!(way, Way::Drain | Way::DrainAndInspect) {
+        if matches!(way, DecommissionMethod::Drain | DecommissionMethod::DrainAndInspect) {
             self.remove(subject, id, None).await;
         }
         self.conclude(subject, "removed");

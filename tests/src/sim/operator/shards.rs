@@ -11,13 +11,13 @@ use holdfast_wire::service::Body;
 use holdfast_wire::split::SplitRequest;
 use tokio::time::Instant;
 
-use super::Desk;
+use super::JobContext;
 use crate::rng::Rng;
 
 /// How long nodes keep unreferenced blobs for a backup.
 const HOLD: Duration = Duration::from_secs(3);
 
-impl Desk {
+impl JobContext {
     /// `holdfast cluster split`.
     pub(super) async fn split(&self, mut rng: Rng) {
         let shards = self.shards();

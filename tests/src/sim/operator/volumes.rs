@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_wire::id::NodeId;
 use tokio::time::Instant;
 
-use super::{Desk, Site};
+use super::{ClusterAccess, JobContext};
 use crate::rng::Rng;
 use crate::sim::cluster::{Volume, name};
 
@@ -20,7 +20,7 @@ struct Swap {
     returns: Option<Volume>,
 }
 
-impl Site<'_> {
+impl ClusterAccess<'_> {
     /// Whether a group has no majority without a node.
     fn depends_on(&self, id: NodeId) -> bool {
         self.custody.voter_sets().any(|voters| voters.contains(&id) && voters.len() <= 2)
@@ -49,13 +49,13 @@ impl Site<'_> {
     }
 }
 
-impl Desk {
+impl JobContext {
     /// Starts a node with an empty volume. It must join if every group has a majority without it, and must wait if not.
     pub(super) async fn swap_volume(&self, mut rng: Rng) -> Result<(), String> {
         let began = Instant::now();
         let Swap { at, id, mut returns } = loop {
             let mut rng = Rng::new(rng.next_u64());
-            match self.at_site(move |site| site.take_volume(&mut rng)).await {
+            match self.with_cluster(move |site| site.take_volume(&mut rng)).await {
                 Some(swap) => break swap,
                 None if began.elapsed() > BEGIN_WITHIN => return Ok(()),
                 None => tokio::time::sleep(super::POLL_INTERVAL).await,
@@ -66,7 +66,7 @@ impl Desk {
         let return_at = Instant::now() + Duration::from_millis(1000 + rng.below(5000));
         let outcome = loop {
             let returning = returns.take_if(|_| Instant::now() > return_at);
-            let look = self.at_site(move |site| match (site.cluster.machines[at].id, returning) {
+            let look = self.with_cluster(move |site| match (site.cluster.machines[at].id, returning) {
                 (Some(_), _) if site.depends_on(id) => Some(Err(())),
                 (Some(_), _) => Some(Ok("it has replaced the old node")),
                 (None, Some(old)) => {
@@ -87,7 +87,7 @@ impl Desk {
         let locked_out =
             |()| format!("replacement: {subject}, and replaced a node without which a group has no majority");
         self.conclude(subject, outcome.map_err(locked_out)?);
-        self.at_site(move |site| {
+        self.with_cluster(move |site| {
             site.roster.claimed.remove(&at);
             (site.roster.swapping, site.roster.needs_calm) = (false, false);
         })
