@@ -16,7 +16,7 @@ use super::error::{AdminError, InvalidInput};
 use crate::http::{HttpBody, error, json};
 
 type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
-type Handler = Box<dyn Fn(Arc<Admin>, RouteRequest) -> BoxFuture<'static, Response<HttpBody>> + Send + Sync>;
+type RouteHandler = Box<dyn Fn(Arc<Admin>, RouteRequest) -> BoxFuture<'static, Response<HttpBody>> + Send + Sync>;
 
 /// A method and a path with their documentation. One of `json`, `empty` and `stream` turns it into a [`Route`].
 pub struct RouteSpec {
@@ -39,7 +39,7 @@ pub struct RouteSpec {
 pub struct Route {
     pub spec: RouteSpec,
     pub returns: Returns,
-    pub handler: Handler,
+    pub handler: RouteHandler,
 }
 
 /// The body of a successful response.

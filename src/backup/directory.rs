@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_replica::file::{File, Files, Lane, OpenMode};
 
-use super::store::{BackupStore, BackupWriter, StoreError};
+use super::store::{BackupStore, BackupStoreError, BackupWriter};
 
 /// The size of one read, in bytes.
 const READ: usize = 1 << 20;
@@ -35,9 +35,9 @@ impl DirectoryStore {
     }
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> StoreError + use<> {
+fn failed(path: &Path) -> impl Fn(io::Error) -> BackupStoreError + use<> {
     let path = path.to_owned();
-    move |source| StoreError::File { path: path.clone(), source }
+    move |source| BackupStoreError::File { path: path.clone(), source }
 }
 
 fn collect(files: &dyn Files, root: &Path, directory: &str, found: &mut Vec<(String, u64)>) -> io::Result<()> {
@@ -62,7 +62,7 @@ impl BackupStore for DirectoryStore {
         &self.url
     }
 
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError> {
+    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
         let (files, root, directory) = (self.files.clone(), self.root.clone(), directory.to_owned());
         let failed = failed(&root.join(&directory));
         let listed = self.lane.run(move || {
@@ -72,7 +72,7 @@ impl BackupStore for DirectoryStore {
         listed.await.map_err(failed)
     }
 
-    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError> {
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError> {
         let path = self.root.join(name);
         let serial = self.serial.fetch_add(1, Ordering::Relaxed);
         let part = path.with_extension(format!("{}-{serial}.{PART}", std::process::id()));
@@ -86,7 +86,7 @@ impl BackupStore for DirectoryStore {
         Ok(Box::new(PartFile { files, lane, file, part, path, len: 0, finished: false }))
     }
 
-    async fn remove(&self, name: &str) -> Result<(), StoreError> {
+    async fn remove(&self, name: &str) -> Result<(), BackupStoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
         match self.lane.run(move || files.remove_file(&of)).await {
@@ -95,7 +95,10 @@ impl BackupStore for DirectoryStore {
         }
     }
 
-    async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError> {
+    async fn read(
+        &self,
+        name: &str,
+    ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
         let file = match self.lane.run(move || files.open(&of, OpenMode::Read)).await {
@@ -134,13 +137,13 @@ struct PartFile {
 
 #[async_trait]
 impl BackupWriter for PartFile {
-    async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+    async fn write(&mut self, bytes: Bytes) -> Result<(), BackupStoreError> {
         let (file, at) = (self.file.clone(), self.len);
         self.len += bytes.len() as u64;
         self.lane.run(move || file.write_all_at(&bytes, at)).await.map_err(failed(&self.part))
     }
 
-    async fn finish(mut self: Box<Self>) -> Result<(), StoreError> {
+    async fn finish(mut self: Box<Self>) -> Result<(), BackupStoreError> {
         let (files, file) = (self.files.clone(), self.file.clone());
         let (part, path) = (self.part.clone(), self.path.clone());
         let done = self.lane.run(move || {

@@ -39,7 +39,7 @@ pub use create::create;
 pub use manifest::{Manifest, list};
 pub use remove::{BackupSelection, remove};
 pub use restore::{Restored, restore};
-pub use store::{BackupStore, StoreError, open};
+pub use store::{BackupStore, BackupStoreError, open};
 
 /// The content of `holdfast-backup`.
 const FORMAT: &[u8] = b"holdfast-backup 1\n";
@@ -47,7 +47,7 @@ const FORMAT: &[u8] = b"holdfast-backup 1\n";
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(transparent)]
-    Store(#[from] StoreError),
+    Store(#[from] BackupStoreError),
     #[error(transparent)]
     Cluster(#[from] ClientError),
     /// This version cannot read the index rows that the cluster sent.

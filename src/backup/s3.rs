@@ -10,7 +10,7 @@ use holdfast_gateway::store::{ObjectHead, ObjectSink, PartPlan, StoredPart};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind};
 use tokio::sync::OnceCell;
 
-use super::store::{BackupStore, BackupWriter, StoreError};
+use super::store::{BackupStore, BackupStoreError, BackupWriter};
 use crate::sdk::{S3Endpoint, SdkBucket, SdkSink};
 
 /// A larger file is uploaded in parts of this size, which allows for 160 GiB.
@@ -34,10 +34,10 @@ impl S3BackupStore {
         rest: &str,
         endpoint: Option<String>,
         variable: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<Self, StoreError> {
+    ) -> Result<Self, BackupStoreError> {
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if bucket.is_empty() {
-            return Err(StoreError::Url(url.to_owned()));
+            return Err(BackupStoreError::Url(url.to_owned()));
         }
         let prefix = prefix.trim_matches('/');
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
@@ -54,8 +54,8 @@ impl S3BackupStore {
     }
 }
 
-fn failed(bucket: &str, key: &str, error: impl ToString) -> StoreError {
-    StoreError::S3 { bucket: bucket.to_owned(), key: key.to_owned(), reason: error.to_string() }
+fn failed(bucket: &str, key: &str, error: impl ToString) -> BackupStoreError {
+    BackupStoreError::S3 { bucket: bucket.to_owned(), key: key.to_owned(), reason: error.to_string() }
 }
 
 #[async_trait]
@@ -64,7 +64,7 @@ impl BackupStore for S3BackupStore {
         &self.url
     }
 
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError> {
+    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
         let (prefix, mut token, mut found) = (self.key(directory), None, Vec::new());
         loop {
             let page = self.bucket().await.list(&prefix, token).await;
@@ -81,17 +81,20 @@ impl BackupStore for S3BackupStore {
         }
     }
 
-    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError> {
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError> {
         let sink = SdkSink { buffer: PART as u64, ..SdkSink::new(self.bucket().await.clone(), self.key(name)) };
         Ok(Box::new(S3BackupUpload { sink, buffer: BytesMut::new(), upload: None, parts: Vec::new() }))
     }
 
-    async fn remove(&self, name: &str) -> Result<(), StoreError> {
+    async fn remove(&self, name: &str) -> Result<(), BackupStoreError> {
         let key = self.key(name);
         self.bucket().await.delete(&key).await.map_err(|error| failed(&self.name, &key, error))
     }
 
-    async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError> {
+    async fn read(
+        &self,
+        name: &str,
+    ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError> {
         let (bucket, key) = (self.name.clone(), self.key(name));
         let bytes = self.bucket().await.read(&key).await.map_err(|error| failed(&bucket, &key, error))?;
         Ok(bytes.map(|bytes| bytes.map_err(move |error| failed(&bucket, &key, error)).boxed()))
@@ -112,11 +115,11 @@ fn body(bytes: Bytes) -> Intake {
 }
 
 impl S3BackupUpload {
-    fn failed(&self, error: impl ToString) -> StoreError {
+    fn failed(&self, error: impl ToString) -> BackupStoreError {
         failed(&self.sink.bucket.name, &self.sink.key, error)
     }
 
-    async fn send_part(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+    async fn send_part(&mut self, bytes: Bytes) -> Result<(), BackupStoreError> {
         let upload = match self.upload.take() {
             Some(upload) => upload,
             None => {
@@ -132,7 +135,7 @@ impl S3BackupUpload {
 
 #[async_trait]
 impl BackupWriter for S3BackupUpload {
-    async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+    async fn write(&mut self, bytes: Bytes) -> Result<(), BackupStoreError> {
         self.buffer.extend_from_slice(&bytes);
         while self.buffer.len() >= PART {
             let part = self.buffer.split_to(PART).freeze();
@@ -141,7 +144,7 @@ impl BackupWriter for S3BackupUpload {
         Ok(())
     }
 
-    async fn finish(mut self: Box<Self>) -> Result<(), StoreError> {
+    async fn finish(mut self: Box<Self>) -> Result<(), BackupStoreError> {
         let (mut rest, head) = (self.buffer.split().freeze(), ObjectHead::default());
         if self.upload.is_some() && !rest.is_empty() {
             self.send_part(std::mem::take(&mut rest)).await?;

@@ -15,7 +15,7 @@ use crate::sdk::MissingCredentials;
 
 /// An error from a backup store. Each message is one line.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub enum BackupStoreError {
     /// A file operation failed.
     #[error("{}: {source}", path.display())]
     File { path: PathBuf, source: io::Error },
@@ -42,22 +42,25 @@ pub trait BackupStore: Send + Sync {
     /// The location as the user specified it.
     fn url(&self) -> &str;
     /// Lists the names and lengths of all files under a directory, whose name must end with `/`.
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, StoreError>;
+    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError>;
     /// Creates a file. It becomes visible when its writer finishes, and never if the writer is dropped first.
-    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, StoreError>;
+    async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError>;
     /// Deletes a file. Succeeds if the file does not exist.
-    async fn remove(&self, name: &str) -> Result<(), StoreError>;
+    async fn remove(&self, name: &str) -> Result<(), BackupStoreError>;
     /// Reads a file; `None` if it does not exist.
-    async fn read(&self, name: &str) -> Result<Option<BoxStream<'static, Result<Bytes, StoreError>>>, StoreError>;
+    async fn read(
+        &self,
+        name: &str,
+    ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError>;
 }
 
 /// A file being written.
 #[async_trait]
 pub trait BackupWriter: Send {
     /// Appends to the file.
-    async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError>;
+    async fn write(&mut self, bytes: Bytes) -> Result<(), BackupStoreError>;
     /// Commits the file atomically and durably.
-    async fn finish(self: Box<Self>) -> Result<(), StoreError>;
+    async fn finish(self: Box<Self>) -> Result<(), BackupStoreError>;
 }
 
 /// Opens the store at `url`, which is `s3://BUCKET/PREFIX` or a directory. `endpoint` selects an S3 store other than
@@ -67,10 +70,10 @@ pub fn open(
     endpoint: Option<String>,
     files: Arc<dyn Files>,
     variable: &dyn Fn(&str) -> Option<String>,
-) -> Result<Arc<dyn BackupStore>, StoreError> {
+) -> Result<Arc<dyn BackupStore>, BackupStoreError> {
     match url.split_once("://") {
         None if !url.is_empty() => Ok(Arc::new(DirectoryStore::new(url, files))),
         Some(("s3", rest)) => Ok(Arc::new(S3BackupStore::new(url, rest, endpoint, variable)?)),
-        _ => Err(StoreError::Url(url.to_owned())),
+        _ => Err(BackupStoreError::Url(url.to_owned())),
     }
 }

@@ -6,7 +6,7 @@ use futures::stream::BoxStream;
 use sha2::{Digest, Sha256};
 
 use super::BackupError;
-use super::store::StoreError;
+use super::store::BackupStoreError;
 
 const MARK: &[u8; 8] = b"HFSEAL1\n";
 /// The length of a trailer, in bytes.
@@ -44,14 +44,14 @@ impl TrailerHasher {
 /// Streams a file's content without its trailer, and verifies the trailer at the end.
 pub struct CheckedFile {
     name: String,
-    stream: BoxStream<'static, Result<Bytes, StoreError>>,
+    stream: BoxStream<'static, Result<Bytes, BackupStoreError>>,
     held: BytesMut,
     trailer: TrailerHasher,
 }
 
 impl CheckedFile {
     /// Wraps the store's stream of the file `name`.
-    pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, StoreError>>) -> Self {
+    pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, BackupStoreError>>) -> Self {
         Self { name, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
     }
 

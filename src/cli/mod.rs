@@ -61,7 +61,7 @@ commands! {
     "Operate a cluster" {
         Cluster(resource::cluster::command::ClusterCommand),
         Health(resource::health::command::HealthCommand),
-        Scrub(resource::scrub::command::ScrubCommand),
+        Scrub(resource::scrub::command::ScrubArgs),
     }
     "Migrate from other S3 stores" {
         Import(import::command::ImportCommand),
@@ -80,7 +80,7 @@ commands! {
     "Troubleshoot and test" {
         Doctor(resource::doctor::command::DoctorCommand),
         Trace(resource::trace::command::TraceCommand),
-        Fault(resource::fault::command::FaultCommand),
+        Fault(resource::fault::command::FaultArgs),
     }
     "Generate reference material" {
         Openapi(manual::OpenapiCommand),

@@ -100,7 +100,7 @@ pub struct BalanceMove {
 
 /// A node's utilization, with moves in progress counted as complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeUtilization {
+pub struct NodeUsage {
     pub node: NodeId,
     /// The node's zone; empty if the node is its own failure domain.
     pub zone: String,
@@ -117,7 +117,7 @@ pub struct Balance {
     /// The reason why no moves are planned, if something blocks them.
     pub waits: Option<String>,
     /// The nodes that were counted.
-    pub nodes: Vec<NodeUtilization>,
+    pub nodes: Vec<NodeUsage>,
     /// The moves that the last planning pass proposed.
     pub moves: Vec<BalanceMove>,
     /// The shard that is being split.

@@ -5,17 +5,17 @@ use std::sync::mpsc;
 use tokio::sync::oneshot;
 
 /// One piece of work on a lane.
-pub type Job = Box<dyn FnOnce() + Send>;
+pub type LaneJob = Box<dyn FnOnce() + Send>;
 
 /// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when
 /// the last clone is dropped.
 #[derive(Clone)]
-pub struct Lane(Option<mpsc::Sender<Job>>);
+pub struct Lane(Option<mpsc::Sender<LaneJob>>);
 
 impl Lane {
     /// A lane with a thread of its own.
     pub fn threaded(name: &str) -> Self {
-        let (jobs, queue) = mpsc::channel::<Job>();
+        let (jobs, queue) = mpsc::channel::<LaneJob>();
         let run = move || queue.into_iter().for_each(|job| job());
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system must provide threads");
         Self(Some(jobs))
@@ -27,7 +27,7 @@ impl Lane {
     }
 
     /// A lane whose work is run by the receiver of `jobs`: for simulations in which disks take time.
-    pub fn queued(jobs: mpsc::Sender<Job>) -> Self {
+    pub fn queued(jobs: mpsc::Sender<LaneJob>) -> Self {
         Self(Some(jobs))
     }
 

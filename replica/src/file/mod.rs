@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-pub use lane::{Job, Lane};
+pub use lane::{Lane, LaneJob};
 pub use real::RealFiles;
 pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};

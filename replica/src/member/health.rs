@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 /// The health of this node.
 #[derive(Default)]
-pub struct Health {
+pub struct NodeHealth {
     /// Incremented when something that heartbeats report has changed.
     changes: watch::Sender<u64>,
     failed: watch::Sender<Option<String>>,
@@ -16,7 +16,7 @@ pub struct Health {
     slow_sync_us: AtomicU64,
 }
 
-impl Health {
+impl NodeHealth {
     /// Creates the health of a starting node whose first fatal error goes to `failed`.
     pub fn new(failed: watch::Sender<Option<String>>) -> Self {
         Self { failed, ..Self::default() }

@@ -27,7 +27,7 @@ use crate::peers::Peers;
 use clock::ClusterClock;
 pub use divergence::Divergence;
 pub use groups::Groups;
-pub use health::Health;
+pub use health::NodeHealth;
 
 /// A node's identity, groups and view of the cluster.
 pub struct Member {
@@ -40,7 +40,7 @@ pub struct Member {
     client: Client,
     peers: Peers,
     clock: Arc<ClusterClock>,
-    health: Arc<Health>,
+    health: Arc<NodeHealth>,
 }
 
 /// The arguments of [`Member::new`].
@@ -55,7 +55,7 @@ pub struct MemberParts {
     pub client: Client,
     /// The node's own wall clock.
     pub clock: Arc<dyn Clock>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
 }
 
 impl Member {

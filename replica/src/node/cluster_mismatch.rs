@@ -17,7 +17,7 @@ use super::stamp::IdentityStamp;
 use super::{NodeConfig, NodeIdentity};
 use crate::index::Index;
 use crate::index::engine::Engine;
-use crate::member::Health;
+use crate::member::NodeHealth;
 use crate::worker::{Activity, Next, Worker};
 
 /// Timeout of one handshake, and the interval between attempts at start.
@@ -148,7 +148,7 @@ fn stored_members(identity: &NodeIdentity, engine: &Arc<dyn Engine>) -> Vec<Node
 pub struct MismatchCheck {
     /// Whether a member of this node's cluster has been in contact.
     pub met: Box<dyn Fn() -> bool + Send>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     pub identity: NodeIdentity,
     pub config: NodeConfig,
     pub seams: Seams,
@@ -198,7 +198,7 @@ mod tests {
         let identity = NodeIdentity::joined(ClusterId(7), NodeId(1), "n1".to_owned());
         let seams = Seams { net: net.host("n1"), ..Seams::real() };
         let (failed, reason) = tokio::sync::watch::channel(None);
-        let health = Arc::new(Health::new(failed));
+        let health = Arc::new(NodeHealth::new(failed));
         let check = MismatchCheck { met: Box::new(move || met), health, identity, config, seams };
         let _ = timeout(RECHECK_INTERVAL * 20, Workers::new(Default::default(), Default::default()).run(check)).await;
         reason.borrow().clone()

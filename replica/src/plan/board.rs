@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUtilization};
+use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
@@ -214,10 +214,10 @@ impl<'a> Board<'a> {
     }
 
     /// The utilization of each node.
-    pub fn busy(&self) -> Vec<NodeUtilization> {
+    pub fn busy(&self) -> Vec<NodeUsage> {
         let open = self.nodes.iter().filter(|node| node.open);
         let reported = open.filter_map(|node| Some((node, node.report?)));
-        let busy = reported.map(|(node, report)| NodeUtilization {
+        let busy = reported.map(|(node, report)| NodeUsage {
             node: node.id,
             zone: report.zone.clone(),
             weight: report.weight,

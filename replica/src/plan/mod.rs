@@ -7,7 +7,7 @@ mod board;
 pub mod demand;
 pub mod split;
 
-use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUtilization, Resource};
+use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage, Resource};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
@@ -94,7 +94,7 @@ impl Cooldowns {
 #[derive(Clone, Debug, PartialEq)]
 pub struct BalancePlan {
     /// The utilization of each node once all running moves have finished.
-    pub nodes: Vec<NodeUtilization>,
+    pub nodes: Vec<NodeUsage>,
     /// The next moves: at most one replica and one leadership into each node.
     pub moves: Vec<BalanceMove>,
 }

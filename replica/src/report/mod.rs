@@ -23,7 +23,7 @@ use crate::group::RaftGroup;
 use crate::index::engine::{Engine, EngineOutage};
 use crate::log::Log;
 use crate::member::marks::durable_mark;
-use crate::member::{Divergence, Health, Member};
+use crate::member::{Divergence, Member, NodeHealth};
 use crate::worker::Grid;
 
 pub use load::LoadMeter;
@@ -38,7 +38,7 @@ const HEARTBEAT_GAP: Duration = Duration::from_millis(5);
 /// Builds a node's reports.
 pub struct Reporter {
     pub member: Arc<Member>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
     pub log: Log,

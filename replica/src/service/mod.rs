@@ -22,7 +22,7 @@ use crate::coordinator::{self, Coordinator};
 use crate::custody::{Custody, handover};
 use crate::log::Log;
 use crate::member::marks::PeerMarks;
-use crate::member::{Divergence, Health, Member};
+use crate::member::{Divergence, Member, NodeHealth};
 use crate::report::Reporter;
 use crate::task::balancing::Balancing;
 use crate::task::hold::BackupHolds;
@@ -43,7 +43,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// The parts of a node that requests use.
 pub struct Handler {
     pub member: Arc<Member>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     pub log: Log,
     pub custody: Arc<Custody>,
     pub coordinator: Arc<Coordinator>,

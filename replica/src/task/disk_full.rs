@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
 use crate::log::Log;
-use crate::member::{Health, Member};
+use crate::member::{Member, NodeHealth};
 use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -17,14 +17,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Monitors the free space.
 pub struct DiskFullMonitor {
     member: Arc<Member>,
-    health: Arc<Health>,
+    health: Arc<NodeHealth>,
     log: Log,
     blobs: BlobStore,
     handoff: LeadershipHandoff,
 }
 
 impl DiskFullMonitor {
-    pub fn new(member: Arc<Member>, health: Arc<Health>, log: Log, blobs: BlobStore) -> Self {
+    pub fn new(member: Arc<Member>, health: Arc<NodeHealth>, log: Log, blobs: BlobStore) -> Self {
         Self { member, health, log, blobs, handoff: LeadershipHandoff::new("this node's disk is full", RETRY_DELAY) }
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::leader_transfer::transfer_all;
 use crate::index::engine::{Engine, EngineOutage};
-use crate::member::{Health, Member};
+use crate::member::{Member, NodeHealth};
 use crate::report::TOLERATED_OUTAGE;
 use crate::worker::{Activity, Next, Worker};
 
@@ -22,14 +22,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Monitors the index engine.
 pub struct EngineMonitor {
     member: Arc<Member>,
-    health: Arc<Health>,
+    health: Arc<NodeHealth>,
     engine: Arc<dyn Engine>,
     /// When the leaderships were last transferred during the current outage.
     transferred: Option<Instant>,
 }
 
 impl EngineMonitor {
-    pub fn new(member: Arc<Member>, health: Arc<Health>, engine: Arc<dyn Engine>) -> Self {
+    pub fn new(member: Arc<Member>, health: Arc<NodeHealth>, engine: Arc<dyn Engine>) -> Self {
         Self { member, health, engine, transferred: None }
     }
 }

@@ -20,7 +20,7 @@ use crate::custody::{Custody, DeletionProof};
 use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::index::command::Command;
-use crate::member::Health;
+use crate::member::NodeHealth;
 use crate::worker::{Activity, Grid, IdleGroups, Next, Throttle, Worker};
 
 /// Directories are searched for orphans once in this many rounds.
@@ -84,7 +84,7 @@ pub struct GcSettings {
 /// The garbage collection worker.
 pub struct GarbageCollector {
     pub custody: Arc<Custody>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     pub holds: Arc<BackupHolds>,
     pub stats: Arc<GcStats>,
     pub seams: Seams,

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
 use crate::log::Log;
-use crate::member::{Health, Member};
+use crate::member::{Member, NodeHealth};
 use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(600);
@@ -61,7 +61,7 @@ fn is_slow((mean, p99): (u64, u64)) -> bool {
 /// Monitors the latency of log syncs.
 pub(crate) struct SlowDiskMonitor {
     member: Arc<Member>,
-    health: Arc<Health>,
+    health: Arc<NodeHealth>,
     log: Log,
     blobs: BlobStore,
     /// Counts the leaderships that were transferred.
@@ -74,7 +74,7 @@ pub(crate) struct SlowDiskMonitor {
 impl SlowDiskMonitor {
     pub fn new(
         member: Arc<Member>,
-        health: Arc<Health>,
+        health: Arc<NodeHealth>,
         log: Log,
         blobs: BlobStore,
         transfers: Arc<AtomicU64>,

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use crate::blob::BlobStore;
 use crate::group::RaftGroup;
-use crate::member::{Groups, Health};
+use crate::member::{Groups, NodeHealth};
 use crate::worker::{Activity, GroupWorker};
 
 /// Trims the log of every group, and stops the node if the blob store has failed to sync.
 pub struct LogTrimmer {
     pub groups: Groups,
     pub blobs: BlobStore,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     /// The bytes to retain, over all groups.
     pub retain_bytes: u64,
     /// The entries to retain per group.

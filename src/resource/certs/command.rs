@@ -33,7 +33,7 @@ pub enum CertsAction {
         #[arg(long = "name", value_name = "NAME[=HOST,…]", help = SUBJECT)]
         subjects: Vec<String>,
         #[command(flatten)]
-        validity: Validity,
+        validity: ValidityArgs,
     },
     /// Issue or renew one certificate
     Issue {
@@ -42,7 +42,7 @@ pub enum CertsAction {
         #[arg(value_name = "NAME", help = SUBJECT)]
         subject: String,
         #[command(flatten)]
-        validity: Validity,
+        validity: ValidityArgs,
     },
     /// Show when certificates expire
     Show {
@@ -53,7 +53,7 @@ pub enum CertsAction {
 }
 
 #[derive(Debug, Args)]
-pub struct Validity {
+pub struct ValidityArgs {
     /// Validity period of the issued certificates
     #[arg(long, default_value_t = 365, value_parser = value_parser!(i64).range(1..=3650))]
     pub days: i64,

@@ -184,7 +184,7 @@ mod tests {
     use holdfast_replica::file::RealFiles;
     use holdfast_wire::seam::Clock;
 
-    use super::command::{CertsAction, Validity, run};
+    use super::command::{CertsAction, ValidityArgs, run};
     use super::*;
     use crate::tls::{CertKeyPair, PeerTls, Tls, TlsConfig};
 
@@ -206,13 +206,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         let subjects = vec!["n1".to_owned(), "n2=n2.hf.svc,*.hf.svc,10.0.0.2,::1".to_owned()];
-        let init = CertsAction::Init { dir: dir.path().to_owned(), subjects, validity: Validity { days: 30 } };
+        let init = CertsAction::Init { dir: dir.path().to_owned(), subjects, validity: ValidityArgs { days: 30 } };
         assert_eq!(run(&init, &sources()).unwrap().len(), 3);
         assert!(run(&init, &sources()).unwrap_err().to_string().contains("never overwritten"));
         let issue = CertsAction::Issue {
             dir: dir.path().to_owned(),
             subject: "n3".to_owned(),
-            validity: Validity { days: 30 },
+            validity: ValidityArgs { days: 30 },
         };
         assert!(run(&issue, &sources()).unwrap()[0].contains("for n3, localhost"));
         for name in ["n1", "n2", "n3"] {
@@ -234,12 +234,15 @@ mod tests {
             let init = CertsAction::Init {
                 dir: dir.path().to_owned(),
                 subjects: vec![subject.to_owned()],
-                validity: Validity { days: 1 },
+                validity: ValidityArgs { days: 1 },
             };
             assert!(matches!(run(&init, &sources()), Err(CertsError::Subject(_))), "{subject}");
         }
-        let issue =
-            CertsAction::Issue { dir: dir.path().to_owned(), subject: "n1".to_owned(), validity: Validity { days: 1 } };
+        let issue = CertsAction::Issue {
+            dir: dir.path().to_owned(),
+            subject: "n1".to_owned(),
+            validity: ValidityArgs { days: 1 },
+        };
         assert!(run(&issue, &sources()).unwrap_err().to_string().contains("ca.key: no such file"));
         let other = KeyPair::generate().unwrap();
         let foreign = CertificateParams::new(vec!["x".to_owned()]).unwrap().self_signed(&other).unwrap();

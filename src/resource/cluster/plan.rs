@@ -102,7 +102,7 @@ impl ClusterPlan {
     /// Replaces node ids with names.
     pub fn of(balance: &Balance, view: &ClusterView) -> Self {
         let name = |id: NodeId| name(view, id);
-        let used = |busy: &holdfast_wire::balance::NodeUtilization| {
+        let used = |busy: &holdfast_wire::balance::NodeUsage| {
             let [cpu, memory, disk, replicas, leaders] = busy.used;
             let (node, zone, weight) = (name(busy.node), busy.zone.clone(), busy.weight);
             NodeUtilization { node, zone, weight, cpu, memory, disk, replicas, leaders }
@@ -279,7 +279,7 @@ mod tests {
             paused: true,
             waits: None,
             next_split: Some((GroupId(1), SplitReason::Bytes(12 << 30))),
-            nodes: vec![holdfast_wire::balance::NodeUtilization {
+            nodes: vec![holdfast_wire::balance::NodeUsage {
                 node: NodeId(3),
                 zone: "b".to_owned(),
                 weight: 100,

@@ -8,7 +8,7 @@ use crate::command::{CommandResult, Program, Run};
 
 /// Inject faults into nodes that were started with --enable-faults
 #[derive(Debug, Args)]
-pub struct FaultCommand {
+pub struct FaultArgs {
     #[command(subcommand)]
     action: FaultAction,
     #[command(flatten)]
@@ -55,7 +55,7 @@ enum FaultAction {
     },
 }
 
-impl Run for FaultCommand {
+impl Run for FaultArgs {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |ApiConnection { client, output }| {
             let (node, fault) = match self.action {

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Verify and repair the data on all nodes, or show the results
 #[derive(Debug, Args)]
-pub struct ScrubCommand {
+pub struct ScrubArgs {
     #[command(subcommand)]
     action: ScrubAction,
     #[command(flatten)]
@@ -39,7 +39,7 @@ enum ScrubAction {
     },
 }
 
-impl Run for ScrubCommand {
+impl Run for ScrubArgs {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |ApiConnection { client, output }| {
             let start = async || client.request::<ClusterScrub>("/v1/scrub", &json!({})).await;

@@ -8,7 +8,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::walk::{FEW, MANY, Scope, Stretch};
+use super::walk::{FEW, ListScope, MANY, Stretch};
 use crate::store::{RemoteError, RemoteRequestError};
 
 /// The number of directories after which a page ends early, because each costs a request.
@@ -33,7 +33,7 @@ fn stem(name: &str) -> &str {
 
 /// Lists about `limit` names after `after`.
 pub async fn page(
-    scope: Scope<'_>,
+    scope: ListScope<'_>,
     prefix: &str,
     delimiter: Option<&str>,
     after: &str,
@@ -66,7 +66,7 @@ pub async fn page(
 
 /// A depth-first traversal.
 struct Descent<'a> {
-    scope: Scope<'a>,
+    scope: ListScope<'a>,
     limit: u32,
     directories: u32,
     found: Stretch,
@@ -105,7 +105,7 @@ impl Descent<'_> {
 }
 
 /// Lists the keys and subdirectories of one directory that start with `prefix` and follow `after`.
-async fn level(scope: Scope<'_>, prefix: &str, after: &str, limit: u32) -> Result<Stretch, RemoteRequestError> {
+async fn level(scope: ListScope<'_>, prefix: &str, after: &str, limit: u32) -> Result<Stretch, RemoteRequestError> {
     let marker = common_prefix(prefix, "/", after).map_or(after, stem);
     let mut found = Stretch::default();
     for directory in ambiguous(prefix, marker).map(|stem| format!("{stem}/")) {
@@ -142,7 +142,7 @@ async fn level(scope: Scope<'_>, prefix: &str, after: &str, limit: u32) -> Resul
     Ok(found)
 }
 
-async fn exists(scope: Scope<'_>, directory: &str) -> Result<bool, RemoteRequestError> {
+async fn exists(scope: ListScope<'_>, directory: &str) -> Result<bool, RemoteRequestError> {
     let mut walk = scope.walk(directory, Some("/"), "");
     while let Some(listing) = walk.next(Some(FEW)).await? {
         if !listing.entries.is_empty() || !listing.prefixes.is_empty() {

@@ -13,7 +13,7 @@ use super::directory;
 use super::listing::{NULL, RemoteListEntry};
 use super::request::{OutgoingRequest, has_dot_segments};
 use super::store::RemoteStore;
-use super::walk::{FEW, MANY, Scope, Stretch};
+use super::walk::{FEW, ListScope, MANY, Stretch};
 use crate::store::{RemoteError, RemoteRequestError};
 
 /// The versions of one key.
@@ -54,8 +54,8 @@ pub struct Lister {
 }
 
 impl Lister {
-    fn scope(&self) -> Scope<'_> {
-        Scope { store: &self.store, bucket: &self.bucket, versions: self.versions }
+    fn scope(&self) -> ListScope<'_> {
+        ListScope { store: &self.store, bucket: &self.bucket, versions: self.versions }
     }
 
     /// Lists about `limit` entries after `after`. Only the last page may be empty.

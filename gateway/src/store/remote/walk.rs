@@ -34,7 +34,7 @@ impl Stretch {
 
 /// Selects what is listed.
 #[derive(Clone, Copy)]
-pub struct Scope<'a> {
+pub struct ListScope<'a> {
     pub store: &'a RemoteStore,
     pub bucket: &'a str,
     /// Whether to list all versions, or only current objects.
@@ -51,7 +51,7 @@ pub struct Walk<'a> {
     seen: BTreeSet<Vec<(String, String)>>,
 }
 
-impl<'a> Scope<'a> {
+impl<'a> ListScope<'a> {
     /// Lists the keys under `prefix` that follow `after`.
     pub fn walk(self, prefix: &str, delimiter: Option<&str>, after: &str) -> Walk<'a> {
         let mut request = OutgoingRequest::new(Method::GET, self.bucket, "").with("prefix", prefix);

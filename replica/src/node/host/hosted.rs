@@ -13,14 +13,14 @@ use crate::custody::Custody;
 use crate::index::engine::Engine;
 use crate::index::{Effects, Index};
 use crate::log::Log;
-use crate::member::{Health, Member};
+use crate::member::{Member, NodeHealth};
 use crate::node::stamp::IdentityStamp;
 
 /// The storage and the tasks of the groups on this node.
 pub struct HostedGroups {
     pub member: Arc<Member>,
     pub custody: Arc<Custody>,
-    pub health: Arc<Health>,
+    pub health: Arc<NodeHealth>,
     pub log: Log,
     pub engine: Arc<dyn Engine>,
     pub stamp: Arc<IdentityStamp>,
@@ -48,7 +48,7 @@ pub struct LeavingGroups {
 impl HostedGroups {
     pub fn new(
         custody: Arc<Custody>,
-        health: Arc<Health>,
+        health: Arc<NodeHealth>,
         log: Log,
         engine: Arc<dyn Engine>,
         stamp: Arc<IdentityStamp>,

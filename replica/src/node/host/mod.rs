@@ -30,7 +30,7 @@ use crate::file::{Files, Lane};
 use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::log::Log;
-use crate::member::{Health, Member, MemberParts};
+use crate::member::{Member, MemberParts, NodeHealth};
 use crate::report::{LoadMeter, ReportedSettings, Reporter};
 use crate::service::Handler;
 use crate::task::balancing::Balancing;
@@ -72,7 +72,7 @@ impl Host {
         stop: CancellationToken,
     ) -> Self {
         let HostFactory { inner, config, seams, files, format, engine, client, router, tasks } = factory.clone();
-        let health = Arc::new(Health::new(inner.failed.clone()));
+        let health = Arc::new(NodeHealth::new(inner.failed.clone()));
         let member = Arc::new(Member::new(MemberParts {
             cluster: identity.cluster,
             info: NodeInfo {
