@@ -193,7 +193,7 @@ check-tests: build-tests
 test-long: toolchain tools build-tests
 	.ci/count cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- --ignored --exact --nocapture --test-threads 1 \
 	  console::first_rows_of_100_000_keys_come_at_once \
-	  migrate::endings::a_write_that_does_not_end_leaves_all_as_it_was \
+	  migrate::endings::an_incomplete_write_changes_nothing \
 	  migrate::load::ten_thousand_objects_move_under_load
 
 measure: toolchain

@@ -198,7 +198,7 @@ async fn teams_share_a_cluster_safely() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_brings_everything_about_and_the_audit_log_tells() {
+async fn a_provision_file_is_applied_and_audited() {
     let dir = tempfile::TempDir::with_prefix("holdfast-provision-").unwrap_or_else(|error| panic!("{error}"));
     let provision = r#"
 [[policies]]

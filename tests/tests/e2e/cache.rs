@@ -79,7 +79,7 @@ fn each_block(folder: &Path, work: impl Fn(&Path) -> io::Result<()>) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_becomes_of_the_tiers_clients_read_what_was_written() {
+async fn reads_stay_correct_when_cache_tiers_fail() {
     let redis = RedisServer::start_with(&["--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru"]);
     let directory = tempfile::tempdir().expect("a directory for the cache");
     let folder = directory.path().join("blocks");

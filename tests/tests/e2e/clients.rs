@@ -327,7 +327,7 @@ async fn served(cluster: &Cluster) -> Result<Duration, Failure> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: `make prove` runs it, and `make search` in turn"]
-async fn clients_that_leave_stall_or_crawl_hold_nobody_up_and_take_everything_with_them() {
+async fn disconnected_and_slow_clients_block_nobody_and_leak_nothing() {
     const EACH: usize = 333;
     let env = ["UPLOAD", "DOWNLOAD"].map(|kind| (format!("HOLDFAST_{kind}_TIMEOUT_SECONDS"), "15".to_owned())).into();
     on_cluster(Options { shards: 1, env, ..Options::default() }, async |cluster| -> Test {

@@ -236,7 +236,7 @@ fn every_wrong_input_ends_in_one_clear_line_and_the_right_code() {
 
 /// Tests an unset clock and a full disk. Each needs a facility that not every machine has.
 #[test]
-fn a_machine_that_cannot_do_is_named_in_one_clear_line() {
+fn an_unsuitable_host_is_reported_in_one_line() {
     let test = || -> Test {
         let dir = TempDir::new()?;
         let args = ["server", "--s3-listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--ops-listen"];

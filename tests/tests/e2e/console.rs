@@ -213,7 +213,7 @@ async fn what_no_browser_would_send_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster() {
+async fn policies_that_predate_the_console_grant_no_cluster_permissions() {
     on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         let authority = at(cluster, 0);
         let (all, reads) = (user(cluster, "all", EVERYTHING).await?, user(cluster, "reads", READS).await?);
@@ -263,7 +263,7 @@ async fn policies_of_before_there_was_a_console_give_no_right_about_the_cluster(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proxy_is_believed_by_its_secret_alone() {
+async fn a_proxy_is_trusted_only_with_its_secret() {
     const SECRET: &str = "the-secret-of-the-proxy";
     let env = vec![("HOLDFAST_CONSOLE_PROXY_SECRET".into(), SECRET.into())];
     on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {

@@ -160,7 +160,7 @@ async fn people_are_let_in_without_a_policy_to_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_did_not_happen_is_an_error() {
+async fn an_action_that_had_no_effect_is_an_error() {
     on_cluster(one(), async |cluster| -> Test {
         done(cluster, &["bucket", "create", "bkt"]).await?;
         refused(cluster, &["undelete", "bkt", "never-there"], "1 of 1 objects were not restored").await?;

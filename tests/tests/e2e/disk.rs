@@ -334,7 +334,7 @@ pub fn fill(path: &Path) -> std::io::Result<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: `make prove` runs it, and `make search` in turn"]
-async fn a_rotten_index_is_noticed_and_never_believed() {
+async fn a_corrupt_index_is_detected_and_never_served() {
     const OBJECTS: u64 = 200;
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = raw(cluster, 0);

@@ -229,7 +229,7 @@ async fn a_bucket_of_another_cluster_is_used_like_one_of_this() {
 
 /// Policies of here say who may touch what there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_may_do_what_elsewhere_is_decided_here() {
+async fn remote_buckets_are_authorized_locally() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let there = Cluster::start_with(one()).await?;
         add(here, &there.endpoint(0), &there.keys().clone()).await?;
@@ -271,7 +271,7 @@ async fn client_get(client: &mut Raw) -> Result<StatusCode, Failure> {
 
 /// The other store goes: its bucket answers 503, others notice nothing, and it works again when it is back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_that_is_gone_concerns_its_buckets_alone() {
+async fn an_unreachable_remote_affects_only_its_buckets() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let mut there = Cluster::start_with(one()).await?;
         add(here, &there.endpoint(0), &there.keys().clone()).await?;
@@ -324,7 +324,7 @@ pub async fn moto() -> Result<(Child, String), Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_of_others_is_used_like_this_one() {
+async fn a_third_party_remote_behaves_like_local_storage() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (_server, endpoint) = moto().await?;
         let keys = Keys { access: "anybody".to_owned(), secret: SECRET.to_owned() };

@@ -56,7 +56,7 @@ fn everything(cluster: &mut Cluster, at: usize) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_of_it_works_unless_it_was_asked_for() {
+async fn fault_injection_is_disabled_by_default() {
     on_cluster(Options::default(), async |cluster| -> Test {
         for fault in [&["crash", "n2"][..], &["partition", "n2"], &["slow-disk", "n2"]] {
             let (code, printed) = cluster.holdfast(0, &[&["fault"], fault].concat()).await?;

@@ -67,7 +67,7 @@ fn header<'a>(answer: &'a Response<String>, name: &str) -> Option<&'a str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn forms_say_all_that_headers_say() {
+async fn form_fields_support_the_same_options_as_headers() {
     let ring = format!("now:{}", STANDARD.encode([7; 32]));
     let env = vec![
         ("HOLDFAST_CUSTOMER_KEYS_OVER".to_owned(), "any".to_owned()),
@@ -159,7 +159,7 @@ async fn forms_say_all_that_headers_say() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_and_uploads_tell_when_they_expire_and_renames_bear_repetition() {
+async fn copies_and_uploads_report_expiration_and_renames_are_idempotent() {
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
         let rule = |filter: &str, days: u32, id: &str| {
@@ -210,7 +210,7 @@ async fn copies_and_uploads_tell_when_they_expire_and_renames_bear_repetition() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tags_of_the_version_that_is_asked_for_decide() {
+async fn authorization_uses_the_tags_of_the_requested_version() {
     on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
         done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
         let on = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

@@ -75,7 +75,7 @@ async fn skewed(cluster: &Cluster) -> Result<bool, Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clocks_that_jump_decide_nothing() {
+async fn clock_jumps_do_not_affect_correctness() {
     clocked(async |cluster, clock| -> Test {
         let space = |pid: u32| std::fs::read_link(format!("/proc/{pid}/ns/time"));
         let other = cluster.node(2).pid().ok_or_else(|| Failure::harness("n3 does not run"))?;

@@ -249,7 +249,7 @@ async fn images(kind: Kind, count: usize) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_a_power_cut_leaves_holds_what_was_acknowledged() {
+async fn every_crash_image_contains_the_acknowledged_writes() {
     let rounds = rounds(1);
     let whole = async {
         match rounds {

@@ -224,7 +224,7 @@ async fn files_change_nothing_twice_and_rules_tell_what_goes(cluster: &Cluster) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn buckets_hold_what_they_may_and_say_what_goes() {
+async fn buckets_enforce_quotas_and_report_expirations() {
     on_cluster(Options { shards: 2, ..Options::default() }, async |cluster| -> Test {
         counters_are_exact(cluster).await?;
         a_quota_is_filled_and_never_exceeded(cluster).await?;

@@ -71,7 +71,7 @@ fn bucket(method: Method, part: &str) -> Call {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lists_let_people_in_where_they_count() {
+async fn acls_grant_access_where_they_are_enabled() {
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let maker = cluster.dir().join("maker.json");
         std::fs::write(&maker, MAKER)?;

@@ -143,7 +143,7 @@ async fn partitions_stop_no_majority_and_let_nobody_read_what_is_old() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_dies_without_a_word_keeps_no_request_for_ever() {
+async fn requests_to_a_silently_dead_node_do_not_hang() {
     proxied(Options::default(), async |cluster, proxy| -> Test {
         let storm = Storm::through(Through::Every, cluster, SHARDS, |plan| plan.seed = 52).await?;
         let mut spells = Vec::new();

@@ -24,7 +24,7 @@ fn command(cluster: &mut Cluster, args: &[&str]) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_shows_what_it_does() {
+async fn a_node_exposes_its_activity() {
     let options =
         Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_ACCESS_LOG".into(), "all".into())], ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
@@ -98,7 +98,7 @@ async fn long(authority: &str, path: &str, token: &str) -> Result<(String, Vec<u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn profiles_are_for_who_is_configured_and_has_the_token() {
+async fn profiling_must_be_enabled_and_requires_the_token() {
     const TOKEN: &str = "an-admin-token-for-tests";
     let env = vec![("HOLDFAST_PROFILES".to_owned(), "true".to_owned())];
     on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {

@@ -113,7 +113,7 @@ async fn a_node_steps_aside_while_its_redis_hangs_and_goes_on_without_a_restart(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_ends_in_order_although_its_redis_went_first() {
+async fn a_node_shuts_down_cleanly_after_its_redis_has_stopped() {
     let mut servers = [RedisServer::start()];
     on_cluster(Options { nodes: 1, ..options(&servers, &[0]) }, async |cluster| -> Test {
         servers[0].kill();

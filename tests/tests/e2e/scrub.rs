@@ -33,7 +33,7 @@ async fn verify(cluster: &mut Cluster, at: usize) -> Result<(Option<i32>, String
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_rots_is_found_and_repaired() {
+async fn bit_rot_is_detected_and_repaired() {
     let env = vec![("HOLDFAST_SCRUB_BYTES".to_owned(), (1 << 30).to_string())];
     on_cluster(Options { env, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));

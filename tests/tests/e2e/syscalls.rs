@@ -34,7 +34,7 @@ fn trace(cluster: &mut Cluster, at: usize, (kinds, what): (&str, &str), argument
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_sync_fails_ends_at_once_and_what_it_said_holds() {
+async fn a_node_whose_sync_fails_exits_and_loses_no_acknowledged_write() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let storm = Storm::through(Through::Every, cluster, SHARDS, |plan| plan.seed = 71).await?;
         let mut gaps = Vec::new();
@@ -201,7 +201,7 @@ fn holder(cluster: &mut Cluster, at: usize, piece: &[u8]) -> Option<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_disk_cannot_read_is_served_from_elsewhere() {
+async fn unreadable_data_is_served_from_another_replica() {
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let mut s3 = raw(cluster, 0);
         s3.call(Call::bucket(Method::PUT, "unread")).await?;

@@ -43,7 +43,7 @@ fn column(rows: &Value, name: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_gone_comes_back_with_its_bytes() {
+async fn undelete_restores_objects_with_their_data() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let mut s3 = client(cluster, 0);
         expect(&mut s3, Call::bucket(Method::PUT, "bkt"), StatusCode::OK).await?;

@@ -128,7 +128,7 @@ async fn settled(cluster: &Cluster, at: usize) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_release_follows_the_other_under_load_and_there_is_no_way_back() {
+async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let present = cluster.binary().to_owned();
         let later = binary::later(&present)?;

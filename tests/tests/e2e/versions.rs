@@ -74,7 +74,7 @@ async fn versions(s3: &Client, page: i32) -> Result<Vec<(String, String, bool, b
 }
 
 #[tokio::test]
-async fn versions_are_kept_covered_and_revived() {
+async fn versions_are_kept_hidden_by_delete_markers_and_restored() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let (s3, other) = (client(cluster, 0), client(cluster, 1));
         s3.create_bucket().bucket(BUCKET).send().await?;

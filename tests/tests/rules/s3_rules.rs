@@ -191,7 +191,7 @@ const BEHAVIOUR: &[Row] = &[
     (
         "versioning: null, suspended, revived, markers, HEAD",
         "tests/tests/e2e/versions.rs",
-        &["versions_are_kept_covered_and_revived"],
+        &["versions_are_kept_hidden_by_delete_markers_and_restored"],
     ),
     ("versioning: against a model", "replica/src/index/tests/versions.rs", &["versions_behave_as_lists_in_memory"]),
     (

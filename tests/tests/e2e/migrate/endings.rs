@@ -14,7 +14,7 @@ use super::{
 use crate::elsewhere::{Test, client, done, must, one, refused, works};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_under_way_at_the_switch_goes_on() {
+async fn requests_in_flight_survive_the_cutover() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (mut there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
@@ -68,7 +68,7 @@ async fn what_is_under_way_at_the_switch_goes_on() {
 
 /// A gateway that stood still has not registered its write, which arrives there too late.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_that_misses_the_switch_is_not_acknowledged() {
+async fn a_write_that_misses_the_cutover_is_not_acknowledged() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (_there, front) = other_store(here).await?;
         works(here, &["bucket", "create", B, "--on", "old", "--existing", B], "").await?;
@@ -96,7 +96,7 @@ async fn a_write_that_misses_the_switch_is_not_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`make test-long` runs it: it waits 16 s for a timeout"]
-async fn a_write_that_does_not_end_leaves_all_as_it_was() {
+async fn an_incomplete_write_changes_nothing() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
@@ -113,7 +113,7 @@ async fn a_write_that_does_not_end_leaves_all_as_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn finish_refuses_what_was_changed_over_there() {
+async fn finish_fails_if_the_source_was_modified() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));

@@ -25,7 +25,7 @@ async fn recovered(client: &mut Raw) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_that_lies_is_not_believed() {
+async fn incorrect_responses_from_the_source_are_rejected() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
@@ -65,7 +65,7 @@ async fn a_store_that_lies_is_not_believed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_the_other_store_what_is_here_works() {
+async fn migrated_objects_stay_available_while_the_source_is_down() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
@@ -126,7 +126,7 @@ async fn the_copy_goes_on_after_a_crash_with_the_parts_that_it_has() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_goes_on_from_a_backup() {
+async fn a_migration_resumes_after_a_restore() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));

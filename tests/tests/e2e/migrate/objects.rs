@@ -124,7 +124,7 @@ async fn everything_arrives_from_moto() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_encrypted_there_is_encrypted_here() {
+async fn encrypted_source_objects_stay_encrypted() {
     on_cluster(sealing(), async |here: &mut Cluster| -> Test {
 here.holdfast(0, &["certs", "init", "certs", "--name", "n1"]).await?;
 let [cert, key, ca] = ["n1.crt", "n1.key", "ca.crt"].map(|name| here.dir().join("certs").join(name).display().to_string());
@@ -163,7 +163,7 @@ Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_denial_by_tags_holds_for_what_is_not_here_yet() {
+async fn a_tag_based_denial_applies_to_unmigrated_objects() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, _front) = other_store(here).await?;
         let (mut ours, mut theirs) = (client(here), client(&there));
