@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
+use s3s::dto::PublicAccessBlockConfiguration;
 use serde::{Deserialize, Serialize};
 
 /// What a bucket's public access block forbids.
@@ -17,6 +18,17 @@ pub struct PublicAccess {
     pub block_public_policy: bool,
     /// `RestrictPublicBuckets`: a public policy grants no anonymous access.
     pub restrict_public_buckets: bool,
+}
+
+impl From<PublicAccessBlockConfiguration> for PublicAccess {
+    fn from(asked: PublicAccessBlockConfiguration) -> Self {
+        Self {
+            block_public_acls: asked.block_public_acls.unwrap_or(false),
+            ignore_public_acls: asked.ignore_public_acls.unwrap_or(false),
+            block_public_policy: asked.block_public_policy.unwrap_or(false),
+            restrict_public_buckets: asked.restrict_public_buckets.unwrap_or(false),
+        }
+    }
 }
 
 impl PublicAccess {

@@ -54,13 +54,17 @@ pub fn is_copy(local: &ObjectHead) -> bool {
     mark(local, ORIGIN).is_some()
 }
 
-pub fn relation(source: &ObjectHead, local: &ObjectHead) -> Relation {
+/// `keeps_encryption` says whether the copy of an encrypted object has to be encrypted.
+pub fn relation(source: &ObjectHead, local: &ObjectHead, keeps_encryption: bool) -> Relation {
     let (wanted, found) = (state(source), state(local));
-    // An object without marks, or one from an earlier release, is compared directly.
-    let etag = mark(local, ORIGIN).unwrap_or(&local.object.summary.etag);
-    let (attributes, tags) =
-        mark(local, STATE).and_then(|state| state.split_once('-')).unwrap_or((&found[0], &found[1]));
-    if etag == source.object.summary.etag && attributes == wanted[0] && found[1] == wanted[1] {
+    let same_data = mark(local, ORIGIN).unwrap_or(&local.object.summary.etag) == source.object.summary.etag;
+    // An object without marks, or one from an earlier release, is compared directly. If only its tags differ, a client
+    // may have changed them.
+    let unmarked = (found[0].as_str(), if same_data { wanted[1].as_str() } else { found[1].as_str() });
+    let (attributes, tags) = mark(local, STATE).and_then(|state| state.split_once('-')).unwrap_or(unmarked);
+    let is_exposed =
+        keeps_encryption && source.encryption != ServerEncryption::None && local.encryption == ServerEncryption::None;
+    if same_data && attributes == wanted[0] && found[1] == wanted[1] && !is_exposed {
         Relation::Same
     } else if is_copy(local) && tags == found[1] {
         Relation::Outdated
@@ -81,7 +85,7 @@ mod tests {
         source.object.summary.storage_class = Some("NEARLINE".to_owned());
         let mut copy = ObjectHead::default();
         copy.object.detail.metadata = marked(&source).metadata;
-        assert_eq!((relation(&source, &copy), marked(&source).storage_class), (Relation::Same, None));
+        assert_eq!((relation(&source, &copy, true), marked(&source).storage_class), (Relation::Same, None));
         let retag: Change = |head| head.object.detail.tags.push(("class".to_owned(), "secret".to_owned()));
         let changes: [Change; 5] = [
             retag,
@@ -93,10 +97,27 @@ mod tests {
         for change in changes {
             let mut changed = source.clone();
             change(&mut changed);
-            assert_eq!(relation(&changed, &copy), Relation::Outdated);
-            assert_eq!(relation(&changed, &ObjectHead::default()), Relation::Foreign);
+            assert_eq!(relation(&changed, &copy, true), Relation::Outdated);
+            assert_eq!(relation(&changed, &ObjectHead::default(), true), Relation::Foreign);
         }
         retag(&mut copy);
-        assert_eq!(relation(&source, &copy), Relation::Foreign);
+        assert_eq!(relation(&source, &copy, true), Relation::Foreign);
+    }
+
+    #[test]
+    fn a_plain_copy_of_an_encrypted_object_is_replaced_unless_that_is_allowed() {
+        let source = ObjectHead { encryption: ServerEncryption::Managed, ..ObjectHead::default() };
+        let mut copy = ObjectHead::default();
+        copy.object.detail.metadata = marked(&source).metadata;
+        assert_eq!([false, true].map(|keeps| relation(&source, &copy, keeps)), [Relation::Same, Relation::Outdated]);
+    }
+
+    #[test]
+    fn a_copy_by_an_earlier_release_keeps_the_tags_of_a_client() {
+        let (source, mut copy) = (ObjectHead::default(), ObjectHead::default());
+        copy.object.detail.metadata.push((ORIGIN.to_owned(), String::new()));
+        assert_eq!(relation(&source, &copy, true), Relation::Same);
+        copy.object.detail.tags.push(("class".to_owned(), "secret".to_owned()));
+        assert_eq!(relation(&source, &copy, true), Relation::Foreign);
     }
 }

@@ -80,7 +80,7 @@ impl BucketImport<'_> {
         let compare = async {
             let local = if self.is_new && !is_retry { None } else { find(&self.target, key).await? };
             let Some(local) = local else { return Ok(None) };
-            let relation = mark::relation(&self.source.head(key, None).await?, &local);
+            let relation = mark::relation(&self.source.head(key, None).await?, &local, !self.options.allow_unencrypted);
             Ok::<_, StoreError>(Some((relation, local.object.summary.etag)))
         };
         let conditions = match self.stop.run_until_cancelled(compare).await.ok_or(StoreError::Cancelled)?? {

@@ -12,12 +12,28 @@ import conformance
 from conformance import error_code, keys, read, upload_parts
 from fixtures import Test, holdfast, mc, minio, other, seaweedfs, with_each_source
 from relay import anonymous, error, with_storage_class, xml
-from stores import AWS_KEYS, HOME, TIMEOUT, run, until
+from stores import AWS_KEYS, HOME, TIMEOUT, run, send, until
 
 
 def is_full_listing(request):
     """Whether a request is for a page of the copy, and not for one key or the check before the cutover."""
     return not request.query.get("prefix") and int(request.query.get("max-keys", 0)) > 100
+
+
+def only_buckets(*names, script=lambda request: None):
+    """A script that hides the buckets of other tests."""
+    buckets = "".join(f"<Bucket><Name>{name}</Name></Bucket>" for name in names)
+    listing = xml("ListAllMyBucketsResult", f"<Buckets>{buckets}</Buckets>")
+    return lambda request: listing if request.path == "/" else script(request)
+
+
+def policy(*statements):
+    """A bucket policy for everyone, from (effect, action, resource) triples."""
+    statements = [
+        {"Effect": effect, "Principal": "*", "Action": action, "Resource": f"arn:aws:s3:::{resource}"}
+        for effect, action, resource in statements
+    ]
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
 class Migration(Test):
@@ -69,11 +85,6 @@ class Migration(Test):
         with_each_source(check)
 
     def test_whole_store(self):
-        def two_buckets(request):
-            if request.path == "/":
-                buckets = "".join(f"<Bucket><Name>{name}</Name></Bucket>" for name in ("one", "two"))
-                return xml("ListAllMyBucketsResult", f"<Buckets>{buckets}</Buckets>")
-
         for bucket in "one", "two":
             minio.s3.create_bucket(Bucket=bucket)
             minio.s3.put_object(Bucket=bucket, Key="key", Body=bucket)
@@ -82,20 +93,87 @@ class Migration(Test):
         minio.s3.put_bucket_policy(Bucket="one", Policy=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
         minio.s3.put_bucket_tagging(Bucket="one", Tagging={"TagSet": tags})
         mc("ilm", "rule", "add", "--prefix=tmp/", "--expire-days=3", "minio/one")
+        mc("ilm", "rule", "add", "--noncurrent-expire-newer=3", "minio/one")
         mc("quota", "set", "minio/one", "--size=1GiB")
 
-        command = "migrate", "--all", "--from", self.remote(two_buckets)
-        self.assertIn("policy, tags, lifecycle rules, quota", holdfast.cli(*command, "--dry-run"))
+        command = "migrate", "--all", "--from", self.remote(only_buckets("one", "two"))
+        self.assertIn("tags, lifecycle rules, quota, policy", holdfast.cli(*command, "--dry-run"))
         self.assertEqual(error_code(holdfast.s3.head_bucket, Bucket="one"), "404")
         self.assertIn("2 compared", holdfast.cli(*command))
         lifecycle = holdfast.s3.get_bucket_lifecycle_configuration
         self.assertEqual(error_code(lifecycle, Bucket="one"), "NoSuchLifecycleConfiguration")
-        self.assertIn("2 finished", holdfast.cli(*command, "--finish"))
+        report = holdfast.cli(*command, "--finish")
+        self.assertIn("2 finished", report)
+        self.assertEqual(report.count("not copied: lifecycle rule 2"), 1, report)
         self.assertEqual(read(holdfast.s3, "two", "key"), b"two")
         self.assertEqual(holdfast.s3.get_bucket_tagging(Bucket="one")["TagSet"], tags)
         self.assertIn("s3:GetObject", holdfast.s3.get_bucket_policy(Bucket="one")["Policy"])
         self.assertEqual(lifecycle(Bucket="one")["Rules"][0]["Expiration"], {"Days": 3})
         self.assertIn(str(1 << 30), holdfast.cli("bucket", "usage", "one", "-o", "json"))
+
+    def test_minio_policy_decides_the_same(self):
+        self.create(minio, {"open": b"data", "secret/x": b"data"})
+        rules = ("Allow", "s3:*", "*"), ("Deny", "s3:GetObject", "secret/*"), ("Deny", "s3:DeleteObject", "*")
+        document = policy(*((effect, action, f"{self.bucket}/{keys}") for effect, action, keys in rules))
+        minio.s3.put_bucket_policy(Bucket=self.bucket, Policy=document)
+        holdfast.cli("migrate", "--all", "--finish", "--from", self.remote(only_buckets(self.bucket, script=anonymous)))
+        targets = [f"/{self.bucket}/{key}{query}" for key in ("open", "secret/x") for query in ("", "?versionId=null")]
+        requests = [(method, target) for method in ("GET", "DELETE") for target in targets]
+        for store in minio, holdfast:
+            statuses = [send(store.port, method, target).status for method, target in requests]
+            self.assertEqual(statuses, [200, 200] + [403] * 6, store.name)
+            self.assertEqual(self.read("secret/x", store), b"data")
+
+    def test_public_access_block_is_copied(self):
+        self.create(other, {"key": b"data"})
+        other.s3.put_bucket_policy(Bucket=self.bucket, Policy=policy(("Allow", "s3:GetObject", f"{self.bucket}/*")))
+        block = {"RestrictPublicBuckets": True}
+        other.s3.put_public_access_block(Bucket=self.bucket, PublicAccessBlockConfiguration=block)
+        holdfast.cli("migrate", "--all", "--finish", "--from", self.remote(only_buckets(self.bucket), other))
+        self.assertEqual((send(holdfast.port, "GET", f"/{self.bucket}/key").status, self.read("key")), (403, b"data"))
+
+    def test_settings_of_attached_buckets_are_kept(self):
+        renamed = f"{self.bucket}-2"
+        for bucket in self.bucket, renamed:
+            minio.s3.create_bucket(Bucket=bucket)
+            minio.s3.put_bucket_policy(Bucket=bucket, Policy=policy(("Allow", "s3:GetObject", f"{bucket}/*")))
+        remote = self.remote(only_buckets(self.bucket, renamed))
+        self.attach(remote)
+        holdfast.s3.put_bucket_policy(Bucket=self.bucket, Policy=policy(("Allow", "s3:GetObject", f"{self.bucket}/a")))
+        holdfast.cli("bucket", "create", f"{renamed}-local", "--on", remote, "--existing", renamed)
+        report = holdfast.cli("migrate", "--all", "--from", remote, "--no-wait", status=1)
+        self.assertIn("not copied: policy: this cluster has its own", report)
+        self.assertEqual(error_code(holdfast.s3.head_bucket, Bucket=renamed), "404")
+
+    def test_last_settings_outlast_an_outage(self):
+        down = threading.Event()
+        outage = lambda request: error(503, "SlowDown") if down.is_set() and "cors" in request.query else None
+        self.create(minio)
+        mc("quota", "set", f"minio/{self.bucket}", "--size=1GiB")
+        holdfast.cli("migrate", "--all", "--from", self.remote(only_buckets(self.bucket, script=outage)))
+        down.set()
+        self.finish("--no-wait")
+        until(lambda: self.assertIn("finished (waiting:", holdfast.cli("migrate", "status", self.bucket)))
+        down.clear()
+        self.finish()
+        self.assertIn(str(1 << 30), holdfast.cli("bucket", "usage", self.bucket, "-o", "json"))
+
+    def test_extra_slashes_do_not_name_another_key(self):
+        """MinIO and SeaweedFS ignore them, so a policy that denies `secret/*` could be evaded."""
+        for source in minio, seaweedfs:
+            self.bucket = f"extra-slashes-{source.name}"
+            self.create(source, {"secret": b"hides the other"} if source is minio else {})
+            self.put(source, "secret/x")
+            self.attach(source.name)
+            alias = {"Bucket": self.bucket, "Key": "/secret/x"}
+            self.assertEqual(error_code(holdfast.s3.get_object, **alias), "InvalidArgument")
+            code = error_code(holdfast.s3.get_object, Bucket=self.bucket, Key="secret\\x")
+            self.assertEqual(code, "NoSuchKey" if source is minio else "InvalidArgument")
+            delete = {"Bucket": self.bucket, "Delete": {"Objects": [{"Key": "/secret/x"}]}}
+            self.assertEqual(error_code(holdfast.s3.delete_objects, **delete), "InvalidArgument")
+            holdfast.cli("migrate", self.bucket)
+            for key in "/secret/x", "secret//x":
+                self.assertEqual(error_code(holdfast.s3.get_object, Bucket=self.bucket, Key=key), "NoSuchKey")
 
     def test_unsorted_listing_at_the_end_of_a_page(self):
         """SeaweedFS lists `data/` before `data.csv`. The copy has pages of 250 keys, and asks for one more."""
@@ -139,6 +217,13 @@ class Migration(Test):
         until(lambda: self.assertEqual(self.contents(), objects))
         self.finish()
         self.assertEqual(self.contents(), objects)
+
+    def test_hidden_versions_are_a_difference(self):
+        self.create(minio, {"report": b"listed", "report/2024.csv": b"hidden"}, versioned=True)
+        self.migrate(minio.name)
+        self.assertEqual(self.read("report/2024.csv"), b"hidden")
+        until(lambda: self.assertIn("report/2024.csv", self.contents()))
+        self.assertIn("older versions cannot be found", holdfast.cli("migrate", "finish", self.bucket, status=1))
 
     def test_upload_in_another_bucket_does_not_block_finish(self):
         """Without a prefix, older MinIO releases list the uploads of all buckets."""

@@ -159,9 +159,10 @@ impl MigratingBucket {
                     unlisted = Some(self.history(&key).await?).filter(|history| !history.versions.is_empty());
                     local = self.local_versions(&key, NEWEST).await?;
                 }
-                found.extend(
-                    difference(state, listed.or(unlisted.as_ref()), &local).map(|what| (key.into(), what.to_owned())),
-                );
+                let hidden = unlisted.is_some() && self.origin.versioned;
+                let hidden = hidden.then_some("the source does not list it, so its older versions cannot be found");
+                let what = difference(state, listed.or(unlisted.as_ref()), &local).or(hidden);
+                found.extend(what.map(|what| (key.into(), what.to_owned())));
             }
         }
         found.extend(theirs.into_keys().map(|key| (key.to_owned(), "it has not been copied".to_owned())));

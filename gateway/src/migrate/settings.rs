@@ -20,10 +20,14 @@ const ENCRYPTED: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSi
 pub const WITH_SETTINGS: &str =
     "bucket settings are copied; lifecycle rules and quotas follow when the migration is finished";
 
+/// The note of such a migration if it was finished without the source.
+pub const WITHOUT_LAST_SETTINGS: &str = "not copied: lifecycle rules and the quota, if there are any";
+
 /// The subresources that a migration does not adopt: name, an element that only a non-empty configuration has,
 /// description, and whether [`WITH_SETTINGS`] covers it.
-const LEFT_BEHIND: [(&str, &str, &str, bool); 8] = [
+const LEFT_BEHIND: [(&str, &str, &str, bool); 9] = [
     ("policy", "Statement", "the bucket policy", true),
+    ("publicAccessBlock", ">true<", "the Block Public Access settings", true),
     ("cors", "<CORSRule>", "CORS rules", true),
     ("tagging", "<Tag>", "bucket tags", true),
     ("lifecycle", "<Rule>", "lifecycle rules", true),
@@ -79,19 +83,14 @@ impl MigratingBucket {
 
     /// Copies the settings that had to wait until the migration was finished.
     pub(super) async fn copy_last_settings(&self, record: &mut Migration, day_ms: u64) -> Result<(), MigrationError> {
-        let read = async { BucketSettings::read(&*self.store().await?, &self.origin.at.bucket, day_ms).await };
-        let settings = match record.accepted == ["*"] {
-            true => Err("the source was not contacted".to_owned()),
-            false => read.await.map_err(|error| error.to_string()),
-        };
-        match settings {
-            Ok(settings) => {
-                record.notes.extend(settings.notes.clone());
-                for change in settings.due(&self.bucket, CopyTime::Finish) {
-                    self.local.router.change_bucket(self.bucket.name.clone(), change).await?;
-                }
-            }
-            Err(error) => record.notes.push(format!("not copied: lifecycle rules and the quota, if any: {error}")),
+        if record.accepted == ["*"] {
+            record.notes.push(WITHOUT_LAST_SETTINGS.to_owned());
+            return Ok(());
+        }
+        let settings = BucketSettings::read(&*self.store().await?, &self.origin.at.bucket, day_ms).await?;
+        record.notes.extend(settings.notes.clone());
+        for change in settings.due(&self.bucket, CopyTime::Finish) {
+            self.local.router.change_bucket(self.bucket.name.clone(), change).await?;
         }
         Ok(())
     }
@@ -132,13 +131,17 @@ impl MigratingBucket {
                 Err(error) => notes.push(format!("not copied, if there is any: {error}")),
             }
         }
-        if lister.store.product() == Product::MinIo {
-            notes.push(
+        let hidden = match lister.store.identify(&self.origin.at.bucket).await.unwrap_or_default() {
+            Product::MinIo => Some(
                 "MinIO does not list a key such as a/b while an object a exists; a hidden key is copied only if a client \
-                 reads it before the migration is finished"
-                    .to_owned(),
-            );
-        }
+                 reads it before the migration is finished, and then without its older versions",
+            ),
+            Product::SeaweedFs => {
+                Some("SeaweedFS does not list keys in folders named .uploads or NAME.versions, so those are not copied")
+            }
+            Product::Unknown | Product::Aws | Product::Holdfast => None,
+        };
+        notes.extend(hidden.map(str::to_owned));
         record.notes = notes;
         Ok(())
     }

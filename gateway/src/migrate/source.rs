@@ -4,9 +4,11 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::usage::Quota;
 use http::Method;
-use s3s::dto::{BucketLifecycleConfiguration, CORSConfiguration, Tagging};
-use s3s::{S3ErrorCode, S3Result};
+use s3s::dto::{BucketLifecycleConfiguration, CORSConfiguration, PublicAccessBlockConfiguration, Tagging};
+use s3s::xml::{Deserialize, Deserializer};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+use crate::public_access::PublicAccess;
 use crate::s3::document::check_cors;
 use crate::s3::lifecycle::rules::of_rules;
 use crate::s3::tags;
@@ -20,6 +22,8 @@ use crate::xml::stored;
 pub struct BucketSettings {
     /// Not validated.
     pub policy: Option<String>,
+    /// Whether the source is MinIO, which reads policies differently.
+    pub is_minio: bool,
     /// The other settings, each with its description.
     pub changes: Vec<(&'static str, BucketChange)>,
     /// The settings that cannot be copied, with the reasons.
@@ -37,14 +41,20 @@ pub enum CopyTime {
 impl BucketSettings {
     /// The changes that are due. Settings that the local bucket already has are kept.
     pub fn due(self, bucket: &Bucket, now: CopyTime) -> Vec<BucketChange> {
-        let is_due = |change: &BucketChange| match (change, now) {
-            (BucketChange::Tags(_), CopyTime::Start) => bucket.tags.is_empty(),
-            (BucketChange::Document(kind, _), CopyTime::Start) => bucket.document(*kind).is_none(),
-            (BucketChange::Lifecycle(_), CopyTime::Finish) => bucket.configuration.lifecycle.is_none(),
-            (BucketChange::Quota(_), CopyTime::Finish) => bucket.configuration.quota.is_none(),
-            _ => false,
+        let is_due = |change: &BucketChange| {
+            let waits = matches!(change, BucketChange::Lifecycle(_) | BucketChange::Quota(_));
+            waits == (now == CopyTime::Finish) && local(bucket, change).is_none()
         };
         self.changes.into_iter().map(|(_, change)| change).filter(is_due).collect()
+    }
+
+    /// Replaces each change that is not made, because the local bucket has a different value, with a note.
+    pub fn note_conflicts(&mut self, bucket: &Bucket) {
+        self.changes.retain(|(description, change)| {
+            let differs = local(bucket, change).is_some_and(|local| local != *change);
+            self.notes.extend(differs.then(|| format!("not copied: {description}: this cluster has its own")));
+            !differs
+        });
     }
 
     /// Reads the settings. `day_ms` is the length of a day in lifecycle rules.
@@ -54,24 +64,53 @@ impl BucketSettings {
             Ok::<_, RemoteRequestError>(text.filter(|text| text.contains(evidence)))
         };
         let mut settings = Self { policy: read("policy", "Statement").await?, ..Self::default() };
+        settings.is_minio = store.identify(bucket).await? == Product::MinIo;
+        // A policy may be safe only with these settings, so then they have to be readable and valid.
+        match read("publicAccessBlock", "<PublicAccessBlockConfiguration").await {
+            Ok(text) => settings.changes.extend(text.as_deref().map(public_access).transpose()?),
+            Err(error) if settings.policy.is_some() || error.is_outage() => return Err(error),
+            Err(error) => settings.notes.push(format!("not copied: Block Public Access, if it is set: {error}")),
+        }
         settings.add("tags", read("tagging", "<Tag>").await?.as_deref().map(bucket_tags));
         settings.add("CORS rules", read("cors", "<CORSRule>").await?.as_deref().map(cors));
-        settings.add("lifecycle rules", read("lifecycle", "<Rule>").await?.map(|text| lifecycle(&text, day_ms)));
+        if let Some(text) = read("lifecycle", "<Rule>").await? {
+            settings.add_lifecycle(&text, day_ms);
+        }
         match quota(store, bucket).await {
             Ok(quota) => settings.add("quota", quota.map(Ok)),
+            Err(error) if error.is_outage() => return Err(error),
             Err(error) => settings.notes.push(format!("not copied: the quota, if there is one: {error}")),
         }
         Ok(settings)
+    }
+
+    /// Takes the rules one by one, because stores have extensions. Leaving out a rule never deletes anything.
+    fn add_lifecycle(&mut self, text: &str, day_ms: u64) {
+        let mut rules = Vec::new();
+        for (number, rest) in (1..).zip(text.split("<Rule>").skip(1)) {
+            let rule = rest.split_once("</Rule>").map_or(rest, |(rule, _)| rule);
+            let alone = parse::<BucketLifecycleConfiguration>(&format!(
+                "<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>"
+            ));
+            match alone.and_then(|alone| of_rules(alone.rules.clone(), day_ms, false).map(|_| alone.rules)) {
+                Ok(valid) => rules.extend(valid),
+                Err(error) => self.add_failure(&format!("lifecycle rule {number}"), &error),
+            }
+        }
+        let lifecycle = (!rules.is_empty()).then(|| of_rules(rules, day_ms, false));
+        self.add("lifecycle rules", lifecycle.map(|rules| Ok(BucketChange::Lifecycle(Some(rules?)))));
+    }
+
+    fn add_failure(&mut self, description: &str, error: &S3Error) {
+        let reason = error.message().filter(|_| *error.code() != S3ErrorCode::MalformedXML);
+        self.notes.push(format!("not copied: {description}: {}", reason.unwrap_or("it is not valid in S3")));
     }
 
     fn add(&mut self, description: &'static str, change: Option<S3Result<BucketChange>>) {
         match change {
             None => {}
             Some(Ok(change)) => self.changes.push((description, change)),
-            Some(Err(error)) => {
-                let reason = error.message().unwrap_or("the document is not supported");
-                self.notes.push(format!("not copied: {description}: {reason}"));
-            }
+            Some(Err(error)) => self.add_failure(description, &error),
         }
     }
 }
@@ -93,23 +132,38 @@ pub(super) async fn configuration(
 }
 
 fn bucket_tags(text: &str) -> S3Result<BucketChange> {
-    tags::of_bucket(stored::read::<Tagging>(text)?.tag_set).map(BucketChange::Tags)
+    tags::of_bucket(parse::<Tagging>(text)?.tag_set).map(BucketChange::Tags)
 }
 
 fn cors(text: &str) -> S3Result<BucketChange> {
-    let rules: CORSConfiguration = stored::read(text)?;
+    let rules: CORSConfiguration = parse(text)?;
     check_cors(&rules)?;
     Ok(BucketChange::Document(Document::Cors, Some(stored::write(&rules)?)))
 }
 
-fn lifecycle(text: &str, day_ms: u64) -> S3Result<BucketChange> {
-    // MinIO adds the time of the last change.
-    let text = match (text.split_once("<ExpiryUpdatedAt>"), text.split_once("</ExpiryUpdatedAt>")) {
-        (Some((before, _)), Some((_, after))) => format!("{before}{after}"),
-        _ => text.to_owned(),
-    };
-    let rules = stored::read::<BucketLifecycleConfiguration>(&text)?.rules;
-    Ok(BucketChange::Lifecycle(Some(of_rules(rules, day_ms, false)?)))
+fn public_access(text: &str) -> Result<(&'static str, BucketChange), RemoteError> {
+    let asked: PublicAccessBlockConfiguration =
+        parse(text).map_err(|_| RemoteError::invalid_response("the Block Public Access settings cannot be parsed"))?;
+    let document = Some(PublicAccess::from(asked).document());
+    Ok(("Block Public Access", BucketChange::Document(Document::PublicAccessBlock, document)))
+}
+
+fn parse<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
+    T::deserialize(&mut Deserializer::new(text.as_bytes())).map_err(|_| s3_error!(MalformedXML))
+}
+
+/// The value that the bucket has for the setting of `change`, if any.
+fn local(bucket: &Bucket, change: &BucketChange) -> Option<BucketChange> {
+    let configuration = &bucket.configuration;
+    match change {
+        BucketChange::Tags(_) => (!bucket.tags.is_empty()).then(|| BucketChange::Tags(bucket.tags.clone())),
+        BucketChange::Document(kind, _) => {
+            Some(BucketChange::Document(*kind, Some(bucket.document(*kind)?.to_owned())))
+        }
+        BucketChange::Lifecycle(_) => Some(BucketChange::Lifecycle(Some(configuration.lifecycle.clone()?))),
+        BucketChange::Quota(_) => Some(BucketChange::Quota(Some(configuration.quota?))),
+        BucketChange::Versioning(_) | BucketChange::Lock(_) => None,
+    }
 }
 
 /// S3 has no quotas, so only MinIO's can be read.

@@ -89,13 +89,7 @@ pub async fn put_public_access(
 ) -> S3Result<S3Response<PutPublicAccessBlockOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let asked = input.public_access_block_configuration;
-    let settings = PublicAccess {
-        block_public_acls: asked.block_public_acls.unwrap_or(false),
-        ignore_public_acls: asked.ignore_public_acls.unwrap_or(false),
-        block_public_policy: asked.block_public_policy.unwrap_or(false),
-        restrict_public_buckets: asked.restrict_public_buckets.unwrap_or(false),
-    };
+    let settings = PublicAccess::from(input.public_access_block_configuration);
     set(s3, &bucket, Document::PublicAccessBlock, Some(settings.document())).await?;
     Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
 }

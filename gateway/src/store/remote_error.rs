@@ -110,6 +110,16 @@ impl RemoteRequestError {
         matches!(self, Self::Rejected(error) if error.code() == code)
     }
 
+    /// Whether the request may well succeed later, so that the failure says nothing about what the remote supports.
+    pub fn is_outage(&self) -> bool {
+        use RemoteError::{BreakerOpen, Broken, Busy, Status, Timeout, Unreachable};
+        match self {
+            Self::Failed(Status(status)) => status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS,
+            Self::Failed(Unreachable(_) | Broken(_) | Timeout | BreakerOpen | Busy) => true,
+            Self::Failed(_) | Self::Rejected(_) => false,
+        }
+    }
+
     /// The status of a rejection.
     pub fn status(&self) -> Option<u16> {
         match self {

@@ -124,7 +124,8 @@ impl StoreReport {
             });
             lines.extend((!settings.copied.is_empty()).then(|| format!("  settings: {}", settings.copied.join(", "))));
             lines.extend(settings.notes.iter().map(|note| format!("  note: {note}")));
-            lines.extend(migration.iter().flat_map(findings).map(|line| format!("  {line}")));
+            let is_new = |line: &String| !settings.notes.iter().any(|note| line.ends_with(note));
+            lines.extend(migration.iter().flat_map(findings).filter(is_new).map(|line| format!("  {line}")));
         }
         lines.push(self.progress());
         if self.migrations().any(MigrationView::is_complete) {

@@ -8,7 +8,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::migrate::settings::WITH_SETTINGS;
+use holdfast_gateway::migrate::settings::{WITH_SETTINGS, WITHOUT_LAST_SETTINGS};
 use holdfast_gateway::migrate::source::CopyTime;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
@@ -145,6 +145,7 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
     if let Some(remote) = &spec.from {
         let owner = spec.owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
         let at = RemoteBucket { remote: remote.clone(), bucket: spec.existing.as_deref().unwrap_or(name).to_owned() };
+        check_unshared(&admin.buckets().await?, name, &at).map_err(|why| conflict(name, why))?;
         let settings = if spec.settings { Some(settings::read(admin, &at, name).await?) } else { None };
         let bucket = remote::bucket::create(admin, name, owner, remote, Some(&at.bucket)).await?;
         // A repeated request must not restore settings that were removed after the migration began.
@@ -170,17 +171,23 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
         }
         None => {
             let at = RemoteBucket::of(bucket).ok_or(MigrationStateError::Here)?;
-            match all.iter().find(|other| other.id != bucket.id && RemoteBucket::needed_by(other).as_ref() == Some(&at))
-            {
-                Some(other) => Err(MigrationStateError::Shared(other.name.to_string())),
-                None => {
-                    let notes = Vec::from_iter(spec.settings.then(|| WITH_SETTINGS.to_owned()));
-                    Ok(Migration { notes, ..Migration::new(bucket, at, id) })
-                }
-            }
+            check_unshared(&all, name, &at)?;
+            let notes = Vec::from_iter(spec.settings.then(|| WITH_SETTINGS.to_owned()));
+            Ok(Migration { notes, ..Migration::new(bucket, at, id) })
         }
     };
     update(admin, name, begin).await
+}
+
+fn check_unshared(all: &[Bucket], name: &str, at: &RemoteBucket) -> Result<(), MigrationStateError> {
+    match all.iter().find(|other| other.name.as_str() != name && RemoteBucket::needed_by(other).as_ref() == Some(at)) {
+        Some(other) => Err(MigrationStateError::Shared(other.name.to_string())),
+        None => Ok(()),
+    }
+}
+
+fn conflict(name: &str, why: MigrationStateError) -> AdminError {
+    AdminError::conflict(format!("bucket {name:?} {why}"))
 }
 
 /// Requests the final comparison, after which the migration completes if nothing is missing.
@@ -188,6 +195,11 @@ pub async fn finish(admin: &Admin, name: &str, spec: &FinishMigrationRequest) ->
     let finish = |_: &Bucket, last: Option<Migration>| {
         let mut record = last.ok_or(MigrationStateError::Never)?;
         match record.origin.stage {
+            // It waits for the last settings of a source that is lost.
+            MigrationStage::Finished if record.waiting.is_some() && spec.accept == ["*"] => {
+                record.notes.push(WITHOUT_LAST_SETTINGS.to_owned());
+                return Ok(record);
+            }
             MigrationStage::Finished => return Ok(record),
             MigrationStage::Finishing if record.accepted == spec.accept => return Ok(record),
             MigrationStage::Compared | MigrationStage::Finishing => {}
@@ -246,8 +258,7 @@ async fn update(
     for _ in 0..MAX_ATTEMPTS {
         let bucket = admin.bucket(name).await?;
         let last = last(admin, &bucket).await?;
-        let next =
-            decide(&bucket, last.clone()).map_err(|why| AdminError::conflict(format!("bucket {name:?} {why}")))?;
+        let next = decide(&bucket, last.clone()).map_err(|why| conflict(name, why))?;
         if last.as_ref() == Some(&next) {
             return Ok(next.into());
         }

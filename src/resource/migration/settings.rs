@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{Admin, AdminError};
+use crate::resource::provision::minio::{Translation, translate_bucket_policy};
 use crate::resource::remote;
 use crate::resource::remote::request::remote_error;
 
@@ -25,7 +26,11 @@ pub async fn source_buckets(admin: &Admin, name: &str) -> Result<Vec<String>, Ad
 }
 
 pub async fn show(admin: &Admin, remote: &str, bucket: &str) -> Result<SettingsView, AdminError> {
-    let settings = read(admin, &RemoteBucket { remote: remote.to_owned(), bucket: bucket.to_owned() }, bucket).await?;
+    let at = RemoteBucket { remote: remote.to_owned(), bucket: bucket.to_owned() };
+    let mut settings = read(admin, &at, bucket).await?;
+    if let Some(local) = remote::bucket::attached(admin, bucket, &at).await? {
+        settings.note_conflicts(&local);
+    }
     let copied = settings.changes.iter().map(|(description, _)| (*description).to_owned()).collect();
     Ok(SettingsView { copied, notes: settings.notes })
 }
@@ -35,10 +40,19 @@ pub(super) async fn read(admin: &Admin, at: &RemoteBucket, name: &str) -> Result
     let store = remote::connect(admin, &at.remote).await?;
     let settings = BucketSettings::read(&store, &at.bucket, admin.day_ms).await;
     let mut settings = settings.map_err(|error| remote_error(&at.remote, error))?;
+    if let Some(text) = settings.policy.as_deref().filter(|_| settings.is_minio) {
+        let translated = serde_json::from_str(text).map_err(|error| error.to_string());
+        let Translation { text, notes } = translated
+            .and_then(|document| translate_bucket_policy(&document, name))
+            .map_err(|why| AdminError::invalid(format!("the policy of bucket {name:?} cannot be translated: {why}")))?;
+        settings.policy = text;
+        settings.notes.extend(notes.into_iter().map(|note| format!("the policy {note}")));
+    }
     if let Some(policy) = settings.policy.take() {
         Policy::parse_replacing(&policy, PolicyKind::Bucket, name, None)
             .map_err(|error| AdminError::Policy { name: name.to_owned(), error })?;
-        settings.changes.insert(0, ("policy", BucketChange::Document(Document::Policy, Some(policy))));
+        // It comes after the Block Public Access settings, which may restrict it.
+        settings.changes.push(("policy", BucketChange::Document(Document::Policy, Some(policy))));
     }
     Ok(settings)
 }

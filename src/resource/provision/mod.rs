@@ -6,7 +6,7 @@ pub mod apply;
 mod check;
 pub mod command;
 mod error;
-mod minio;
+pub mod minio;
 pub mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};

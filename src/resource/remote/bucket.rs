@@ -24,6 +24,18 @@ fn is_bucket_name(name: &str) -> bool {
     (1..=255).contains(&name.len()) && name.bytes().all(legal) && !matches!(name, "." | "..")
 }
 
+/// The local bucket `name`, if it exists. Fails unless its objects are, or were, in the remote bucket `at`.
+pub async fn attached(admin: &Admin, name: &str, at: &RemoteBucket) -> Result<Option<Bucket>, AdminError> {
+    match admin.bucket(name).await {
+        Ok(bucket) if RemoteBucket::of(&bucket).as_ref() == Some(at) => Ok(Some(bucket)),
+        // After a migration, a provision file may still name the source.
+        Ok(bucket) if MigrationOrigin::of(&bucket).is_some_and(|origin| origin.at == *at) => Ok(Some(bucket)),
+        Ok(_) => Err(remote_error(&at.remote, format!("a different bucket {name:?} already exists in this cluster"))),
+        Err(AdminError::NoSuchBucket(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// Creates a bucket whose objects are stored in a remote. `existing` attaches a bucket that the remote already has.
 pub async fn create(
     admin: &Admin,
@@ -40,15 +52,8 @@ pub async fn create(
             InvalidInput::Value { what: "the remote bucket's name".to_owned(), value: at.bucket, expected }.into()
         );
     }
-    match admin.bucket(name).await {
-        Ok(bucket) if RemoteBucket::of(&bucket).as_ref() == Some(&at) => return Ok(bucket),
-        // After a migration, a provision file may still name the source.
-        Ok(bucket) if MigrationOrigin::of(&bucket).is_some_and(|origin| origin.at == at) => return Ok(bucket),
-        Ok(_) => {
-            return Err(remote_error(remote, format!("a different bucket {name:?} already exists in this cluster")));
-        }
-        Err(AdminError::NoSuchBucket(_)) => {}
-        Err(error) => return Err(error),
+    if let Some(bucket) = attached(admin, name, &at).await? {
+        return Ok(bucket);
     }
     let store = super::connect(admin, remote).await?;
     let there = has_bucket(&store, &at.bucket).await.map_err(|error| remote_error(remote, error))?;

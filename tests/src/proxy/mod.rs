@@ -40,9 +40,6 @@ pub struct LinkConditions {
     pub singly: usize,
 }
 
-/// The former name of [`LinkConditions`], which the import tests still use.
-pub type Weather = LinkConditions;
-
 impl LinkConditions {
     /// A healthy link.
     pub const FINE: Self = Self { open: true, latency: Duration::ZERO, jitter: Duration::ZERO, rate: None, singly: 0 };

@@ -80,6 +80,8 @@ fn name(process: &Path) -> Option<String> {
     let named = line.iter().position(|argument| argument == "--name").and_then(|at| line.get(at + 1));
     match named {
         Some(name) => Some(name.clone().into_owned()),
-        None => [GATEWAY, IMPORT].into_iter().find(|name| line.iter().any(|argument| argument == name)).map(str::to_owned),
+        None => {
+            [GATEWAY, IMPORT].into_iter().find(|name| line.iter().any(|argument| argument == name)).map(str::to_owned)
+        }
     }
 }

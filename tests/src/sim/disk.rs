@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Job, Lane, OpenMode, SimulatedFiles};
+use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
 use holdfast_wire::id::BlobId;
 use parking_lot::Mutex;
 
@@ -13,9 +13,9 @@ pub struct Device {
     /// The time to sync one blob, in milliseconds.
     pub blob_ms: u64,
     /// The blobs of the running process that wait for their sync.
-    queue: mpsc::Receiver<Job>,
+    queue: mpsc::Receiver<LaneJob>,
     /// The current sync, and its remaining time in milliseconds.
-    syncing: Option<(Job, u64)>,
+    syncing: Option<(LaneJob, u64)>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
 }
 
@@ -52,7 +52,7 @@ impl Device {
 
 struct Attached {
     disk: SimulatedFiles,
-    syncs: mpsc::Sender<Job>,
+    syncs: mpsc::Sender<LaneJob>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
 }
 

@@ -9,7 +9,7 @@ use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
-use holdfast_tests::proxy::{Proxy, IMPORT, Weather};
+use holdfast_tests::proxy::{IMPORT, LinkConditions, Proxy};
 use holdfast_tests::rng::Rng;
 use holdfast_tests::wait;
 use http::Method;
@@ -195,7 +195,7 @@ async fn an_interrupted_import_leaves_no_upload_and_the_next_goes_on() {
         put_in_parts(&mut there, "long", &mut Rng::new(8), &[5 * MIB, 5 * MIB, 17]).await?;
 
         let mut slow = Proxy::bind(1).await?;
-        slow.set("n1", IMPORT, Weather { rate: Some(MIB as u64), ..Weather::FINE });
+        slow.set("n1", IMPORT, LinkConditions { rate: Some(MIB as u64), ..LinkConditions::FINE });
         let url = format!("http://{}", slow.dialled()[0]);
         slow.serve(vec![from.gateways()[0].clone()]);
         let import = command(&from, &url, to).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

@@ -3,18 +3,36 @@
 
 use std::sync::Arc;
 
+use holdfast_wire::id::BucketId;
+use holdfast_wire::moving::ingested_seq;
 use holdfast_wire::request::ListFrom;
 use s3s::S3Result;
 
 use super::target::RemoteTarget;
+use crate::error::of_route;
 use crate::s3::S3Service;
 use crate::s3::list::untoken;
 use crate::store::remote::RemoteStore;
 use crate::store::remote::history::Lister;
 use crate::store::remote::request::OutgoingRequest;
 
-/// Translates a version ID of a key in the remote's `bucket`.
-pub async fn version(store: &Arc<RemoteStore>, bucket: &str, key: &str, id: &str) -> S3Result<String> {
+/// Whether a migration of the bucket has ever begun.
+async fn was_migrating(s3: &S3Service, bucket: BucketId) -> S3Result<bool> {
+    Ok(!s3.router.moves(Some(bucket)).await.map_err(of_route)?.is_empty())
+}
+
+/// Translates a version ID of a key in the bucket `local`, which the remote calls `bucket`.
+pub async fn version(
+    s3: &S3Service,
+    store: &Arc<RemoteStore>,
+    local: BucketId,
+    bucket: &str,
+    key: &str,
+    id: &str,
+) -> S3Result<String> {
+    if ingested_seq(id).is_none() || !was_migrating(s3, local).await? {
+        return Ok(id.to_owned());
+    }
     Ok(Lister { store: store.clone(), bucket: bucket.to_owned(), versions: true }.source_id(key, id).await?)
 }
 
@@ -30,14 +48,14 @@ pub async fn query(
         (value("key-marker").unwrap_or_default(), value("continuation-token").as_deref().and_then(untoken));
     for (name, id) in &mut outgoing.query {
         match name.as_str() {
-            "versionId" => *id = version(store, &target.at.bucket, &target.key, id).await?,
-            "version-id-marker" => *id = version(store, &target.at.bucket, &marker, id).await?,
+            "versionId" => *id = version(s3, store, target.bucket.id, &target.at.bucket, &target.key, id).await?,
+            "version-id-marker" => *id = version(s3, store, target.bucket.id, &target.at.bucket, &marker, id).await?,
             _ => {}
         }
     }
     // A remote Holdfast issues the same tokens, so they are left alone unless there was a migration.
     if let Some(from) = from
-        && s3.router.moves(Some(target.bucket.id)).await.is_ok_and(|migrations| !migrations.is_empty())
+        && was_migrating(s3, target.bucket.id).await.unwrap_or(false)
     {
         outgoing.query.retain(|(name, _)| name != "continuation-token" && name != "start-after");
         let after = match from {

@@ -41,7 +41,7 @@ use crate::checksum::claim::ChecksumClaim;
 use crate::error::{of_route, slow_down};
 use crate::operation::Operation;
 use crate::store::RemoteError;
-use crate::store::remote::request::{OutgoingRequest, check_key, copy_source};
+use crate::store::remote::request::{OutgoingRequest, copy_source};
 use crate::store::remote::{
     LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteStore, RequestPayload, download, response, upload,
 };
@@ -60,6 +60,10 @@ impl S3Service {
         let store = self.stores.remote(&target.at.remote).await?;
         let intent = call.permit()?.intent();
         let mut outgoing = request::of(call, intent, &target.at, store.endpoint().secure)?;
+        let deleted = target.delete.iter().flat_map(|delete| &delete.objects).map(|object| &object.key);
+        for key in deleted.chain([&target.key]).collect::<Vec<_>>() {
+            store.check_key(&target.at.bucket, key).await?;
+        }
         match &target.purpose {
             RemotePurpose::ReadThrough { source_id, .. } => {
                 outgoing.query.retain(|(name, _)| name != "versionId");
@@ -123,10 +127,10 @@ impl S3Service {
                         .filter(|from| from.remote == target.at.remote)
                         .ok_or_else(slow_down)?;
                     let expected = headers.get("x-amz-source-expected-bucket-owner");
-                    self.known(Ok(source), expected.and_then(|value| value.to_str().ok()))?;
-                    check_key(key)?;
+                    let source_id = self.known(Ok(source), expected.and_then(|value| value.to_str().ok()))?.id;
+                    store.check_key(&from.bucket, key).await?;
                     let version = match version {
-                        Some(id) => Some(former_ids::version(&store, &from.bucket, key, id).await?),
+                        Some(id) => Some(former_ids::version(self, &store, source_id, &from.bucket, key, id).await?),
                         None => None,
                     };
                     let source = copy_source(&from.bucket, key, version.as_deref());
@@ -220,7 +224,7 @@ impl S3Service {
         let mut delete = target.delete.clone().ok_or_else(|| s3_error!(MalformedXML))?;
         for object in &mut delete.objects {
             if let Some(id) = &mut object.version_id {
-                *id = former_ids::version(store, &target.at.bucket, &object.key, id).await?;
+                *id = former_ids::version(self, store, target.bucket.id, &target.at.bucket, &object.key, id).await?;
             }
         }
         let answer = match delete.objects.is_empty() {

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::Xxh3;
 use super::description::ObjectDescription;
 use super::directory;
 use super::listing::{NULL, RemoteListEntry};
-use super::request::{OutgoingRequest, has_dot_segments};
-use super::store::RemoteStore;
+use super::request::OutgoingRequest;
+use super::store::{Product, RemoteStore};
 use super::walk::{FEW, ListScope, MANY, Stretch};
 use crate::store::{RemoteError, RemoteRequestError};
 
@@ -118,6 +118,9 @@ impl Lister {
 
     /// Lists one key. It has no versions if it does not exist.
     pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, RemoteRequestError> {
+        if self.store.misreads(&self.bucket, key.as_str()).await? {
+            return Ok(KeyHistory { key: key.clone(), versions: Vec::new() });
+        }
         let mut entries = self.scope().entries(key.as_str(), FEW).await?;
         if entries.is_empty() {
             entries.extend(self.unlisted(key.as_str()).await?);
@@ -127,8 +130,9 @@ impl Lister {
 
     /// Looks for an object that exists but is not listed. MinIO hides `a/b` while there is an object `a`.
     async fn unlisted(&self, key: &str) -> Result<Option<RemoteListEntry>, RemoteRequestError> {
-        // A store with directories would answer for a directory of this name.
-        if !key.contains('/') || key.ends_with('/') || has_dot_segments(key) || self.store.lists_by_directory() {
+        // MinIO would answer for a different key if this one is not a plain path.
+        let is_path = key.contains('/') && key.split('/').all(|segment| !matches!(segment, "" | "." | ".."));
+        if !is_path || self.store.product() != Product::MinIo {
             return Ok(None);
         }
         let response = match self.store.read_object(&OutgoingRequest::new(Method::HEAD, &self.bucket, key)).await {

@@ -11,7 +11,7 @@ use s3s::S3ErrorCode;
 use super::description::ObjectDescription;
 use super::download;
 use super::history::Lister;
-use super::request::{OutgoingRequest, check_key};
+use super::request::OutgoingRequest;
 use super::store::RemoteStore;
 use crate::store::{
     ByteRange, ByteStream, ObjectHead, ObjectStore, PartSize, RemoteError, RemoteRequestError, StoreError,
@@ -70,7 +70,7 @@ impl RemoteObjects {
         key: &str,
         version: Option<&str>,
     ) -> Result<(ObjectHead, Option<ByteStream>), StoreError> {
-        check_key(key)?;
+        self.store.check_key(&self.bucket, key).await?;
         let mode = HeaderName::from_static("x-amz-checksum-mode");
         let request = self.request(method.clone(), key, version).header(mode, HeaderValue::from_static("ENABLED"));
         let response = self.store.read_object(&request).await?;

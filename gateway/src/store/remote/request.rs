@@ -61,7 +61,12 @@ pub fn has_dot_segments(key: &str) -> bool {
     key.split('/').any(|part| matches!(part, "." | ".."))
 }
 
-/// Rejects a key with such segments.
+/// Whether a key begins with `/` or contains `//`. Stores that treat keys as paths ignore the extra slash.
+pub fn has_empty_segments(key: &str) -> bool {
+    key.starts_with('/') || key.contains("//")
+}
+
+/// Rejects a key with `.` or `..` segments.
 pub fn check_key(key: &str) -> S3Result<()> {
     if has_dot_segments(key) {
         return Err(s3_error!(InvalidArgument, "Keys with . or .. between slashes cannot be used in this bucket"));

@@ -10,12 +10,12 @@ use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use http::response::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use parking_lot::Mutex;
-use s3s::S3ErrorCode;
+use s3s::{S3ErrorCode, S3Result, s3_error};
 use tokio::time::{Instant, sleep};
 
 use super::endpoint::Endpoint;
 use super::exchange::{RawResponse, RemoteResponse, RequestPayload, Transport};
-use super::request::OutgoingRequest;
+use super::request::{OutgoingRequest, check_key, has_empty_segments};
 use super::response::{self, RemoteErrorResponse};
 use super::shared::{RESPONSE_TIMEOUT, RemoteShared};
 use super::sign::{RemoteSecret, RemoteSigner};
@@ -37,6 +37,7 @@ const BUCKET_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
 pub enum Product {
     #[default]
     Unknown,
+    Aws,
     Holdfast,
     MinIo,
     SeaweedFs,
@@ -46,6 +47,8 @@ pub enum Product {
 #[derive(Default)]
 struct Observed {
     product: Product,
+    /// Whether [`RemoteStore::identify`] has run.
+    probed: bool,
     /// Whether a listing was not in the order of its keys.
     unsorted: bool,
     /// When each bucket last responded as S3 does.
@@ -114,6 +117,49 @@ impl RemoteStore {
 
     pub fn product(&self) -> Product {
         self.observed.lock().product
+    }
+
+    /// Like [`product`](Self::product), but asks the remote if no response has revealed it yet. MinIO is also
+    /// recognized behind a proxy that replaces the `Server` header.
+    pub async fn identify(&self, bucket: &str) -> Result<Product, RemoteRequestError> {
+        let probes = [(Method::HEAD, bucket, ""), (Method::GET, "minio", "health/live")];
+        for (method, bucket, key) in probes.into_iter().take(if self.endpoint().virtual_hosted { 1 } else { 2 }) {
+            if self.product() != Product::Unknown || self.observed.lock().probed {
+                break;
+            }
+            match self.text(&OutgoingRequest::new(method, bucket, key)).await {
+                Ok(body) if body.is_empty() && !key.is_empty() => self.observed.lock().product = Product::MinIo,
+                Err(error) if error.is_outage() => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        self.observed.lock().probed = true;
+        Ok(self.product())
+    }
+
+    /// Whether the remote would read `key` as a different key, and therefore cannot have it.
+    pub async fn misreads(&self, bucket: &str, key: &str) -> Result<bool, RemoteRequestError> {
+        if !has_empty_segments(key) && !key.contains('\\') {
+            return Ok(false);
+        }
+        Ok(match self.identify(bucket).await? {
+            Product::MinIo => has_empty_segments(key),
+            // It also reads a backslash as a slash.
+            Product::SeaweedFs => true,
+            Product::Unknown | Product::Aws | Product::Holdfast => false,
+        })
+    }
+
+    /// Rejects a key that could name a different object on the remote than the one for which a request was authorized.
+    pub async fn check_key(&self, bucket: &str, key: &str) -> S3Result<()> {
+        check_key(key)?;
+        if self.misreads(bucket, key).await? {
+            return Err(s3_error!(
+                InvalidArgument,
+                "The remote store of this bucket would read this key as a different one"
+            ));
+        }
+        Ok(())
     }
 
     /// The last failure, unless a request has succeeded since.
@@ -256,6 +302,7 @@ impl RemoteStore {
             Attempt::Done(Ok(RemoteResponse { head, .. })) => {
                 observed.product = match head.headers.get(header::SERVER).map(HeaderValue::as_bytes) {
                     _ if head.headers.contains_key(SEQ) => Product::Holdfast,
+                    Some(b"AmazonS3") => Product::Aws,
                     Some(server) if server.starts_with(b"MinIO") => Product::MinIo,
                     Some(server) if server.starts_with(b"SeaweedFS") => Product::SeaweedFs,
                     _ => observed.product,

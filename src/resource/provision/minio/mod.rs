@@ -18,6 +18,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+pub use self::policy::{Translation, translate_bucket_policy};
 use super::{GroupEntry, KeyEntry, PolicyEntry, Provision, UserEntry};
 use crate::resource::{identity, key};
 use crate::text::secret;
@@ -192,10 +193,10 @@ impl Export {
                 identity::name(name).map_err(|error| error.to_string()).and(document).and_then(policy::translate);
             match translated {
                 Err(why) => drop(failed.insert(name, why)),
-                Ok(policy::Translation { text: None, .. }) => {
+                Ok(Translation { text: None, .. }) => {
                     moved.notes.push(format!("policy {name:?} is left out: it has no statement about S3 requests"));
                 }
-                Ok(policy::Translation { text, notes }) => {
+                Ok(Translation { text, notes }) => {
                     moved.notes.extend(notes.iter().map(|note| format!("policy {name:?} {note}")));
                     let document = text.map(Value::String);
                     moved.provision.policies.push(PolicyEntry { name: name.to_owned(), document, document_file: None });
@@ -232,7 +233,7 @@ impl Export {
         };
         let policy = match account.own_policy().map(policy::translate) {
             None => None,
-            Some(Ok(policy::Translation { text, notes })) => {
+            Some(Ok(Translation { text, notes })) => {
                 moved.notes.extend(notes.iter().map(|note| format!("the policy of {about} {note}")));
                 Some(text.unwrap_or_else(|| whole_policy("Deny")))
             }

@@ -50,8 +50,32 @@ pub fn translate(document: &Value) -> Result<Translation, String> {
     Ok(Translation { text: Some(text), notes: output.notes })
 }
 
+/// Translates the policy of a bucket. MinIO applies it only to anonymous requests.
+pub fn translate_bucket_policy(document: &Value, bucket: &str) -> Result<Translation, String> {
+    let mut output = Output { bucket: Some(bucket.to_owned()), ..Output::default() };
+    for (index, statement) in list(&document["Statement"]).iter().enumerate() {
+        let mut statement = statement.clone();
+        let principal = statement.as_object_mut().and_then(|statement| statement.remove("Principal"));
+        let principal = principal.ok_or_else(|| format!("statement {index}: it has no principal"))?;
+        let names = list(principal.get("AWS").unwrap_or(&principal)).iter().filter_map(Value::as_str);
+        if names.clone().any(|name| !name.is_empty() && name.bytes().all(|byte| byte == b'*')) {
+            output.add(&statement).map_err(|why| format!("statement {index}: {why}"))?;
+        } else {
+            output.notes.insert("omits the statements for named principals, which MinIO ignores".to_owned());
+        }
+    }
+    for statement in &mut output.statements {
+        statement["Principal"] = "*".into();
+        statement["Condition"]["StringEquals"]["aws:PrincipalType"] = "Anonymous".into();
+    }
+    let document = json!({ "Version": "2012-10-17", "Statement": output.statements });
+    Ok(Translation { text: (!output.statements.is_empty()).then(|| document.to_string()), notes: output.notes })
+}
+
 #[derive(Default)]
 struct Output {
+    /// The bucket, if the policy is a bucket's.
+    bucket: Option<String>,
     statements: Vec<Value>,
     notes: BTreeSet<String>,
 }
@@ -93,6 +117,15 @@ impl Output {
         for group in &groups {
             self.push_group(group, denies);
         }
+        if !denies && (has("s3:PutObject") || has("s3:GetObject") || has("s3:DeleteObject")) {
+            let implied = json!({ "Bool": { ActionKey::ImpliedAction.name(): "true" } });
+            let resources = self.bucket.as_deref().map_or_else(ResourceElement::everything, ResourceElement::bucket);
+            self.push(false, &IMPLIED, &resources, implied.as_object().cloned().unwrap_or_default());
+        }
+        // The rest concerns the listing and creation of buckets by users.
+        if self.bucket.is_some() {
+            return Ok(());
+        }
         if actions.covers("ListAllMyBuckets")
             && resources.covers_account()
             && let Translated::When(conditions) = condition::translate(conditions, LIST_BUCKETS)?
@@ -106,15 +139,6 @@ impl Output {
         }
         if !denies && has("s3:ListBucket") && !lists_top_level {
             self.push(true, &[SHOW_BY_PREFIX], &ResourceElement::everything(), Map::new());
-        }
-        if !denies && (has("s3:PutObject") || has("s3:GetObject") || has("s3:DeleteObject")) {
-            let implied = json!({ "Bool": { ActionKey::ImpliedAction.name(): "true" } });
-            self.push(
-                false,
-                &IMPLIED,
-                &ResourceElement::everything(),
-                implied.as_object().cloned().unwrap_or_default(),
-            );
         }
         // In MinIO, creating a bucket grants no access to it.
         if !denies && has("s3:CreateBucket") {

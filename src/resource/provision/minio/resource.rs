@@ -26,6 +26,11 @@ impl ResourceElement {
         Self { name: "Resource", arns: vec!["*".to_owned()] }
     }
 
+    /// A bucket and all its objects.
+    pub fn bucket(name: &str) -> Self {
+        Self { name: "Resource", arns: vec![format!("{ARN}{name}"), format!("{ARN}{name}/*")] }
+    }
+
     /// Whether it can match nothing but resources of this kind, so that `s3:*` may stand for all actions on them.
     pub fn matches_only(&self, target: MinioTarget) -> bool {
         let only = |arn: &String| {
