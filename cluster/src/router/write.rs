@@ -18,8 +18,9 @@ use super::{RequestModes, RouteError, Router, WriteResult};
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
 const RESOLVE_MAX: u32 = 3;
-/// The maximum number of keys in one delete request.
-const DELETE_MAX: usize = 1000;
+/// The maximum number of keys in one delete request. A shard applies nothing else meanwhile, and 1,000 keys can take
+/// more than 50 ms.
+const DELETE_MAX: usize = 200;
 
 /// The hash point that determines a key's shard.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {

@@ -51,6 +51,14 @@ async fn many_deletes_go_to_their_shards_and_answers_come_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_thousand_deletes_reach_a_shard_as_several_commands() {
+    let bench = bench(1).await;
+    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(1000), false).await;
+    assert!(answers.len() == 1000 && answers.iter().all(Result::is_ok));
+    assert_eq!(bench.fleet.calls(), 5);
+}
+
+#[tokio::test(start_paused = true)]
 async fn many_deletes_are_sorted_anew_when_the_map_moves() {
     let bench = bench(1).await;
     let halves = HashRange::tile(2);
