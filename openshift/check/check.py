@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 
+import chart
 import containers
 import jsonschema
 import kubernetes_validate
@@ -500,6 +501,7 @@ def main():
     told.promised(VERSIONS)
     named()
     bootstraps()
+    chart.check()
     mutants = self_test()
     for problem in problems:
         print(problem, file=sys.stderr)

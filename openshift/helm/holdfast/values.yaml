@@ -9,8 +9,10 @@ image:
 # replicas and autoscaled gateways.
 form: servers
 
-# Name of a Secret that you create, with the keys cluster-secret, root-access-key and root-secret-key.
-secretName: holdfast
+# An existing Secret with the keys cluster-secret, root-access-key and root-secret-key. If empty, `helm install`
+# generates one named after the release, and never changes or deletes it. `helm template` and Argo CD cannot see whether
+# it exists, so they generate nothing and default to `holdfast`.
+secretName: ""
 
 replicas:
   # Number of storage nodes. New nodes join automatically. To scale down, use `helm upgrade --timeout 1h`, which first
@@ -51,11 +53,14 @@ defaultBuckets: []
 
 tls:
   # `service-ca`: OpenShift issues the certificates. `secrets`: cert-manager or `holdfast certs` provides them in the
-  # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: no TLS.
-  mode: service-ca
-  s3SecretName: holdfast-s3-tls
-  peersSecretName: holdfast-peers-tls
+  # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: no TLS. `auto`: `service-ca` on OpenShift,
+  # otherwise `none`. `helm template` assumes OpenShift unless you pass `--api-versions v1/Service`.
+  mode: auto
+  # Default: holdfast-s3-tls and holdfast-peers-tls. With `service-ca`, `helm install` uses the release's name instead.
+  s3SecretName: ""
+  peersSecretName: ""
 
+# Created only if the cluster has OpenShift's Route API. Without TLS in the pods, the termination is always `edge`.
 route:
   enabled: true
   host: ""
@@ -63,6 +68,7 @@ route:
   timeout: 10m
 
 # External access through the Gateway API (1.5 or newer). Requires a Gateway listener with `mode: Passthrough`.
+# Created only if the cluster has that API.
 tlsRoute:
   enabled: false
   # Required if enabled, as is `gateway.name`.
@@ -132,5 +138,5 @@ backup:
   keep: 14
   secretName: holdfast-backup
 
-# Group that owns the data volume. Leave it null on OpenShift; use 1001 on plain Kubernetes.
+# Group that owns the data volume. Default: assigned by OpenShift, otherwise 1001.
 fsGroup: null

@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- with .Values.backup }}
 {{- if .enabled }}
 {{- $parts := dict "root" $ "s3" true "component" "backup" }}

@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- if .Values.console.host }}
 {{- if .Values.route.enabled }}
 ---

@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- /*
 A pod cannot tell a scale-down from a restart. So a pre-upgrade Job drains the nodes that the smaller StatefulSet will
 not have, and a post-upgrade Job removes them from the cluster. Each Job runs the command with its own gateway as a

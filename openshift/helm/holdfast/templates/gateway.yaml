@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- if eq .Values.form "apart" }}
 {{- $parts := dict "root" . "s3" true "component" "gateway" }}
 apiVersion: apps/v1

@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- with .Values.monitoring }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1

@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- $servers := eq .Values.form "servers" }}
 {{- $parts := dict "root" . "s3" $servers "component" "replica" }}
 apiVersion: apps/v1

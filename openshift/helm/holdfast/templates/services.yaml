@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- $s3 := ternary "replica" "gateway" (eq .Values.form "servers") }}
 apiVersion: v1
 kind: ServiceAccount

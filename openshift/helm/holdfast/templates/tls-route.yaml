@@ -1,3 +1,4 @@
+{{- include "holdfast.resolve" . }}
 {{- with .Values.tlsRoute }}
 {{- if .enabled }}
 {{- if eq (include "holdfast.plain" $) "true" }}

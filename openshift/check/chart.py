@@ -1,0 +1,92 @@
+"""What the chart makes of the cluster that it finds, and of its values."""
+
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+
+import yaml
+from problems import complain
+
+CHART = pathlib.Path(__file__).resolve().parents[1] / "helm" / "holdfast"
+KUBERNETES = ["v1/Service"]
+OPENSHIFT = [*KUBERNETES, "route.openshift.io/v1", "security.openshift.io/v1"]
+# Replaces `lookup`, which finds nothing under `helm template`.
+LOOKUP = """{{- define "lookup" }}{{ get (%s | fromJson) (printf "%%s/%%s" (index . 1) (index . 3)) | default dict | toJson }}{{ end }}"""
+
+
+def render(values=None, apis=(), cluster=None, upgrade=False):
+    """The objects of the release `shop` by kind and name, or Helm's error. `cluster` maps KIND/NAME to existing objects."""
+    with tempfile.TemporaryDirectory() as directory:
+        chart = shutil.copytree(CHART, pathlib.Path(directory) / "chart")
+        if cluster is not None:
+            found = json.dumps(json.dumps({"ServiceAccount/": {"items": []}, **cluster}))
+            resolve = chart / "templates" / "_resolve.tpl"
+            resolve.write_text(with_fake_lookup(resolve.read_text()) + LOOKUP % found)
+        command = ["helm", "template", "shop", str(chart), "-f", "-", *(f"--api-versions={api}" for api in apis)]
+        done = subprocess.run(command + ["--is-upgrade"] * upgrade, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
+    if done.returncode:
+        return done.stderr
+    return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
+
+
+def with_fake_lookup(text):
+    return re.sub(r'lookup ("\S+" "\w+" \$namespace (?:\([^()]*\)|[^\s()]+))', r'include "lookup" (list \1) | fromJson', text)
+
+
+def pod(made):
+    return made["StatefulSet", "shop"]["spec"]["template"]["spec"]
+
+
+def secrets(made):
+    """The Secrets that replicas mount, by volume."""
+    return {volume["name"]: volume["secret"]["secretName"] for volume in pod(made)["volumes"] if "secret" in volume}
+
+
+def must(true, what):
+    if not true:
+        complain("chart", f"must {what}")
+
+
+def platforms():
+    plain, openshift = render(apis=KUBERNETES), render(apis=OPENSHIFT)
+    must(("Route", "shop") not in plain and set(secrets(plain)) == {"secret"}, "need no Route API or certificates on Kubernetes")
+    must(pod(plain)["securityContext"].get("fsGroup") == 1001, "make the volume writable on Kubernetes")
+    must(("Route", "shop") in openshift and "peer-tls" in secrets(openshift), "use a Route and TLS on OpenShift")
+    must("fsGroup" not in pod(openshift)["securityContext"], "leave fsGroup to OpenShift")
+    must(render() == openshift, "assume OpenShift if the APIs are unknown")
+    route = render(apis=[*KUBERNETES, "route.openshift.io/v1"])["Route", "shop"]
+    must(route["spec"]["tls"]["termination"] == "edge", "terminate TLS at the Route if the pods have none")
+    values = yaml.safe_load((CHART.parent / "forms" / "gateway-api.yaml").read_text())
+    must(("TLSRoute", "shop") not in render(values, KUBERNETES), "make no TLSRoute without its API")
+    must(("TLSRoute", "shop") in render(values, [*KUBERNETES, "gateway.networking.k8s.io/v1/TLSRoute"]), "make a TLSRoute with its API")
+
+
+def credentials():
+    def generates(made):
+        return any(kind == "Secret" for kind, _ in made)
+
+    exists = {"metadata": {}}
+    first, second = (render(apis=OPENSHIFT, cluster={}) for _ in range(2))
+    secret = first["Secret", "shop"]
+    must(secret["stringData"] != second["Secret", "shop"]["stringData"], "generate random secrets")
+    must(secret["metadata"]["annotations"] == {"helm.sh/hook": "pre-install"}, "keep the Secret out of upgrade, rollback and uninstall")
+    must(all(name.startswith("shop") for name in [*secrets(first).values(), *(name for _, name in first)]), "name everything after the release")
+    must(not generates(render(apis=OPENSHIFT)), "generate no Secret without a cluster")
+    must(not generates(render(cluster={"Secret/shop": exists})), "keep an existing Secret")
+    named = render({"secretName": "ours"}, cluster={})
+    must(not generates(named) and secrets(named)["secret"] == "ours", "use the named Secret")
+    must("original cluster secret" in render(cluster={"PersistentVolumeClaim/data-shop-0": exists}), "generate no Secret for old volumes")
+    must("original cluster secret" in render(cluster={}, upgrade=True), "generate no Secret on upgrade")
+    # Earlier charts called the Secrets `holdfast…`, whatever the release's name.
+    old = render()
+    upgraded = render(apis=OPENSHIFT, cluster={"Secret/holdfast": exists} | {"/".join(key): one for key, one in old.items() if key[0] in ("StatefulSet", "Service")}, upgrade=True)
+    must(secrets(old)["secret"] == "holdfast" and pod(upgraded) == pod(old), "keep the Secrets of an installed release")
+
+
+def check():
+    if shutil.which("helm"):
+        platforms()
+        credentials()

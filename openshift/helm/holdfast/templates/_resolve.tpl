@@ -1,0 +1,61 @@
+{{/*
+Fills in the values that depend on the cluster. Every template includes this first; it runs once and changes `.Values`.
+*/}}
+{{- define "holdfast.resolve" -}}
+{{- if not .Values.resolved }}
+{{- $values := .Values }}
+{{- $name := .Release.Name }}
+{{- $namespace := .Release.Namespace }}
+{{- $apis := .Capabilities.APIVersions }}
+{{- /* A list is never empty on a cluster, even in a missing namespace. Under `helm template` and Argo CD it always is. */}}
+{{- $connected := not (empty (lookup "v1" "ServiceAccount" $namespace "")) }}
+{{- /* Helm's built-in list of APIs has no kinds. A list from a cluster has them, also under Argo CD. */}}
+{{- $apisKnown := $apis.Has "v1/Service" }}
+{{- $installed := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $volumes := dict }}
+{{- range dig "spec" "template" "spec" "volumes" list $installed }}
+{{- $_ := set $volumes .name . }}
+{{- end }}
+
+{{- /* Without a list of APIs, assume OpenShift: that fails visibly elsewhere, whereas the opposite would turn TLS off. */}}
+{{- $openshift := or (not $apisKnown) ($apis.Has "security.openshift.io/v1") }}
+{{- if eq $values.tls.mode "auto" }}
+{{- $_ := set $values.tls "mode" (ternary "service-ca" "none" (or $openshift (hasKey $volumes "ca"))) }}
+{{- end }}
+{{- if not (or $values.fsGroup $openshift) }}
+{{- $_ := set $values "fsGroup" 1001 }}
+{{- end }}
+{{- if and $apisKnown (not ($apis.Has "route.openshift.io/v1")) }}
+{{- $_ := set $values.route "enabled" false }}
+{{- end }}
+{{- if eq $values.tls.mode "none" }}
+{{- $_ := set $values.route "termination" "edge" }}
+{{- end }}
+{{- $noTlsRouteApi := and $values.tlsRoute.enabled $apisKnown (not ($apis.Has "gateway.networking.k8s.io/v1/TLSRoute")) }}
+{{- if $noTlsRouteApi }}
+{{- $_ := set $values.tlsRoute "enabled" false }}
+{{- end }}
+
+{{- /* An installed release keeps its Secrets. New ones are named after the release, so that releases can share a namespace. */}}
+{{- $prefix := ternary $name "holdfast" $connected }}
+{{- range $key, $of := dict "s3SecretName" (list $name "s3") "peersSecretName" (list (printf "%s-peers" $name) "peers") }}
+{{- if not (get $values.tls $key) }}
+{{- $secret := printf "holdfast-%s-tls" (last $of) }}
+{{- if eq $values.tls.mode "service-ca" }}
+{{- $service := lookup "v1" "Service" $namespace (first $of) }}
+{{- $secret = dig "metadata" "annotations" "service.beta.openshift.io/serving-cert-secret-name" (printf "%s-%s-tls" $prefix (last $of)) $service }}
+{{- end }}
+{{- $_ := set $values.tls $key $secret }}
+{{- end }}
+{{- end }}
+{{- $generate := false }}
+{{- if not $values.secretName }}
+{{- $_ := set $values "secretName" (dig "secret" "secret" "secretName" $prefix $volumes) }}
+{{- $generate = and $connected (not (lookup "v1" "Secret" $namespace $values.secretName)) }}
+{{- if and $generate (or .Release.IsUpgrade (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name))) }}
+{{- fail (printf "The Secret %s is missing, but this release or its PVCs exist, and their data needs the original cluster secret. Restore the Secret, or set secretName. To discard the data, uninstall the release and delete the PVCs data-%s-*." $values.secretName $name) }}
+{{- end }}
+{{- end }}
+{{- $_ := set $values "resolved" (dict "generateSecret" $generate "noTlsRouteApi" $noTlsRouteApi) }}
+{{- end }}
+{{- end }}
