@@ -106,10 +106,11 @@ def kustomize(overlay):
     return None
 
 
-def helm(form, release="holdfast"):
+def helm(form, release="holdfast", tests=False):
+    """Tests are left out of the rendered files, where `oc apply` would run them."""
     if not shutil.which("helm"):
         return None
-    return run(["helm", "template", release, str(CHART), "--namespace", "objects", "-f", str(form)])
+    return run(["helm", "template", release, str(CHART), "--namespace", "objects", "-f", str(form), *([] if tests else ["--skip-tests"])])
 
 
 def objects(text):
@@ -346,6 +347,19 @@ def named():
         told.notes(CHART, form, objects(helm(form, "shop") or ""))
 
 
+def tested():
+    """The Job of `helm test` obeys the same rules as the other pods."""
+    for form in helm_forms() if shutil.which("helm") else []:
+        job = by_name(objects(helm(form, tests=True) or "")).get(("Job", "holdfast-test"))
+        where = f"helm-{form.stem}: test"
+        if not job:
+            complain(where, "is missing")
+            continue
+        validate(where, job)
+        restricted(form.stem, where, job)
+        configured(where, [job])
+
+
 def bootstraps():
     """Replicas may bootstrap on install and never after an upgrade, and that change alone restarts no pod."""
     if not shutil.which("helm"):
@@ -501,6 +515,7 @@ def main():
     told.promised(VERSIONS)
     named()
     bootstraps()
+    tested()
     chart.check()
     mutants = self_test()
     for problem in problems:
