@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
+import kubernetes_validate
 import yaml
 from problems import complain
 
@@ -86,7 +87,62 @@ def credentials():
     must(secrets(old)["secret"] == "holdfast" and pod(upgraded) == pod(old), "keep the Secrets of an installed release")
 
 
+def common_values():
+    same = {
+        "imagePullSecrets": [{"name": "registry"}],
+        "nodeSelector": {"disk": "ssd"},
+        "tolerations": [{"key": "storage", "operator": "Exists"}],
+        "priorityClassName": "high",
+    }
+    nodes = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "rack", "operator": "Exists"}]}]}}
+    values = same | {
+        "form": "apart",
+        "replicas": {"fit": "always"},
+        "backup": {"enabled": True, "place": "s3://backups"},
+        "memory": "300MiB",
+        "encryption": {"secretName": "keys"},
+        "trustedProxies": ["10.0.0.0/8", "fd00::/8"],
+        "settings": {"scrub_bytes": 20971520, "log-format": "text", "profiles": False, "region": "overridden"},
+        "extraEnv": [{"name": "HOLDFAST_REGION", "value": "eu"}],
+        "extraEnvFrom": [{"secretRef": {"name": "more"}}],
+        "extraVolumes": [{"name": "more", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
+        "affinity": {"nodeAffinity": nodes},
+        "commonLabels": {"team": "storage"},
+        "podLabels": {"tier": "data"},
+        "podAnnotations": {"note": "x"},
+        "service": {"type": "LoadBalancer", "annotations": {"note": "x"}, "nodePort": 30900},
+    }
+    made = render(values)
+    for (kind, name), one in made.items():
+        must(one["metadata"]["labels"].get("team") == "storage", f"label {kind} {name}")
+        if kind != "Route":
+            kubernetes_validate.validate(one, "1.34", strict=True)
+        spec = one.get("spec", {})
+        if not (template := spec.get("jobTemplate", {}).get("spec", spec).get("template")):
+            continue
+        spec, metadata = template["spec"], template["metadata"]
+        process = (spec.get("initContainers") or spec["containers"])[0]
+        env = {entry["name"].removeprefix("HOLDFAST_"): entry.get("value") for entry in process["env"]}
+        wanted = {"SCRUB_BYTES": "20971520", "LOG_FORMAT": "text", "PROFILES": "false", "REGION": "eu"}
+        wanted["MEMORY"] = None if "Job" in kind else "300MiB"
+        wanted["TRUSTED_PROXIES"] = None if kind == "StatefulSet" else "10.0.0.0/8,fd00::/8"
+        must(len(env) == len(process["env"]) and all(env.get(key) == value for key, value in wanted.items()), f"pass the settings to {name}")
+        must(("ENCRYPTION_KEYS_FILE" in env) == ("'keys'" in str(spec["volumes"])) == (kind != "StatefulSet"), f"give encryption keys to gateways only: {name}")
+        must(all(spec.get(key) == value for key, value in same.items()) and spec["affinity"]["nodeAffinity"] == nodes, f"schedule {name}")
+        must(metadata["labels"].get("tier") == "data" and metadata["annotations"] == {"note": "x"}, f"label and annotate the pods of {name}")
+        for key, found in (("extraVolumes", spec["volumes"]), ("extraVolumeMounts", process["volumeMounts"]), ("extraEnvFrom", process["envFrom"])):
+            must(values[key][0] in found, f"pass {key} to {name}")
+    must("podAntiAffinity" in pod(made)["affinity"], "keep replicas apart when nodeAffinity is set")
+    service = made["Service", "shop"]
+    must(service["spec"]["type"] == "LoadBalancer" and len(service["metadata"]["annotations"]) == 2, "configure the Service")
+    must([port["name"] for port in service["spec"]["ports"]] == ["s3"] and ("Service", "shop-ops") in made, "keep the ops port inside the cluster")
+    must("is a secret" in render({"settings": {"admin_token": "x"}}), "refuse secrets in settings")
+    must("podLabels" in render({"podLabels": {"app.kubernetes.io/name": "x"}}), "refuse labels that selectors use")
+
+
 def check():
     if shutil.which("helm"):
         platforms()
         credentials()
+        common_values()

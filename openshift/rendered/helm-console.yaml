@@ -141,7 +141,8 @@ metadata:
     app.kubernetes.io/instance: holdfast
     app.kubernetes.io/version: "0.1.0"
     app.kubernetes.io/managed-by: Helm
-  annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls}
+  annotations:
+    service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
 spec:
   selector:
     app.kubernetes.io/name: holdfast
@@ -178,12 +179,12 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/component: replica
+        app.kubernetes.io/instance: holdfast
+        app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/instance: holdfast
-        app.kubernetes.io/version: "0.1.0"
-        app.kubernetes.io/managed-by: Helm
-        app.kubernetes.io/component: replica
+        app.kubernetes.io/version: 0.1.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -193,24 +194,24 @@ spec:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
         fsGroupChangePolicy: OnRootMismatch
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: holdfast
-              app.kubernetes.io/instance: holdfast
-              app.kubernetes.io/component: replica
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: holdfast
-                  app.kubernetes.io/instance: holdfast
-                  app.kubernetes.io/component: replica
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: replica
+                app.kubernetes.io/instance: holdfast
+                app.kubernetes.io/name: holdfast
+            topologyKey: kubernetes.io/hostname
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: replica
+            app.kubernetes.io/instance: holdfast
+            app.kubernetes.io/name: holdfast
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
@@ -220,40 +221,71 @@ spec:
             - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
             - name: POD_NAMESPACE
-              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            - {name: HOLDFAST_PEERS, value: "holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003"}
-            - {name: HOLDFAST_LOG, value: "info"}
-            - {name: HOLDFAST_LOG_FORMAT, value: json}
-            - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /etc/holdfast/secret/cluster-secret}
-            # Set only while the cluster secret is being rotated.
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: HOLDFAST_PEERS
+              value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
+            - name: HOLDFAST_LOG
+              value: info
+            - name: HOLDFAST_LOG_FORMAT
+              value: json
+            - name: HOLDFAST_CLUSTER_SECRET_FILE
+              value: /etc/holdfast/secret/cluster-secret
             - name: HOLDFAST_OTHER_CLUSTER_SECRET
-              valueFrom: {secretKeyRef: {name: holdfast, key: other-cluster-secret, optional: true}}
-            - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
-            - {name: HOLDFAST_PEER_KEY, value: /etc/holdfast/peer-tls/tls.key}
-            - {name: HOLDFAST_PEER_CA, value: /etc/holdfast/ca/service-ca.crt}
-            - {name: HOLDFAST_NAME, value: $(POD_NAME)}
-            - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
-            - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003"}
-            - {name: HOLDFAST_DATA, value: /data}
-            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
-            # effect.
+              valueFrom:
+                secretKeyRef:
+                  key: other-cluster-secret
+                  name: holdfast
+                  optional: true
+            - name: HOLDFAST_PEER_CERT
+              value: /etc/holdfast/peer-tls/tls.crt
+            - name: HOLDFAST_PEER_KEY
+              value: /etc/holdfast/peer-tls/tls.key
+            - name: HOLDFAST_PEER_CA
+              value: /etc/holdfast/ca/service-ca.crt
+            - name: HOLDFAST_NAME
+              value: $(POD_NAME)
+            - name: HOLDFAST_PEER_LISTEN
+              value: '[::]:9003'
+            - name: HOLDFAST_PEER_ADDRESS
+              value: $(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003
+            - name: HOLDFAST_DATA
+              value: /data
             - name: HOLDFAST_ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            - {name: HOLDFAST_SHARDS, value: "4"}
-            - {name: HOLDFAST_REPLICAS, value: "3"}
-            - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}
-            - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}
-            - {name: HOLDFAST_CONSOLE_LISTEN, value: "[::]:9004"}
-            - {name: HOLDFAST_CONSOLE_URL, value: "https://console.example.com"}
-            - {name: HOLDFAST_S3_URL, value: "https://s3.example.com"}
-            - {name: HOLDFAST_OIDC_ISSUER, value: "https://id.example.com/realms/staff"}
-            - {name: HOLDFAST_OIDC_CLIENT, value: "holdfast"}
-            - {name: HOLDFAST_OIDC_CLIENT_SECRET_FILE, value: /etc/holdfast/secret/oidc-client-secret}
-            - {name: HOLDFAST_TLS_CERT, value: /etc/holdfast/tls/tls.crt}
-            - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
-            - {name: HOLDFAST_TLS_PLAIN, value: "admin,ops"}
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: HOLDFAST_SHARDS
+              value: "4"
+            - name: HOLDFAST_REPLICAS
+              value: "3"
+            - name: HOLDFAST_ROOT_ACCESS_KEY_FILE
+              value: /etc/holdfast/secret/root-access-key
+            - name: HOLDFAST_ROOT_SECRET_KEY_FILE
+              value: /etc/holdfast/secret/root-secret-key
+            - name: HOLDFAST_CONSOLE_LISTEN
+              value: '[::]:9004'
+            - name: HOLDFAST_CONSOLE_URL
+              value: https://console.example.com
+            - name: HOLDFAST_S3_URL
+              value: https://s3.example.com
+            - name: HOLDFAST_OIDC_ISSUER
+              value: https://id.example.com/realms/staff
+            - name: HOLDFAST_OIDC_CLIENT
+              value: holdfast
+            - name: HOLDFAST_OIDC_CLIENT_SECRET_FILE
+              value: /etc/holdfast/secret/oidc-client-secret
+            - name: HOLDFAST_TLS_CERT
+              value: /etc/holdfast/tls/tls.crt
+            - name: HOLDFAST_TLS_KEY
+              value: /etc/holdfast/tls/tls.key
+            - name: HOLDFAST_TLS_PLAIN
+              value: admin,ops
           ports:
             - {name: peers, containerPort: 9003, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}

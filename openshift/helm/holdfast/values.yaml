@@ -51,6 +51,55 @@ log:
 
 defaultBuckets: []
 
+# Memory budget of each replica and gateway, at least 256MiB. Default: the container's memory limit (`resources`).
+memory: ""
+
+# Server-side encryption (SSE-S3, docs/encryption.md).
+encryption:
+  # An existing Secret with the key encryption-keys. Back it up: encrypted objects are unreadable without it.
+  secretName: ""
+
+# CIDRs of the router, ingress controller or load balancer. Unless they are listed, policies and the audit log see the
+# proxy's address, and TLS that ends at the proxy does not count for aws:SecureTransport or SSE-C. Any pod in these
+# ranges can claim any client address.
+trustedProxies: []
+
+# Any key of docs/configuration.md, such as `scrub_hours: 24`. These override the chart's own. For secrets, use
+# `extraEnv` with a secretKeyRef, or the key's `_file` variant with `extraVolumes`.
+settings: {}
+
+# Added to every replica and gateway, including the Jobs' sidecars. `extraEnv` overrides `settings`.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# For all pods, as in a pod's spec.
+imagePullSecrets: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+# A podAntiAffinity replaces the chart's, including `replicas.apart`. Jobs use only nodeAffinity.
+affinity: {}
+# Default: spread replicas and gateways over zones.
+topologySpreadConstraints: []
+
+# Labels for all resources except PVCs and, in addition, for pods.
+commonLabels: {}
+podLabels: {}
+podAnnotations: {}
+serviceAccount:
+  annotations: {}
+
+# The Service for S3 and the console.
+service:
+  type: ClusterIP
+  annotations: {}
+  # The rest applies to NodePort and LoadBalancer. `Local` preserves the client's address.
+  externalTrafficPolicy: ""
+  loadBalancerSourceRanges: []
+  nodePort: null
+
 tls:
   # `service-ca`: OpenShift issues the certificates. `secrets`: cert-manager or `holdfast certs` provides them in the
   # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: no TLS. `auto`: `service-ca` on OpenShift,

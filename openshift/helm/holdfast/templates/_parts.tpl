@@ -5,6 +5,9 @@ app.kubernetes.io/part-of: holdfast
 app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* Selector labels. Callers add the component. */}}
@@ -43,6 +46,24 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
+{{/* Environment variables of replicas. */}}
+{{- define "holdfast.replicaEnv" -}}
+{{ include "holdfast.env" . }}
+- {name: HOLDFAST_NAME, value: $(POD_NAME)}
+- {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
+- {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).{{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9003"}
+- {name: HOLDFAST_DATA, value: /data}
+# Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
+# effect.
+- name: HOLDFAST_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+- {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}
+- {name: HOLDFAST_REPLICAS, value: {{ .Values.cluster.copies | quote }}}
+{{- if eq .Values.form "servers" }}
+{{ include "holdfast.s3env" . }}
+{{- end }}
+{{- end }}
+
 {{/* `true` if the gateways serve S3 without TLS. */}}
 {{- define "holdfast.plain" -}}
 {{- or (eq .Values.tls.mode "none") (and .Values.route.enabled (eq .Values.route.termination "edge")) -}}
@@ -52,6 +73,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- define "holdfast.s3env" -}}
 - {name: HOLDFAST_ROOT_ACCESS_KEY_FILE, value: /etc/holdfast/secret/root-access-key}
 - {name: HOLDFAST_ROOT_SECRET_KEY_FILE, value: /etc/holdfast/secret/root-secret-key}
+{{- if (.Values.encryption).secretName }}
+- {name: HOLDFAST_ENCRYPTION_KEYS_FILE, value: /etc/holdfast/encryption/keys}
+{{- end }}
 {{- with .Values.console.host }}
 - {name: HOLDFAST_CONSOLE_LISTEN, value: "[::]:9004"}
 - {name: HOLDFAST_CONSOLE_URL, value: "https://{{ . }}"}
@@ -80,6 +104,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{/* Mounts and volumes; `s3` says whether the process serves S3. */}}
 {{- define "holdfast.mounts" -}}
 - {name: secret, mountPath: /etc/holdfast/secret, readOnly: true}
+{{- if and .s3 (.root.Values.encryption).secretName }}
+- {name: encryption, mountPath: /etc/holdfast/encryption, readOnly: true}
+{{- end }}
+{{- with .root.Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
 {{- if ne .root.Values.tls.mode "none" }}
 - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
 {{- if eq .root.Values.tls.mode "service-ca" }}
@@ -103,6 +133,15 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if and .root.Values.console.oidc.issuer (not .root.Values.console.oidc.public) }}
       - {key: oidc-client-secret, path: oidc-client-secret}
 {{- end }}
+{{- end }}
+{{- if and .s3 (.root.Values.encryption).secretName }}
+- name: encryption
+  secret:
+    secretName: {{ .root.Values.encryption.secretName }}
+    items: [{key: encryption-keys, path: keys}]
+{{- end }}
+{{- with .root.Values.extraVolumes }}
+{{ toYaml . }}
 {{- end }}
 {{- if ne .root.Values.tls.mode "none" }}
 - {name: peer-tls, secret: {secretName: {{ .root.Values.tls.peersSecretName }}}}
@@ -172,4 +211,92 @@ affinity:
               {{- include "holdfast.selector" .root | nindent 14 }}
               app.kubernetes.io/component: {{ .component }}
     {{- end }}
+{{- end }}
+
+{{/* A setting as a string. JSON keeps large numbers out of exponent notation. */}}
+{{- define "holdfast.setting" -}}
+{{- if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/*
+The environment of a process: the chart's variables (`own`, as YAML), overridden by `settings`, then by `extraEnv`.
+*/}}
+{{- define "holdfast.environment" -}}
+{{- $values := .root.Values }}
+{{- $settings := dict }}
+{{- with $values.memory }}{{ $_ := set $settings "memory" . }}{{ end }}
+{{- if .s3 }}
+{{- with $values.trustedProxies }}{{ $_ := set $settings "trusted_proxies" . }}{{ end }}
+{{- end }}
+{{- range $key, $value := $values.settings }}{{ $_ := set $settings ($key | replace "-" "_") $value }}{{ end }}
+{{- /* The sidecars of Jobs have a small memory limit of their own. */}}
+{{- if not (has .component (list "replica" "gateway")) }}{{ $settings = omit $settings "memory" "cache" }}{{ end }}
+{{- $added := dict }}
+{{- range $key, $value := $settings }}
+{{- if regexMatch "_(secret|token|access_key|secret_key|keys)$" $key }}
+{{- fail (printf "settings.%s is a secret and would be visible in the pod's spec: use secretName, encryption.secretName or extraEnv with a secretKeyRef" $key) }}
+{{- end }}
+{{- $name := printf "HOLDFAST_%s" (upper $key) }}
+{{- $_ := set $added $name (dict "name" $name "value" (include "holdfast.setting" $value)) }}
+{{- end }}
+{{- $extra := dict }}
+{{- range $values.extraEnv }}{{ $_ := set $extra .name true }}{{ end }}
+{{- $all := list }}
+{{- range fromYamlArray .own }}
+{{- if not (or (hasKey $added .name) (hasKey $extra .name)) }}{{ $all = append $all . }}{{ end }}
+{{- end }}
+{{- range $name, $entry := $added }}
+{{- if not (hasKey $extra $name) }}{{ $all = append $all $entry }}{{ end }}
+{{- end }}
+{{- toYaml (concat $all ($values.extraEnv | default list)) }}
+{{- end }}
+
+{{/* `env` and `envFrom` of a gateway, also as a sidecar. */}}
+{{- define "holdfast.gatewayEnv" -}}
+{{- with .root.Values.extraEnvFrom -}}
+envFrom:
+  {{- toYaml . | nindent 2 }}
+{{ end -}}
+env:
+  {{- $own := printf "%s\n%s" (include "holdfast.env" .root) (include "holdfast.s3env" .root) }}
+  {{- include "holdfast.environment" (set (omit . "own") "own" $own) | nindent 2 }}
+{{- end }}
+
+{{/* Labels and annotations of a pod. */}}
+{{- define "holdfast.podMetadata" -}}
+labels:
+  {{- $own := set (include "holdfast.labels" .root | fromYaml) "app.kubernetes.io/component" .component }}
+  {{- toYaml (merge dict (.root.Values.podLabels | default dict) $own) | nindent 2 }}
+{{- with .root.Values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Fields common to all pods. */}}
+{{- define "holdfast.pod" -}}
+serviceAccountName: {{ .Release.Name }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $field }}
+{{ toYaml (dict $field .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The default placement, with the user's affinity merged in and spread constraints replaced. */}}
+{{- define "holdfast.placement" -}}
+{{- $placement := include "holdfast.spread" . | fromYaml }}
+{{- range $kind, $rules := .root.Values.affinity }}{{ $_ := set $placement.affinity $kind $rules }}{{ end }}
+{{- with .root.Values.topologySpreadConstraints }}{{ $_ := set $placement "topologySpreadConstraints" . }}{{ end }}
+{{- toYaml $placement }}
+{{- end }}
+
+{{/* The Jobs' pods need the same machines, but no spreading. */}}
+{{- define "holdfast.jobPod" -}}
+{{ include "holdfast.pod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+{{ toYaml (dict "affinity" (dict "nodeAffinity" .)) }}
+{{- end }}
 {{- end }}

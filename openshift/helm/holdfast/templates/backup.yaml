@@ -27,14 +27,10 @@ spec:
       activeDeadlineSeconds: 72000
       template:
         metadata:
-          labels:
-            {{- include "holdfast.labels" $ | nindent 12 }}
-            app.kubernetes.io/component: backup
+          {{- include "holdfast.podMetadata" $parts | nindent 10 }}
         spec:
           restartPolicy: Never
-          serviceAccountName: {{ $.Release.Name }}
-          automountServiceAccountToken: false
-          enableServiceLinks: false
+          {{- include "holdfast.jobPod" $ | nindent 10 }}
           securityContext:
             {{- include "holdfast.podSecurity" $ | nindent 12 }}
           initContainers:
@@ -43,12 +39,9 @@ spec:
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
               # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
-              args: [gateway]
-              env:
-                {{- include "holdfast.env" $ | nindent 16 }}
-                {{- include "holdfast.s3env" $ | nindent 16 }}
-                # This gateway serves no clients.
-                - {name: HOLDFAST_S3_LISTEN, value: "127.0.0.1:9000"}
+              # This gateway serves no clients.
+              args: [gateway, --s3-listen, "127.0.0.1:9000"]
+              {{- include "holdfast.gatewayEnv" $parts | nindent 14 }}
               ports:
                 - {name: ops, containerPort: 9002, protocol: TCP}
               securityContext:

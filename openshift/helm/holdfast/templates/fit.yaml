@@ -26,14 +26,10 @@ spec:
   activeDeadlineSeconds: 3600
   template:
     metadata:
-      labels:
-        {{- include "holdfast.labels" . | nindent 8 }}
-        app.kubernetes.io/component: fit
+      {{- include "holdfast.podMetadata" $parts | nindent 6 }}
     spec:
       restartPolicy: Never
-      serviceAccountName: {{ .Release.Name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "holdfast.jobPod" . | nindent 6 }}
       securityContext:
         {{- include "holdfast.podSecurity" . | nindent 8 }}
       initContainers:
@@ -43,9 +39,7 @@ spec:
           # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
           args: [gateway]
-          env:
-            {{- include "holdfast.env" . | nindent 12 }}
-            {{- include "holdfast.s3env" . | nindent 12 }}
+          {{- include "holdfast.gatewayEnv" $parts | nindent 10 }}
           ports:
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext:

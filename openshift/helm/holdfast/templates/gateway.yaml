@@ -18,25 +18,19 @@ spec:
       app.kubernetes.io/component: gateway
   template:
     metadata:
-      labels:
-        {{- include "holdfast.labels" . | nindent 8 }}
-        app.kubernetes.io/component: gateway
+      {{- include "holdfast.podMetadata" $parts | nindent 6 }}
     spec:
-      serviceAccountName: {{ .Release.Name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "holdfast.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
       securityContext:
         {{- include "holdfast.podSecurity" . | nindent 8 }}
-      {{- include "holdfast.spread" $parts | nindent 6 }}
+      {{- include "holdfast.placement" $parts | nindent 6 }}
       containers:
         - name: holdfast
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [gateway]
-          env:
-            {{- include "holdfast.env" . | nindent 12 }}
-            {{- include "holdfast.s3env" . | nindent 12 }}
+          {{- include "holdfast.gatewayEnv" $parts | nindent 10 }}
           ports:
             - {name: s3, containerPort: 9000, protocol: TCP}
             - {name: console, containerPort: 9004, protocol: TCP}

@@ -21,13 +21,9 @@ spec:
       app.kubernetes.io/component: replica
   template:
     metadata:
-      labels:
-        {{- include "holdfast.labels" . | nindent 8 }}
-        app.kubernetes.io/component: replica
+      {{- include "holdfast.podMetadata" $parts | nindent 6 }}
     spec:
-      serviceAccountName: {{ .Release.Name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "holdfast.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 3600
       securityContext:
         {{- include "holdfast.podSecurity" . | nindent 8 }}
@@ -35,7 +31,7 @@ spec:
         {{- with .Values.fsGroup }}
         fsGroup: {{ . }}
         {{- end }}
-      {{- include "holdfast.spread" $parts | nindent 6 }}
+      {{- include "holdfast.placement" $parts | nindent 6 }}
       containers:
         - name: holdfast
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
@@ -43,21 +39,11 @@ spec:
           args: [{{ ternary "server" "replica" $servers }}]
           envFrom:
             - configMapRef: {name: {{ .Release.Name }}-bootstrap}
-          env:
-            {{- include "holdfast.env" . | nindent 12 }}
-            - {name: HOLDFAST_NAME, value: $(POD_NAME)}
-            - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
-            - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).{{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9003"}
-            - {name: HOLDFAST_DATA, value: /data}
-            # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
-            # effect.
-            - name: HOLDFAST_ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            - {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}
-            - {name: HOLDFAST_REPLICAS, value: {{ .Values.cluster.copies | quote }}}
-            {{- if $servers }}
-            {{- include "holdfast.s3env" . | nindent 12 }}
+            {{- with .Values.extraEnvFrom }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
+          env:
+            {{- include "holdfast.environment" (set (omit $parts "own") "own" (include "holdfast.replicaEnv" .)) | nindent 12 }}
           ports:
             - {name: peers, containerPort: 9003, protocol: TCP}
             - {name: ops, containerPort: 9002, protocol: TCP}

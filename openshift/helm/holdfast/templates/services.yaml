@@ -1,11 +1,17 @@
 {{- include "holdfast.resolve" . }}
 {{- $s3 := ternary "replica" "gateway" (eq .Values.form "servers") }}
+{{- $service := .Values.service | default dict }}
+{{- $external := has $service.type (list "NodePort" "LoadBalancer") }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "holdfast.labels" . | nindent 4 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -33,21 +39,50 @@ metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "holdfast.labels" . | nindent 4 }}
+  {{- $annotations := deepCopy ($service.annotations | default dict) }}
   {{- if eq .Values.tls.mode "service-ca" }}
-  annotations: {service.beta.openshift.io/serving-cert-secret-name: {{ .Values.tls.s3SecretName }}}
+  {{- $_ := set $annotations "service.beta.openshift.io/serving-cert-secret-name" .Values.tls.s3SecretName }}
+  {{- end }}
+  {{- with $annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
+  {{- if $external }}
+  type: {{ $service.type }}
+  {{- range $field := list "externalTrafficPolicy" "loadBalancerSourceRanges" }}
+  {{- with get $service $field }}
+  {{- toYaml (dict $field .) | nindent 2 }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   selector:
     {{- include "holdfast.selector" . | nindent 4 }}
     app.kubernetes.io/component: {{ $s3 }}
   ports:
-    - {name: s3, port: 9000, targetPort: s3, protocol: TCP}
+    - {name: s3, port: 9000, targetPort: s3, protocol: TCP{{ if and $external $service.nodePort }}, nodePort: {{ $service.nodePort }}{{ end }}}
     {{- if .Values.console.host }}
     - {name: console, port: 9004, targetPort: console, protocol: TCP}
     {{- end }}
-    {{- if eq .Values.form "apart" }}
+    {{- if and (eq .Values.form "apart") (not $external) }}
     - {name: ops, port: 9002, targetPort: ops, protocol: TCP}
     {{- end }}
+{{- if and (eq .Values.form "apart") $external }}
+---
+# The ops port has no authentication, so it stays inside the cluster.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-ops
+  labels:
+    {{- include "holdfast.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- include "holdfast.selector" . | nindent 4 }}
+    app.kubernetes.io/component: gateway
+  ports:
+    - {name: ops, port: 9002, targetPort: ops, protocol: TCP}
+{{- end }}
 {{- if eq .Values.tls.mode "service-ca" }}
 ---
 apiVersion: v1

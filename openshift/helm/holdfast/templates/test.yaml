@@ -21,14 +21,10 @@ spec:
   activeDeadlineSeconds: 240
   template:
     metadata:
-      labels:
-        {{- include "holdfast.labels" . | nindent 8 }}
-        app.kubernetes.io/component: test
+      {{- include "holdfast.podMetadata" $parts | nindent 6 }}
     spec:
       restartPolicy: Never
-      serviceAccountName: {{ .Release.Name }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "holdfast.jobPod" . | nindent 6 }}
       securityContext:
         {{- include "holdfast.podSecurity" . | nindent 8 }}
       initContainers:
@@ -38,9 +34,7 @@ spec:
           restartPolicy: Always
           args: [gateway, --s3-listen, "127.0.0.1:9000", --default-buckets, helm-test, --linger-seconds, "0"
             {{- if ne .Values.tls.mode "none" }}, --tls-plain, "s3,admin,ops"{{ end }}]
-          env:
-            {{- include "holdfast.env" . | nindent 12 }}
-            {{- include "holdfast.s3env" . | nindent 12 }}
+          {{- include "holdfast.gatewayEnv" $parts | nindent 10 }}
           ports:
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext: &security
@@ -76,7 +70,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: AWS_ENDPOINT_URL, value: "http://127.0.0.1:9000"}
-            - {name: AWS_REGION, value: us-east-1}
+            - {name: AWS_REGION, value: {{ (.Values.settings).region | default "us-east-1" | quote }}}
             - name: AWS_ACCESS_KEY_ID
               valueFrom: {secretKeyRef: {name: {{ .Values.secretName }}, key: root-access-key}}
             - name: AWS_SECRET_ACCESS_KEY
