@@ -11,6 +11,7 @@ digest of the sources tells whether somebody forgot to render.
 import hashlib
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -44,7 +45,7 @@ CLUSTER_SCOPED = {
 }
 # For plain Kubernetes no security context constraint chooses the group of the volume.
 MAY_SET_FSGROUP = {
-    "kubernetes", "kubernetes-backup", "kubernetes-console", "kubernetes-gateway-api",
+    "dev", "kubernetes", "kubernetes-backup", "kubernetes-console", "kubernetes-gateway-api",
     "helm-gateway-api", "helm-kubernetes-console", "helm-kubernetes", "helm-kubernetes-three-pods",
 }
 
@@ -171,6 +172,8 @@ def restricted(form, where, document):
         must(field not in pod, f"must leave {field} to the platform")
     if form not in MAY_SET_FSGROUP:
         must("fsGroup" not in pod, "must leave fsGroup to the platform")
+    elif document["kind"] == "StatefulSet":
+        must("fsGroup" in pod, "must set fsGroup, or its volume is not writable")
     for field in ("hostNetwork", "hostPID", "hostIPC"):
         must(not spec.get(field), f"must not use {field}")
     must(spec.get("automountServiceAccountToken") is False, "must mount no service account token")
@@ -197,6 +200,9 @@ def restricted(form, where, document):
             must(mount["name"] == "data" or mount.get("readOnly"), f"must mount {mount['name']} read-only")
         names = [entry["name"] for entry in container.get("env", [])]
         must(len(names) == len(set(names)), "names an environment variable twice")
+        for at, entry in enumerate(container.get("env", [])):
+            for used in re.findall(r"\$\((\w+)\)", entry.get("value", "")):
+                must(used in names[:at], f"{entry['name']} uses $({used}) before it is defined")
         speaks = "HOLDFAST_PEERS" in names
         must(not speaks or "HOLDFAST_OTHER_CLUSTER_SECRET" in names, "must let the cluster secret be changed")
         for entry in container.get("env", []):
@@ -415,6 +421,7 @@ def self_test():
         "secret in the environment": lambda d: container(d)["env"].append({"name": "HOLDFAST_CLUSTER_SECRET", "value": "x"}),
         "one secret for ever": lambda d: container(d)["env"].remove(other(d)),
         "a second secret that must be there": lambda d: other(d)["valueFrom"]["secretKeyRef"].pop("optional"),
+        "a variable used too early": lambda d: container(d)["env"].insert(0, {"name": "X", "value": "$(POD_NAME)"}),
         "typo": lambda d: d["spec"].update(replica=3),
         "type": lambda d: d["spec"].update(replicas="three"),
         "namespace": lambda d: d["metadata"].update(namespace="default"),

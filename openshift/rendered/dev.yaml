@@ -107,14 +107,12 @@ spec:
       - args:
         - gateway
         env:
-        - name: HOLDFAST_PEERS
-          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
-        - name: HOLDFAST_MEMORY
-          value: 256Mi
         - name: POD_NAMESPACE
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        - name: HOLDFAST_PEERS
+          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
         - name: HOLDFAST_CLUSTER_SECRET_FILE
           value: /etc/holdfast/secret/cluster-secret
         - name: HOLDFAST_OTHER_CLUSTER_SECRET
@@ -247,18 +245,16 @@ spec:
       - args:
         - replica
         env:
-        - name: HOLDFAST_PEERS
-          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
-        - name: HOLDFAST_MEMORY
-          value: 512Mi
-        - name: POD_NAME
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.name
         - name: POD_NAMESPACE
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        - name: HOLDFAST_PEERS
+          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
         - name: HOLDFAST_NAME
           value: $(POD_NAME)
         - name: HOLDFAST_PEER_LISTEN
@@ -340,6 +336,7 @@ spec:
           readOnly: true
       enableServiceLinks: false
       securityContext:
+        fsGroup: 1001
         fsGroupChangePolicy: OnRootMismatch
         runAsNonRoot: true
         seccompProfile:

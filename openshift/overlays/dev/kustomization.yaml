@@ -1,4 +1,4 @@
-# One small replica and one gateway, without TLS. For evaluation only.
+# One small replica and one gateway, without TLS, on plain Kubernetes. For evaluation only.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -16,8 +16,9 @@ patches:
             containers:
               - name: holdfast
                 env:
+                  # Kustomize moves patched variables to the front, and $(…) expands only earlier ones.
+                  - {name: POD_NAMESPACE}
                   - {name: HOLDFAST_PEERS, value: "holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003"}
-                  - {name: HOLDFAST_MEMORY, value: 512Mi}
                 resources:
                   requests: {cpu: 100m, memory: 128Mi}
                   limits: {memory: 512Mi}
@@ -26,6 +27,10 @@ patches:
       - op: replace
         path: /spec/volumeClaimTemplates/0/spec/resources/requests/storage
         value: 5Gi
+      # Makes the volume writable. Remove it on OpenShift, which assigns the group.
+      - op: add
+        path: /spec/template/spec/securityContext/fsGroup
+        value: 1001
   - target: {kind: Deployment, name: holdfast-gateway}
     patch: |
       apiVersion: apps/v1
@@ -38,8 +43,9 @@ patches:
             containers:
               - name: holdfast
                 env:
+                  # Kustomize moves patched variables to the front, and $(…) expands only earlier ones.
+                  - {name: POD_NAMESPACE}
                   - {name: HOLDFAST_PEERS, value: "holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003"}
-                  - {name: HOLDFAST_MEMORY, value: 256Mi}
                 resources:
                   requests: {cpu: 100m, memory: 64Mi}
                   limits: {memory: 256Mi}
