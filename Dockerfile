@@ -46,6 +46,7 @@ LABEL name="holdfast" vendor="Holdfast" version="${VERSION}" release="${REVISION
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.source="https://github.com/holdfast-s3/holdfast"
 COPY --from=build /out/program /
+COPY --from=build /out/authorities/etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt
 COPY --from=build --chown=1001:0 /out/data /
 ENV HOLDFAST_DATA=/data
 WORKDIR /data

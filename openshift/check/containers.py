@@ -1,4 +1,4 @@
-"""docker-compose.yml and the Dockerfile."""
+"""docker-compose.yml, the Dockerfile and the Debian scripts."""
 
 import configparser
 import pathlib
@@ -13,6 +13,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 def check():
     compose(yaml.safe_load((ROOT / "docker-compose.yml").read_text()))
     dockerfile((ROOT / "Dockerfile").read_text())
+    for script in sorted((ROOT / "packaging" / "debian").glob("p*")):
+        if re.search(r"systemctl .*(start|stop|--now) holdfast\.service", script.read_text()):
+            complain(f"packaging/debian/{script.name}", "must start and stop the service with deb-systemd-invoke, which obeys policy-rc.d")
 
 
 def compose(file):
@@ -110,7 +113,7 @@ def dockerfile(text):
         name = stage.splitlines()[0].split(" AS ")[-1]
         if name not in ("ubi", "final"):
             continue
-        for line in ("USER 1001:0", "HEALTHCHECK", "STOPSIGNAL SIGTERM", "org.opencontainers.image.version", "ENTRYPOINT ["):
+        for line in ("USER 1001:0", "HEALTHCHECK", "STOPSIGNAL SIGTERM", "/out/authorities", "org.opencontainers.image.version", "ENTRYPOINT ["):
             if line not in stage:
                 complain(f"Dockerfile: {name}", f"has no {line}")
     if "tikv-jemalloc-sys" in (ROOT / "Cargo.lock").read_text() and "make" not in text.split("AS build")[1].split("WORKDIR")[0]:
@@ -155,6 +158,7 @@ def self_test():
         "a base that moves": ("ubi-micro:9.6", "ubi-micro:latest"),
         "a base that moves no more": ("ARG UBI_IMAGE", "# Moves: registry.access.redhat.com/ubi9/ubi-micro:9.6\nARG UBI_IMAGE"),
         "another Rust": ("rust:1.", "rust:2."),
+        "no CA certificates": ("/out/authorities/etc", "/out/etc"),
         "a user": ("USER 1001:0", "USER root"),
     }
     for name, (old, new) in files.items():
