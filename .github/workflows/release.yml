@@ -1,5 +1,5 @@
-# A tag vX.Y.Z publishes that version: packages and a multi-architecture image, tested and signed, with an SBOM and
-# build provenance.
+# A tag vX.Y.Z publishes that version: packages, a multi-architecture image and the Helm chart, tested and signed, with
+# an SBOM and build provenance.
 #
 #   gh attestation verify holdfast_X.Y.Z_amd64.deb --repo holdfast-s3/holdfast
 #   gh attestation verify oci://ghcr.io/holdfast-s3/holdfast:X.Y.Z --repo holdfast-s3/holdfast
@@ -29,8 +29,13 @@ jobs:
       packages: write
     steps:
       - uses: actions/checkout@v4
+      - uses: azure/setup-helm@v4
+        if: matrix.architecture == 'amd64'
       - name: The tag is the version that the sources say
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Package the Helm chart
+        if: matrix.architecture == 'amd64'
+        run: PACKAGES="$RUNNER_TEMP/chart" packaging/chart "${GITHUB_REF_NAME#v}" "$IMAGE"
       - name: Every test, with the others' images as their makers publish them
         env:
           PULL: "yes"
@@ -51,6 +56,12 @@ jobs:
           name: packages-${{ matrix.architecture }}
           path: packages/*
           if-no-files-found: error
+      - uses: actions/upload-artifact@v4
+        if: matrix.architecture == 'amd64'
+        with:
+          name: chart
+          path: ${{ runner.temp }}/chart/*
+          if-no-files-found: error
 
   publish:
     needs: build
@@ -62,6 +73,7 @@ jobs:
       id-token: write
       attestations: write
     steps:
+      - uses: azure/setup-helm@v4
       - uses: actions/download-artifact@v4
         with:
           path: packages
@@ -97,6 +109,13 @@ jobs:
       - name: The signature that admission controllers look for
         uses: sigstore/cosign-installer@v3
       - run: cosign sign --yes "$IMAGE@${{ steps.image.outputs.digest }}"
+      - name: Publish and sign the Helm chart
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          helm registry login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm push "packages/holdfast-${GITHUB_REF_NAME#v}.tgz" "oci://${IMAGE%/*}/charts" 2>&1 | tee "$RUNNER_TEMP/pushed"
+          cosign sign --yes "${IMAGE%/*}/charts/holdfast@$(sed -n 's/^Digest: //p' "$RUNNER_TEMP/pushed")"
       - name: The release
         env:
           GH_TOKEN: ${{ github.token }}
