@@ -21,7 +21,7 @@ use crate::store::remote::history::KeyHistory;
 use crate::store::remote::request::has_dot_segments;
 use crate::store::remote::{Product, RemoteObjects};
 use crate::store::transfer::Transfer;
-use crate::store::{ObjectHead, ObjectSink, PartPlan, StoreError, StoredPart};
+use crate::store::{ObjectHead, ObjectSink, ObjectStore, PartPlan, StoreError, StoredPart};
 
 /// The headers that carry an SSE-C key.
 pub const CUSTOMER: [&str; 3] = [
@@ -64,18 +64,23 @@ impl MigratingBucket {
             return Ok((Object { summary, detail }, IngestContent::Body(NewBody::Inline(Default::default()))));
         }
         let source = self.source(key, customer).await?;
+        let version = self.origin.versioned.then_some(entry.id.as_str());
+        if summary.size == 0 && !customer.is_empty() {
+            // MinIO serves an empty object for any SSE-C key, and checks the key only in a HEAD. The copy would be
+            // encrypted with the wrong key, and its owner locked out.
+            source.head(key.as_str(), version).await?;
+        }
         let sink = IngestSink { local: self.sink(key, customer)?, migration: self.origin.id, listed: &summary };
         let transfer = Transfer { source: &source, sink: &sink, stop: &CancellationToken::new() };
-        let copied =
-            match transfer.copy(key.as_str(), self.origin.versioned.then_some(entry.id.as_str()), &summary).await {
-                // Another gateway was fetching the same version, and has ended the upload.
-                Err(StoreError::Route(
-                    RouteError::Refused(Refusal::NoSuchUpload) | RouteError::NotRead(NotRead::NoSuchUpload),
-                )) => {
-                    return Err(slow_down().into());
-                }
-                copied => copied?,
-            };
+        let copied = match transfer.copy(key.as_str(), version, &summary).await {
+            // Another gateway was fetching the same version, and has ended the upload.
+            Err(StoreError::Route(
+                RouteError::Refused(Refusal::NoSuchUpload) | RouteError::NotRead(NotRead::NoSuchUpload),
+            )) => {
+                return Err(slow_down().into());
+            }
+            copied => copied?,
+        };
         if !copied.verified {
             tracing::info!(bucket = %self.bucket.name, %key, "the source has no usable checksum; verified only the length");
             self.cache.unverified.lock().entry(self.origin.id).or_insert_with(|| key.clone());
