@@ -41,6 +41,7 @@ pub struct ConnectionActivity {
     /// stays writable.
     held_back: AtomicUsize,
     unread: AtomicBool,
+    close_delimited: AtomicBool,
     /// When a byte last moved in either direction, in milliseconds after `opened`.
     moved: AtomicU64,
     /// How far the client was behind [`BRISK_RATE`] at that time, in milliseconds of waiting for it.
@@ -76,6 +77,7 @@ impl ConnectionActivity {
             write_blocked: AtomicBool::new(false),
             held_back: AtomicUsize::new(0),
             unread: AtomicBool::new(false),
+            close_delimited: AtomicBool::new(false),
             moved: AtomicU64::new(0),
             behind: AtomicU64::new(0),
             awaits_body: AtomicBool::new(false),
@@ -119,6 +121,16 @@ impl ConnectionActivity {
     /// Whether the connection must still be read from after it is closed.
     pub fn is_unread(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
+    }
+
+    /// Records that a [close-delimited](super::close_delimited) response is about to be written.
+    pub fn announce_close_delimited(&self) {
+        self.close_delimited.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether such a response was announced since the last call.
+    pub fn take_close_delimited(&self) -> bool {
+        self.close_delimited.swap(false, Ordering::Relaxed)
     }
 
     /// Records whether an upload is waiting for its client.

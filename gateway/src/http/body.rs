@@ -1,7 +1,7 @@
 //! Request and response bodies. The transfer rate of requests is monitored, and the end of responses is recorded.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
@@ -66,6 +66,7 @@ pub struct BodyReport(Arc<BodyReportState>);
 #[derive(Debug)]
 struct BodyReportState {
     progress: AtomicU8,
+    requested: AtomicBool,
     /// The bytes received, for documents only. They are shared with s3s.
     kept: Option<Mutex<Vec<Bytes>>>,
     /// How the document differs from the checksums in the headers.
@@ -77,6 +78,7 @@ impl BodyReport {
         let kept = keep.then(Mutex::default);
         Self(Arc::new(BodyReportState {
             progress: AtomicU8::new(BodyProgress::Unread as u8),
+            requested: AtomicBool::new(false),
             kept,
             mismatch: OnceLock::new(),
         }))
@@ -90,6 +92,11 @@ impl BodyReport {
         if let (Some(kept), Some(bytes)) = (&self.0.kept, bytes) {
             kept.lock().push(bytes.clone());
         }
+    }
+
+    /// Whether there was an attempt to read the body, which sends `100 Continue` to a client that waits for it.
+    pub fn was_requested(&self) -> bool {
+        self.0.requested.load(Ordering::Relaxed)
     }
 
     pub fn progress(&self) -> BodyProgress {
@@ -203,6 +210,7 @@ impl Body for RequestBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         let this = &mut *self;
+        this.report.0.requested.store(true, Ordering::Relaxed);
         let polled = Pin::new(&mut this.inner).poll_frame(cx);
         this.pulse.await_body(polled.is_pending());
         match polled {
@@ -264,11 +272,25 @@ pub enum ResponseContent {
 pub struct ResponseBody {
     content: ResponseContent,
     completion: Completion,
+    /// Whether the length is withheld from hyper, so that it sends no `Content-Length`.
+    length_hidden: bool,
 }
 
 impl ResponseBody {
     pub fn new(content: ResponseContent, completion: Completion) -> Self {
-        Self { content, completion }
+        Self { content, completion, length_hidden: false }
+    }
+
+    /// Reports an unknown length from now on.
+    pub fn hide_length(&mut self) {
+        self.length_hidden = true;
+    }
+
+    fn is_exhausted(&self) -> bool {
+        match &self.content {
+            ResponseContent::Whole(bytes) => bytes.is_empty(),
+            ResponseContent::Streamed(body) => body.is_end_stream(),
+        }
     }
 }
 
@@ -297,14 +319,12 @@ impl Body for ResponseBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        match &self.content {
-            ResponseContent::Whole(bytes) => bytes.is_empty(),
-            ResponseContent::Streamed(body) => body.is_end_stream(),
-        }
+        !self.length_hidden && self.is_exhausted()
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.content {
+            _ if self.length_hidden => SizeHint::default(),
             ResponseContent::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
             ResponseContent::Streamed(body) => body.size_hint(),
         }
@@ -314,7 +334,7 @@ impl Body for ResponseBody {
 impl Drop for ResponseBody {
     fn drop(&mut self) {
         // A body whose end is known from its length is not polled for another frame.
-        if self.is_end_stream() {
+        if self.is_exhausted() {
             self.completion.whole();
         }
     }

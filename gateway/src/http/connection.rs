@@ -21,7 +21,7 @@ use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep, sleep_until};
 
 use super::activity::{ConnectionAction, ConnectionActivity, ConnectionWatchdog};
 use super::frontend::{self, S3Channel};
-use super::{GatewayShared, ListenerKind, bare, exchange};
+use super::{GatewayShared, ListenerKind, bare, close_delimited, exchange};
 use crate::guard::refusal::RefusalCause;
 
 /// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
@@ -144,6 +144,12 @@ impl MonitoredSocket {
         Poll::Ready(Ok(count))
     }
 
+    /// The replacement for `bytes` if they begin a close-delimited response. It has the same length.
+    fn with_corrected_version(&self, bytes: &[io::IoSlice<'_>]) -> Option<Vec<u8>> {
+        // Unless everything was flushed, the bytes may still belong to the previous response.
+        (self.pulse.take_close_delimited() && self.flushed).then(|| close_delimited::as_http_11(bytes))?
+    }
+
     fn wrote(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         match &result {
             Poll::Pending => self.pulse.wrote(None),
@@ -188,8 +194,9 @@ impl AsyncWrite for MonitoredSocket {
         if self.exchanges(bytes) {
             return self.poll_instead(cx, bytes.len());
         }
+        let corrected = self.with_corrected_version(&[io::IoSlice::new(bytes)]);
         self.flushed = false;
-        let result = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        let result = Pin::new(&mut self.stream).poll_write(cx, corrected.as_deref().unwrap_or(bytes));
         self.wrote(result)
     }
 
@@ -201,6 +208,9 @@ impl AsyncWrite for MonitoredSocket {
         let first = bytes.iter().find(|bytes| !bytes.is_empty());
         if first.is_some_and(|first| self.exchanges(first)) {
             return self.poll_instead(cx, bytes.iter().map(|bytes| bytes.len()).sum());
+        }
+        if let Some(corrected) = self.with_corrected_version(bytes) {
+            return self.poll_write(cx, &corrected);
         }
         self.flushed = false;
         let result = Pin::new(&mut self.stream).poll_write_vectored(cx, bytes);

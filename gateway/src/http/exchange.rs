@@ -21,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, listing_metadata};
+use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata};
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
@@ -56,8 +56,8 @@ pub async fn answer(
     let mut report = None;
     let incoming = incoming.filter(|body| !body.is_end_stream());
     let empty = incoming.is_none();
-    // hyper sends `100 Continue` when a body is first read, which never happens if there is no body.
-    let uncalled = empty && parts.headers.contains_key(header::EXPECT);
+    let expects_continue = parts.headers.contains_key(header::EXPECT);
+    let is_upload = parts.version == Version::HTTP_11 && matches!(parts.method, Method::PUT | Method::POST);
     let answer = if parts.uri.path() == READY_PATH && matches!(parts.method, Method::GET | Method::HEAD) {
         completion.operation = Operation::Health;
         ready(&shared)
@@ -107,6 +107,8 @@ pub async fn answer(
     };
 
     let mut response = finish(answer, &mut completion);
+    // hyper sends `100 Continue` when a body is first read, which never happens if there is no body.
+    let uncalled = expects_continue && !report.as_ref().is_some_and(BodyReport::was_requested);
     let unread = !empty && report.is_none_or(|report| report.progress() != BodyProgress::Ended);
     if http1 && unread {
         pulse.leave_unread();
@@ -117,7 +119,12 @@ pub async fn answer(
     if http1 && (unread || chunked || uncalled || shared.leaving.is_cancelled()) {
         response.headers_mut().insert(header::CONNECTION, CLOSE);
     }
-    Ok(response.map(|content| ResponseBody::new(content, completion)))
+    let mut response = response.map(|content| ResponseBody::new(content, completion));
+    // A response that is still being produced keeps its chunks, which let the client detect truncation.
+    if is_upload && uncalled && response.body().size_hint().exact().is_some() {
+        close_delimited::apply(&mut response, &pulse);
+    }
+    Ok(response)
 }
 
 fn ready(shared: &GatewayShared) -> Response<ResponseContent> {

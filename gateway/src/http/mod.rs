@@ -13,6 +13,7 @@
 mod activity;
 mod bare;
 mod body;
+mod close_delimited;
 mod completion;
 mod connection;
 mod cross_origin;

@@ -19,6 +19,7 @@ mod fault_api;
 mod faults;
 mod forms;
 mod golden;
+mod haproxy;
 mod hosts;
 mod identities;
 mod images;

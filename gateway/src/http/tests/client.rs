@@ -262,6 +262,13 @@ impl Connection {
         if head_only || status < 200 || status == 204 {
             return Some(response);
         }
+        if response.header("content-length").or(response.header("transfer-encoding")).is_none()
+            && response.header("connection") == Some("close")
+        {
+            self.closed().await;
+            response.body = std::mem::take(&mut self.buffer);
+            return Some(response);
+        }
         let length: usize = response.header("content-length").unwrap_or("0").parse().unwrap();
         while self.buffer.len() < length {
             if !self.fill().await {
