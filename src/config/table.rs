@@ -159,6 +159,15 @@ pub const KEYS: &[ConfigKey] = &[
         "Listeners that serve plain HTTP even when `tls-cert` is set: any of `s3`, `admin`, `ops`, `console`."
     ),
     key!(
+        "peer-tls",
+        "MODE",
+        "",
+        MEMBER,
+        "Mutual TLS (mTLS) between nodes and gateways: `off`, `prefer` (also allows plaintext, for enabling mTLS by \
+         rolling restarts) or `require`. Without `peer-cert`, the certificates are derived from `cluster-secret` and \
+         never expire. Default: `off`, or `require` if `peer-cert` is set."
+    ),
+    key!(
         "peer-cert",
         "FILE",
         "",

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use holdfast_wire::handshake::ClusterSecret;
+
 use super::key::CommandRole;
-use super::{ConfigError, ConfigReader, required};
-use crate::tls::{CertKeyPair, PeerTls, Port, TlsConfig};
+use super::{ConfigError, ConfigReader, Secret, required};
+use crate::tls::{CertKeyPair, DerivedAuthorities, PeerCertificates, PeerFiles, PeerTls, Port, TlsConfig};
 
 pub fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<TlsConfig, ConfigError> {
     let all = |keys: &[&'static str], why| -> Result<Option<Vec<PathBuf>>, ConfigError> {
@@ -16,7 +18,7 @@ pub fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<TlsConfig, C
         }
     };
     let server = all(&["tls-cert", "tls-key"], "tls-cert and tls-key must be set together")?;
-    let peers = match role {
+    let files = match role {
         CommandRole::Dev | CommandRole::Client => None,
         _ => all(&["peer-cert", "peer-key", "peer-ca"], "peer-cert, peer-key and peer-ca must be set together")?,
     };
@@ -28,10 +30,40 @@ pub fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<TlsConfig, C
         plain.push(port);
     }
     let pair = |cert: &PathBuf, key: &PathBuf| CertKeyPair { cert: cert.clone(), key: key.clone() };
+    let files = files
+        .and_then(|files| Some(PeerFiles { pair: pair(files.first()?, files.get(1)?), ca: files.get(2)?.clone() }));
     Ok(TlsConfig {
         server: server.and_then(|files| Some(pair(files.first()?, files.get(1)?))),
         plain,
-        peers: peers
-            .and_then(|files| Some(PeerTls { pair: pair(files.first()?, files.get(1)?), ca: files.get(2)?.clone() })),
+        peers: peers(from, role, files)?,
     })
+}
+
+/// Mutual TLS between nodes; `None` if it is off.
+fn peers(from: &ConfigReader<'_>, role: CommandRole, files: Option<PeerFiles>) -> Result<Option<PeerTls>, ConfigError> {
+    if matches!(role, CommandRole::Dev | CommandRole::Client) {
+        return Ok(None);
+    }
+    let allows_plaintext = match (from.set("peer-tls"), &files) {
+        (None | Some((_, "off")), None) => return Ok(None),
+        (None | Some((_, "require")), _) => false,
+        (Some((_, "prefer")), _) => true,
+        (Some((name, found)), _) => {
+            // Neither ignoring the files nor ignoring `off` would be what the operator asked for.
+            let expected =
+                if files.is_some() { "prefer or require, because peer-cert is set" } else { "off, prefer or require" };
+            return Err(ConfigError::Choice { name, expected, found: found.to_owned() });
+        }
+    };
+    let certificates = match files {
+        Some(files) => PeerCertificates::Files(files),
+        None => {
+            let missing = || required("cluster-secret", "peer-tls derives the certificates from it");
+            let secret = from.shared_secret("cluster-secret", role)?.ok_or_else(missing)?;
+            let other = from.shared_secret("other-cluster-secret", role)?;
+            let secret = ClusterSecret::new(secret.reveal()).or(other.as_ref().map(Secret::reveal));
+            PeerCertificates::Derived(DerivedAuthorities::new(&secret))
+        }
+    };
+    Ok(Some(PeerTls { certificates, allows_plaintext }))
 }

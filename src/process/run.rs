@@ -223,11 +223,7 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
     clock::check(&*seams.clock)?;
     let sources = tls::Sources { files: Arc::new(RealFiles), clock: seams.clock.clone() };
     let certificates = Arc::new(Tls::load(&config.tls, sources)?);
-    let net: Arc<dyn Net> = match certificates.dialer() {
-        Some(dialer) => Arc::new(TlsNet { inner: seams.net.clone(), dialer }),
-        None => seams.net.clone(),
-    };
-    let sockets = Arc::new(Sockets::new(net));
+    let sockets = Arc::new(Sockets::new(certificates.peer_net(seams.net.clone())));
     let plan = if config.role == CommandRole::Dev {
         dev::plan(config, nodes, sockets, certificates, &RealFiles, &*seams.random).await?
     } else {
@@ -276,7 +272,12 @@ fn protect(plan: &ProcessPlan) {
         None if config.peer_listen.is_empty() || peers::is_loopback(&config.peer_listen) => {}
         None => tracing::warn!(
             address = config.peer_listen,
-            "traffic between nodes is not encrypted; set peer-cert, peer-key and peer-ca"
+            "traffic between nodes is not encrypted; set peer-tls to prefer on every process, and then to require"
         ),
+    }
+    if config.tls.peers.as_ref().is_some_and(|peers| peers.allows_plaintext) {
+        tracing::warn!(
+            "peer-tls is prefer, which still allows plaintext; set it to require once no process has it off"
+        );
     }
 }

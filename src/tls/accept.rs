@@ -1,7 +1,7 @@
 //! The server side of TLS. The handshake runs on first use of the connection, so a slow client cannot block the accept
 //! loop. It times out after ten seconds.
 
-use std::io;
+use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,28 +14,42 @@ use holdfast_wire::seam::{Accepted, Connection, Listener};
 use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Sleep, sleep};
-use tokio_rustls::server::TlsStream;
-use tokio_rustls::{Accept, TlsAcceptor};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, join, split};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 
 use super::explain::explain;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first byte of every TLS connection (RFC 8446, section 5.1). The peer protocol starts with a letter.
+const HANDSHAKE_RECORD: u8 = 22;
 
 /// A listener's TLS configuration. It can be replaced at run time without affecting open connections.
 pub struct Acceptor {
     purpose: &'static str,
     /// Whether to log failed handshakes as warnings: useful for peers, but noise on public ports.
     loud: bool,
+    explain: fn(&io::Error) -> Option<String>,
+    /// Whether connections that do not start with a TLS handshake are served as they are.
+    allows_plaintext: bool,
     current: RwLock<Arc<ServerConfig>>,
     complaints: LogThrottle,
 }
 
 impl Acceptor {
-    /// `purpose` names the listener in logs.
-    pub fn new(purpose: &'static str, loud: bool, config: ServerConfig) -> Self {
-        Self { purpose, loud, current: RwLock::new(Arc::new(config)), complaints: LogThrottle::default() }
+    /// The acceptor of a port for clients.
+    pub(super) fn for_clients(config: ServerConfig) -> Self {
+        Self { purpose: "clients", loud: false, ..Self::for_peers(config, explain, false) }
+    }
+
+    /// The acceptor of the peer port, which logs failed handshakes as `explain` describes them.
+    pub(super) fn for_peers(
+        config: ServerConfig,
+        explain: fn(&io::Error) -> Option<String>,
+        allows_plaintext: bool,
+    ) -> Self {
+        let (current, complaints) = (RwLock::new(Arc::new(config)), LogThrottle::default());
+        Self { purpose: "peers", loud: true, explain, allows_plaintext, current, complaints }
     }
 
     /// Uses `config` for new connections.
@@ -44,8 +58,9 @@ impl Acceptor {
     }
 
     fn failed(&self, from: SocketAddr, error: &io::Error) {
-        let (purpose, reason) = (self.purpose, explain(error).unwrap_or_else(|| error.to_string()));
-        if self.loud && explain(error).is_some() && self.complaints.is_news(&from.ip().to_string(), &reason) {
+        let explained = (self.explain)(error);
+        let (purpose, reason) = (self.purpose, explained.clone().unwrap_or_else(|| error.to_string()));
+        if self.loud && explained.is_some() && self.complaints.is_news(&from.ip().to_string(), &reason) {
             tracing::warn!(purpose, from = %from.ip(), reason, "rejected a TLS connection");
         } else {
             tracing::debug!(purpose, %from, reason, "a TLS handshake failed");
@@ -61,8 +76,9 @@ pub struct TlsListener {
 
 impl TlsListener {
     fn start_handshake(&self, (stream, from): Accepted) -> Accepted {
-        let shaking = TlsAcceptor::from(self.acceptor.current.read().clone()).accept(stream);
-        let state = HandshakeState::Shaking(Box::new(shaking), Box::pin(sleep(HANDSHAKE_TIMEOUT)));
+        let config = self.acceptor.current.read().clone();
+        let shaking = timeout(HANDSHAKE_TIMEOUT, handshake(stream, config, self.acceptor.allows_plaintext));
+        let state = HandshakeState::Shaking(shaking.map(|shaken| shaken?).boxed());
         (Box::new(IncomingTls { state, from, acceptor: self.acceptor.clone() }), from)
     }
 }
@@ -81,11 +97,23 @@ impl Listener for TlsListener {
     }
 }
 
-type Stream = TlsStream<Box<dyn Connection>>;
+type Stream = Box<dyn Connection>;
+
+async fn handshake(mut stream: Stream, config: Arc<ServerConfig>, allows_plaintext: bool) -> io::Result<Stream> {
+    if allows_plaintext {
+        let first = stream.read_u8().await?;
+        let (rest, writer) = split(stream);
+        stream = Box::new(join(Cursor::new([first]).chain(rest), writer));
+        if first != HANDSHAKE_RECORD {
+            return Ok(stream);
+        }
+    }
+    Ok(Box::new(TlsAcceptor::from(config).accept(stream).await?))
+}
 
 enum HandshakeState {
-    Shaking(Box<Accept<Box<dyn Connection>>>, Pin<Box<Sleep>>),
-    Open(Box<Stream>),
+    Shaking(BoxFuture<'static, io::Result<Stream>>),
+    Open(Stream),
     Failed,
 }
 
@@ -98,20 +126,13 @@ struct IncomingTls {
 
 impl IncomingTls {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut Stream>>> {
-        if let HandshakeState::Shaking(shaking, deadline) = &mut self.state {
-            let shaken = match Pin::new(shaking).poll(cx) {
-                Poll::Ready(shaken) => shaken,
-                Poll::Pending => {
-                    ready!(deadline.as_mut().poll(cx));
-                    Err(io::ErrorKind::TimedOut.into())
-                }
-            };
-            match shaken {
+        if let HandshakeState::Shaking(shaking) = &mut self.state {
+            match ready!(shaking.poll_unpin(cx)) {
                 Ok(stream) => {
                     if self.acceptor.loud {
                         self.acceptor.complaints.settle(&self.from.ip().to_string());
                     }
-                    self.state = HandshakeState::Open(Box::new(stream));
+                    self.state = HandshakeState::Open(stream);
                 }
                 Err(error) => {
                     self.acceptor.failed(self.from, &error);
@@ -121,7 +142,7 @@ impl IncomingTls {
             }
         }
         match &mut self.state {
-            HandshakeState::Open(stream) => Poll::Ready(Ok(Pin::new(&mut **stream))),
+            HandshakeState::Open(stream) => Poll::Ready(Ok(Pin::new(stream))),
             _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
@@ -157,7 +178,7 @@ impl AsyncWrite for IncomingTls {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.state {
-            HandshakeState::Open(stream) => Pin::new(&mut **stream).poll_flush(cx),
+            HandshakeState::Open(stream) => Pin::new(stream).poll_flush(cx),
             // Nothing has been written.
             HandshakeState::Shaking(..) | HandshakeState::Failed => Poll::Ready(Ok(())),
         }
@@ -165,7 +186,7 @@ impl AsyncWrite for IncomingTls {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.state {
-            HandshakeState::Open(stream) => Pin::new(&mut **stream).poll_shutdown(cx),
+            HandshakeState::Open(stream) => Pin::new(stream).poll_shutdown(cx),
             HandshakeState::Shaking(..) | HandshakeState::Failed => {
                 self.state = HandshakeState::Failed;
                 Poll::Ready(Ok(()))

@@ -28,8 +28,21 @@ pub struct Dialer {
 impl Dialer {
     /// Trusts `roots`, and presents `own` if the server requests a client certificate.
     pub fn new(clock: &Arc<dyn Clock>, roots: Arc<RootCertStore>, own: Option<&CertificateMaterial>) -> Self {
-        let current = RwLock::new(Arc::new(client_config(clock, roots, own)));
-        Self { current, complaints: LogThrottle::default() }
+        Self::with(client_config(clock, roots, own))
+    }
+
+    pub(super) fn with(config: ClientConfig) -> Self {
+        Self { current: RwLock::new(Arc::new(config)), complaints: LogThrottle::default() }
+    }
+
+    /// Starts TLS on `stream` with a server whose certificate must be valid for `name`.
+    pub(super) async fn handshake(
+        &self,
+        name: ServerName<'static>,
+        stream: Box<dyn Connection>,
+    ) -> io::Result<Box<dyn Connection>> {
+        let connector = TlsConnector::from(self.current.read().clone());
+        Ok(Box::new(connector.connect(name, stream).await?))
     }
 
     /// Uses `config` for new connections.
@@ -58,8 +71,7 @@ pub fn client_config(
 pub fn unverified(clock: &Arc<dyn Clock>) -> Dialer {
     let builder =
         client_builder(clock).dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider())));
-    let current = RwLock::new(Arc::new(builder.with_no_client_auth()));
-    Dialer { current, complaints: LogThrottle::default() }
+    Dialer::with(builder.with_no_client_auth())
 }
 
 #[derive(Debug)]
@@ -112,11 +124,10 @@ impl Net for TlsNet {
         async move {
             let name = server_name(address)?;
             let stream = self.inner.connect(address).await?;
-            let connector = TlsConnector::from(self.dialer.current.read().clone());
-            match connector.connect(name, stream).await {
+            match self.dialer.handshake(name, stream).await {
                 Ok(stream) => {
                     self.dialer.complaints.settle(address);
-                    Ok(Box::new(stream) as Box<dyn Connection>)
+                    Ok(stream)
                 }
                 Err(error) => {
                     let Some(reason) = explain(&error) else { return Err(error) };

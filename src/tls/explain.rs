@@ -2,18 +2,44 @@
 
 use std::io;
 
+use holdfast_wire::handshake::HandshakeError;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, Error};
 
 use super::der::date;
 
+pub const NO_TLS: &str = "the peer does not speak TLS";
+
+fn tls_error(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+/// Whether a handshake failed as it does with a plaintext peer port, which closes the connection without a response.
+pub fn lacks_tls(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
+}
+
+/// Like [`explain`], for a process whose certificate is derived from the cluster secret.
+pub fn explain_derived(error: &io::Error) -> Option<String> {
+    match tls_error(error)? {
+        // All derived CAs have the same name, so another secret shows as a bad signature.
+        Error::InvalidCertificate(CertificateError::BadSignature)
+        | Error::AlertReceived(AlertDescription::DecryptError) => Some(HandshakeError::WrongSecret.to_string()),
+        Error::InvalidCertificate(CertificateError::UnknownIssuer)
+        | Error::AlertReceived(AlertDescription::UnknownCA) => {
+            Some("the peer does not derive its certificate; set peer-cert on every process or on none".to_owned())
+        }
+        _ => explain(error),
+    }
+}
+
 /// Describes a failed handshake; `None` if the error is not from TLS, such as a connection reset.
 pub fn explain(error: &io::Error) -> Option<String> {
-    let error = error.get_ref()?.downcast_ref::<Error>()?;
-    Some(match error {
+    Some(match tls_error(error)? {
         Error::InvalidCertificate(why) => certificate(why),
         Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
-        Error::InvalidMessage(_) => "the peer does not speak TLS".to_owned(),
+        Error::InvalidMessage(_) => NO_TLS.to_owned(),
         Error::PeerIncompatible(why) => {
             format!("no common TLS version or cipher suite (TLS 1.2 or later is required): {why:?}")
         }

@@ -38,6 +38,10 @@ pub enum TlsError {
         /// Unix time, in seconds.
         from: i64,
     },
+    #[error("failed to derive a peer certificate from the cluster secret: {0}")]
+    Issue(#[from] rcgen::Error),
+    #[error("the peer certificate that was derived from the cluster secret is unusable: {0}")]
+    Derived(#[from] rustls::Error),
 }
 
 /// A chain with its key.

@@ -5,15 +5,19 @@
 //! tls-cert, tls-key              S3, console, admin and ops listeners; `tls-plain` names those that stay plain
 //! peer-cert, peer-key, peer-ca   between nodes and from gateways to nodes: mutual TLS with certificates of the CA.
 //!                                Authentication with the cluster secret runs inside it.
+//! peer-tls                       the same with certificates that are derived from the cluster secret, unless there
+//!                                are files; `prefer` also allows plaintext
 //! ```
 //! TLS 1.2 and 1.3 only. Certificates are validated against the clock seam; randomness comes from the crypto library.
 
 mod accept;
 mod der;
+mod derived;
 mod dial;
 mod explain;
 mod external;
 mod material;
+mod peers;
 mod reload;
 mod trust;
 
@@ -32,6 +36,7 @@ use rustls::{ClientConfig, ConfigBuilder, ServerConfig, SupportedProtocolVersion
 
 pub use accept::{Acceptor, TlsListener};
 pub use der::date;
+pub use derived::DerivedAuthorities;
 pub use dial::{Dialer, TlsNet, server_name, unverified};
 pub use explain::certificate;
 pub use external::ExternalNets;
@@ -49,9 +54,34 @@ pub struct CertKeyPair {
     pub key: PathBuf,
 }
 
-/// The files for mutual TLS between nodes.
+/// Mutual TLS between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTls {
+    pub certificates: PeerCertificates,
+    /// Whether peers without TLS are accepted and dialled too, so that TLS can be enabled by rolling restarts.
+    pub allows_plaintext: bool,
+}
+
+impl PeerTls {
+    /// The certificate files; `None` if the certificates are derived.
+    pub fn files(&self) -> Option<&PeerFiles> {
+        match &self.certificates {
+            PeerCertificates::Files(files) => Some(files),
+            PeerCertificates::Derived(_) => None,
+        }
+    }
+}
+
+/// The source of the certificates for mutual TLS.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerCertificates {
+    Files(PeerFiles),
+    Derived(DerivedAuthorities),
+}
+
+/// The files for mutual TLS between nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerFiles {
     /// This process's certificate.
     pub pair: CertKeyPair,
     /// CA bundle for verifying peers.

@@ -7,17 +7,17 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use holdfast_replica::file;
+use holdfast_wire::seam::Net;
 use rustls::ServerConfig;
 use rustls::crypto::ring::Ticketer;
-use rustls::server::{NoServerSessionStorage, ProducesTickets};
+use rustls::server::ProducesTickets;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::accept::Acceptor;
-use super::dial::{Dialer, client_config};
-use super::trust::{PeerVerifier, authorities};
-use super::{CertKeyPair, CertificateMaterial, PeerTls, Port, Sources, TlsConfig, TlsError, server_builder};
+use super::peers::{PeerNet, PeerTlsState};
+use super::{CertKeyPair, CertificateMaterial, Port, Sources, TlsConfig, TlsError, server_builder};
 
 /// Interval for polling the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ const HTTP1_ALPN: &[&str] = &["http/1.1"];
 pub struct Tls {
     sources: Sources,
     server: Option<Server>,
-    peers: Option<PeerTlsState>,
+    peers: Option<Arc<PeerTlsState>>,
 }
 
 struct Server {
@@ -39,13 +39,6 @@ struct Server {
     /// HTTP/1.1 only, for the admin API and the ops listener.
     http1: Arc<Acceptor>,
     tickets: Arc<dyn ProducesTickets>,
-    not_after: AtomicI64,
-}
-
-struct PeerTlsState {
-    tls: PeerTls,
-    acceptor: Arc<Acceptor>,
-    dialer: Arc<Dialer>,
     not_after: AtomicI64,
 }
 
@@ -64,19 +57,12 @@ impl Tls {
         let server = config.server.as_ref().map(|pair| {
             let tickets = Ticketer::new().map_err(|_| TlsError::BadKey(pair.key.clone()))?;
             let material = CertificateMaterial::load(&sources, pair)?;
-            let acceptor =
-                |alpn| Arc::new(Acceptor::new("clients", false, server_config(&sources, &material, &tickets, alpn)));
+            let acceptor = |alpn| Arc::new(Acceptor::for_clients(server_config(&sources, &material, &tickets, alpn)));
             let (s3, http1) = (acceptor(S3_ALPN), acceptor(HTTP1_ALPN));
             let not_after = AtomicI64::new(material.not_after);
-            Ok(Server { pair: pair.clone(), s3, http1, tickets, not_after })
+            Ok::<_, TlsError>(Server { pair: pair.clone(), s3, http1, tickets, not_after })
         });
-        let peers = config.peers.as_ref().map(|tls| {
-            let (material, roots) = (CertificateMaterial::load(&sources, &tls.pair)?, authorities(&sources, &tls.ca)?);
-            let acceptor = Acceptor::new("peers", true, peer_config(&sources, tls, &material)?);
-            let dialer = Dialer::new(&sources.clock, roots, Some(&material));
-            let not_after = AtomicI64::new(material.not_after);
-            Ok(PeerTlsState { tls: tls.clone(), acceptor: Arc::new(acceptor), dialer: Arc::new(dialer), not_after })
-        });
+        let peers = config.peers.as_ref().map(|settings| PeerTlsState::load(settings, &sources).map(Arc::new));
         Ok(Tls { server: server.transpose()?, peers: peers.transpose()?, sources })
     }
 
@@ -91,9 +77,12 @@ impl Tls {
         self.peers.as_ref().map(|peers| peers.acceptor.clone())
     }
 
-    /// The dialer for connections to peers.
-    pub fn dialer(&self) -> Option<Arc<Dialer>> {
-        self.peers.as_ref().map(|peers| peers.dialer.clone())
+    /// The network for connections to peers, on top of `plain`.
+    pub fn peer_net(&self, plain: Arc<dyn Net>) -> Arc<dyn Net> {
+        match &self.peers {
+            Some(tls) => Arc::new(PeerNet { inner: plain, tls: tls.clone() }),
+            None => plain,
+        }
     }
 
     /// The expiry of each certificate in use.
@@ -103,7 +92,9 @@ impl Tls {
             not_after: not_after.load(Ordering::Relaxed),
         };
         let server = self.server.iter().map(|server| of("server", &server.not_after));
-        server.chain(self.peers.iter().map(|peers| of("peers", &peers.not_after))).collect()
+        // Derived certificates never expire.
+        let peers = self.peers.iter().filter(|peers| peers.settings.files().is_some());
+        server.chain(peers.map(|peers| of("peers", &peers.not_after))).collect()
     }
 
     /// Reloads rotated files. Runs forever.
@@ -131,9 +122,8 @@ impl Tls {
     }
 
     fn peers_print(&self) -> Option<u64> {
-        self.peers
-            .as_ref()
-            .map(|PeerTlsState { tls, .. }| print(&self.sources, &[&tls.pair.cert, &tls.pair.key, &tls.ca]))
+        let files = self.peers.as_ref()?.settings.files()?;
+        Some(print(&self.sources, &[&files.pair.cert, &files.pair.key, &files.ca]))
     }
 }
 
@@ -142,17 +132,6 @@ impl Server {
         let material = CertificateMaterial::load(sources, &self.pair)?;
         self.s3.replace(server_config(sources, &material, &self.tickets, S3_ALPN));
         self.http1.replace(server_config(sources, &material, &self.tickets, HTTP1_ALPN));
-        self.not_after.store(material.not_after, Ordering::Relaxed);
-        Ok(material.not_after)
-    }
-}
-
-impl PeerTlsState {
-    fn reload(&self, sources: &Sources) -> Result<i64, TlsError> {
-        let (material, roots) =
-            (CertificateMaterial::load(sources, &self.tls.pair)?, authorities(sources, &self.tls.ca)?);
-        self.acceptor.replace(peer_config(sources, &self.tls, &material)?);
-        self.dialer.replace(client_config(&sources.clock, roots, Some(&material)));
         self.not_after.store(material.not_after, Ordering::Relaxed);
         Ok(material.not_after)
     }
@@ -180,17 +159,6 @@ fn server_config(
     config.alpn_protocols = alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
     config.ticketer = tickets.clone();
     config
-}
-
-fn peer_config(sources: &Sources, tls: &PeerTls, material: &CertificateMaterial) -> Result<ServerConfig, TlsError> {
-    let verifier = PeerVerifier::new(authorities(sources, &tls.ca)?, &tls.ca)?;
-    let resolver = Arc::new(SingleCertAndKey::from((*material.key).clone()));
-    let builder = server_builder(&sources.clock).with_client_cert_verifier(Arc::new(verifier));
-    let mut config = builder.with_cert_resolver(resolver);
-    // No session resumption: a peer that is no longer trusted must not reconnect with an old session.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    Ok(config)
 }
 
 /// A fingerprint that changes when any of the files changes or becomes unreadable.

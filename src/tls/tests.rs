@@ -3,6 +3,7 @@
 use std::io;
 
 use holdfast_replica::file::RealFiles;
+use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Connection, Listener, Net, SystemClock, TcpNet};
 use rcgen::{CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
@@ -43,8 +44,8 @@ impl Ca {
         pair
     }
 
-    fn peer(&self, name: &str, host: &str) -> PeerTls {
-        PeerTls { pair: self.issue(name, host, 2100, Vec::new()), ca: self.path("ca.crt") }
+    fn peer(&self, name: &str, host: &str) -> PeerFiles {
+        PeerFiles { pair: self.issue(name, host, 2100, Vec::new()), ca: self.path("ca.crt") }
     }
 }
 
@@ -52,8 +53,17 @@ fn sources() -> Sources {
     Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) }
 }
 
-fn node(peers: &PeerTls) -> Tls {
-    Tls::load(&TlsConfig { peers: Some(peers.clone()), ..TlsConfig::default() }, sources()).unwrap()
+fn load(certificates: PeerCertificates, allows_plaintext: bool, sources: Sources) -> Tls {
+    let peers = Some(PeerTls { certificates, allows_plaintext });
+    Tls::load(&TlsConfig { peers, ..TlsConfig::default() }, sources).unwrap()
+}
+
+fn node(files: &PeerFiles) -> Tls {
+    load(PeerCertificates::Files(files.clone()), false, sources())
+}
+
+fn derived(secret: &str, other: Option<&str>) -> PeerCertificates {
+    PeerCertificates::Derived(DerivedAuthorities::new(&ClusterSecret::new(secret).or(other)))
 }
 
 async fn listen(acceptor: Arc<Acceptor>) -> (TlsListener, String) {
@@ -64,7 +74,7 @@ async fn listen(acceptor: Arc<Acceptor>) -> (TlsListener, String) {
 
 /// Exchanges one message each way, and returns what the client received.
 async fn talk(from: &Tls, listener: &TlsListener, address: &str) -> io::Result<String> {
-    let net = TlsNet { inner: Arc::new(TcpNet), dialer: from.dialer().unwrap() };
+    let net = from.peer_net(Arc::new(TcpNet));
     let serving = async {
         let (mut stream, _) = listener.accept().await?;
         let mut word = [0; 4];
@@ -91,18 +101,47 @@ async fn nodes_of_one_authority_talk_and_strangers_do_not() {
     let (listener, address) = listen(n1.peers().unwrap()).await;
     assert_eq!(talk(&node(&ours.peer("n2", "n2.hf")), &listener, &address).await.unwrap(), "pong");
 
-    let stranger = PeerTls { ca: ours.path("ca.crt"), ..theirs.peer("x", "127.0.0.1") };
+    let stranger = PeerFiles { ca: ours.path("ca.crt"), ..theirs.peer("x", "127.0.0.1") };
     talk(&node(&stranger), &listener, &address).await.unwrap_err();
-    let believer = PeerTls { ca: theirs.path("ca.crt"), ..ours.peer("n3", "n3.hf") };
+    let believer = PeerFiles { ca: theirs.path("ca.crt"), ..ours.peer("n3", "n3.hf") };
     let error = talk(&node(&believer), &listener, &address).await.unwrap_err();
     assert!(error.to_string().contains("not trusted") || error.to_string().contains("CA"), "{error}");
 
     // As OpenShift's service CA marks them: for servers only.
     let service = ours.issue("svc", "svc.hf", 2100, vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth]);
-    let service = PeerTls { pair: service, ca: ours.path("ca.crt") };
+    let service = PeerFiles { pair: service, ca: ours.path("ca.crt") };
     assert_eq!(talk(&node(&service), &listener, &address).await.unwrap(), "pong");
     let mail = ours.issue("mail", "mail.hf", 2100, vec![rcgen::ExtendedKeyUsagePurpose::EmailProtection]);
-    talk(&node(&PeerTls { pair: mail, ca: ours.path("ca.crt") }), &listener, &address).await.unwrap_err();
+    talk(&node(&PeerFiles { pair: mail, ca: ours.path("ca.crt") }), &listener, &address).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn derived_certificates_work_between_adjacent_steps_of_a_rotation_whatever_the_clocks_say() {
+    let steps = [("old", None), ("old", Some("new")), ("new", Some("old")), ("new", None)];
+    for (server, (secret, other)) in steps.into_iter().enumerate() {
+        let in_1970 = Sources { clock: Arc::new(Stopped), ..sources() };
+        let tls = load(derived(secret, other), false, in_1970);
+        assert_eq!(tls.expiries(), []);
+        let (listener, address) = listen(tls.peers().unwrap()).await;
+        for (client, (secret, other)) in steps.into_iter().enumerate() {
+            let talked = talk(&load(derived(secret, other), false, sources()), &listener, &address).await;
+            assert_eq!(talked.is_ok(), client.abs_diff(server) <= 1, "{client} to {server}: {talked:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_certificate_is_explained_and_never_leads_to_plaintext() {
+    let files = PeerCertificates::Files(Ca::new().peer("n1", "127.0.0.1"));
+    for (theirs, reason) in [(derived("theirs", None), "the cluster secrets differ"), (files, "set peer-cert on every")]
+    {
+        let (listener, address) = listen(load(theirs, true, sources()).peers().unwrap()).await;
+        let net = load(derived("ours", None), true, sources()).peer_net(Arc::new(TcpNet));
+        let accepting = async { listener.accept().await.unwrap().0.read_u8().await.unwrap_err() };
+        let (_, refused) = tokio::join!(accepting, net.connect(&address));
+        let refused = refused.err().expect("no connection").to_string();
+        assert!(refused.contains(reason), "{refused}");
+    }
 }
 
 #[tokio::test]
@@ -110,7 +149,7 @@ async fn a_certificate_for_another_name_is_named() {
     let ours = Ca::new();
     let n1 = node(&ours.peer("n1", "n1.hf"));
     let (listener, address) = listen(n1.peers().unwrap()).await;
-    let net = TlsNet { inner: Arc::new(TcpNet), dialer: n1.dialer().unwrap() };
+    let net = n1.peer_net(Arc::new(TcpNet));
     let accepting = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.read_u8().await.unwrap_err()

@@ -46,12 +46,13 @@ pub struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    pub fn new(roots: Arc<RootCertStore>, path: &Path) -> Result<Self, TlsError> {
+    /// `roots` must not be empty.
+    pub fn new(roots: Arc<RootCertStore>) -> Self {
         let provider = provider();
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .build()
-            .map_err(|_| TlsError::NoCertificate(path.to_owned()))?;
-        Ok(Self { clients, roots, provider })
+            .expect("there is at least one CA, and no revocation list");
+        Self { clients, roots, provider }
     }
 }
 

@@ -186,7 +186,7 @@ mod tests {
 
     use super::command::{CertsAction, ValidityArgs, run};
     use super::*;
-    use crate::tls::{CertKeyPair, PeerTls, Tls, TlsConfig};
+    use crate::tls::{CertKeyPair, PeerCertificates, PeerFiles, PeerTls, Tls, TlsConfig};
 
     /// A fixed clock, so that the number of remaining days does not change during a test.
     struct Stopped;
@@ -217,7 +217,8 @@ mod tests {
         assert!(run(&issue, &sources()).unwrap()[0].contains("for n3, localhost"));
         for name in ["n1", "n2", "n3"] {
             let pair = CertKeyPair { cert: at(&format!("{name}.crt")), key: at(&format!("{name}.key")) };
-            let peers = Some(PeerTls { pair: pair.clone(), ca: at("ca.crt") });
+            let certificates = PeerCertificates::Files(PeerFiles { pair: pair.clone(), ca: at("ca.crt") });
+            let peers = Some(PeerTls { certificates, allows_plaintext: false });
             Tls::load(&TlsConfig { server: Some(pair), peers, plain: Vec::new() }, sources()).unwrap();
         }
         for key in ["ca.key", "n1.key"] {

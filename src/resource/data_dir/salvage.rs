@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::node::{LostObject, Salvage, SurvivingData, SurvivingGroup, format};
-use holdfast_wire::seam::{Net, Seams};
+use holdfast_wire::seam::Seams;
 use serde::Serialize;
 
 use crate::command::confirm::confirm;
@@ -19,7 +19,7 @@ use crate::config::key::CommandRole;
 use crate::host;
 use crate::process::lock::DataLock;
 use crate::process::{compose, index};
-use crate::tls::{Tls, TlsNet, date};
+use crate::tls::{Tls, date};
 
 /// Last resort after permanent loss of quorum: bootstrap a new cluster from one data directory
 #[derive(Debug, Args)]
@@ -164,11 +164,7 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, 
     format::check(&*files, &config.data, config.release.format)?;
     let certificates = Tls::load(&config.tls, host::sources())?;
     let plain = Seams::real();
-    let net: Arc<dyn Net> = match certificates.dialer() {
-        Some(dialer) => Arc::new(TlsNet { inner: plain.net.clone(), dialer }),
-        None => plain.net.clone(),
-    };
-    let seams = Seams { net, ..plain };
+    let seams = Seams { net: certificates.peer_net(plain.net.clone()), ..plain };
     let node = compose::node_config(&config);
     let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;

@@ -9,7 +9,7 @@ use rustls::server::ParsedCertificate;
 
 use super::{Check, CheckStatus, check};
 use crate::config::Config;
-use crate::tls::{self, CertKeyPair, CertificateMaterial, PeerTls, Sources};
+use crate::tls::{self, CertKeyPair, CertificateMaterial, PeerFiles, Sources};
 
 /// A certificate that expires within this many days should be renewed.
 const DAYS_LEFT: i64 = 30;
@@ -26,7 +26,12 @@ pub fn examine(config: &Config, sources: &Sources) -> Vec<Check> {
             found.extend(domains(config, pair, &material));
         }
     }
-    if let Some(PeerTls { pair, ca }) = &config.tls.peers {
+    let Some(peers) = &config.tls.peers else { return found };
+    if peers.allows_plaintext {
+        let text = "peer-tls is prefer, which still allows plaintext: set it to require once no process has it off";
+        found.push(check(WHAT, CheckStatus::Warn, text));
+    }
+    if let Some(PeerFiles { pair, ca }) = peers.files() {
         let (checked, material) = pair_check(pair, "peers", sources);
         found.push(checked);
         match (tls::authorities(sources, ca), material) {
@@ -34,6 +39,8 @@ pub fn examine(config: &Config, sources: &Sources) -> Vec<Check> {
             (Ok(_), None) => {}
             (Ok(roots), Some(material)) => found.push(trusted_by_peers(config, pair, &roots, &material, sources)),
         }
+    } else {
+        found.push(check(WHAT, CheckStatus::Ok, "for peers: derived from the cluster secret, and never expires"));
     }
     found
 }

@@ -30,7 +30,7 @@ impl Run for DoctorCommand {
         let config = Config::new(self.of.role, &settings, &host::read).map_err(usage_error)?;
         let seams = Seams::real();
         on_one_thread(async {
-            let checks = super::examine(&config, Arc::new(RealFiles), &*seams.net, seams.clock.clone()).await;
+            let checks = super::examine(&config, Arc::new(RealFiles), seams.net.clone(), seams.clock.clone()).await;
             self.output.print(&checks, |checks| super::text(checks))?;
             let any_failed = checks.iter().any(|check| check.status == CheckStatus::Fail);
             Ok(if any_failed { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })

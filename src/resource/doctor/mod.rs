@@ -16,7 +16,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use crate::config::{Config, Secret};
-use crate::tls::Sources;
+use crate::tls::{PeerTls, Sources, Tls, TlsConfig};
 
 /// The number of fsync calls that are measured.
 const SYNCS: usize = 50;
@@ -53,17 +53,27 @@ fn check(what: &'static str, status: CheckStatus, found: impl Into<String>) -> C
 }
 
 /// Runs all checks for a process with this configuration.
-pub async fn examine(config: &Config, files: Arc<dyn Files>, net: &dyn Net, clock: Arc<dyn Clock>) -> Vec<Check> {
+pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, clock: Arc<dyn Clock>) -> Vec<Check> {
     let mut found = Vec::new();
     if config.role.has_replica() {
         found.extend(disk(&*files, &config.data));
         found.extend(config.index.as_ref().map(redis));
     }
     found.push(time(&*clock));
+    let sources = Sources { files: files.clone(), clock };
+    // Without the fallback of `prefer`, to reveal the peers that `require` would cut off. Unusable files are reported
+    // below.
+    let peers = config.tls.peers.clone().map(|peers| PeerTls { allows_plaintext: false, ..peers });
+    let tls = Tls::load(&TlsConfig { peers, ..TlsConfig::default() }, sources.clone());
+    let secure = tls.ok().filter(|tls| tls.peers().is_some()).map(|tls| tls.peer_net(net.clone()));
     for peer in &config.peers {
         found.push(name(&peer.address).await);
         if peer.name != config.name {
-            found.push(reach(net, &peer.address).await);
+            let reached = reach(&*net, &peer.address).await;
+            found.push(match &secure {
+                Some(secure) if reached.status == CheckStatus::Ok => handshake(&**secure, &peer.address).await,
+                _ => reached,
+            });
         }
     }
     let listens = [
@@ -75,9 +85,8 @@ pub async fn examine(config: &Config, files: Arc<dyn Files>, net: &dyn Net, cloc
         (config.role.has_replica(), &config.peer_listen),
     ];
     for (_, address) in listens.iter().filter(|(used, address)| *used && !address.is_empty()) {
-        found.push(port(net, address).await);
+        found.push(port(&*net, address).await);
     }
-    let sources = Sources { files: files.clone(), clock };
     found.extend(certificates::examine(config, &sources));
     found.extend(limits::examine(config, &*files));
     found
@@ -213,6 +222,18 @@ async fn reach(net: &dyn Net, address: &str) -> Check {
     }
 }
 
+async fn handshake(secure: &dyn Net, address: &str) -> Check {
+    match timeout(CONNECT_TIMEOUT, secure.connect(address)).await {
+        Ok(Ok(_)) => check("peer", CheckStatus::Ok, format!("{address} accepts connections with TLS")),
+        Ok(Err(error)) => check("peer", CheckStatus::Warn, format!("{address}: {error}")),
+        Err(_) => check(
+            "peer",
+            CheckStatus::Warn,
+            format!("{address}: the TLS handshake timed out after {CONNECT_TIMEOUT:?}"),
+        ),
+    }
+}
+
 async fn port(net: &dyn Net, address: &str) -> Check {
     match net.listen(address).await {
         Ok(_) => check("port", CheckStatus::Ok, format!("{address} is free")),
@@ -262,7 +283,7 @@ mod tests {
         let read = |_: &Path| Ok(None);
         let settings = crate::config::settings(flags, [], &read).unwrap();
         let config = Config::new(CommandRole::Dev, &settings, &read).unwrap();
-        let found = examine(&config, Arc::new(RealFiles), &TcpNet, Arc::new(SystemClock)).await;
+        let found = examine(&config, Arc::new(RealFiles), Arc::new(TcpNet), Arc::new(SystemClock)).await;
         assert!(found.iter().all(|check| check.status < CheckStatus::Fail), "{}", text(&found));
         assert!(text(&found).contains(&format!("warn  port    {taken} is in use")), "{}", text(&found));
         assert!(found.iter().any(|check| check.what == "fsync"));

@@ -125,6 +125,9 @@ const TABLE: &[Row] = &[
     // Certificates.
     row(&[], "SERVER --tls-cert a.crt", 2, "tls_key is required"),
     row(&[], "SERVER --peer-cert a.crt --peer-key a.key", 2, "peer_ca is required"),
+    row(&[], "SERVER --peer-tls on", 2, "--peer-tls: expected off, prefer or require"),
+    row(&[], "SERVER --peer-tls require", 2, "cluster_secret is required: peer-tls"),
+    row(&[], "SERVER --peer-tls off --peer-cert a.crt --peer-key a.key --peer-ca a.crt", 2, "because peer-cert is set"),
     row(&[], "SERVER --tls-cert nowhere.crt --tls-key a.key", 2, "nowhere.crt"),
     row(&[], "SERVER --tls-cert expired.crt --tls-key expired.key", 2, "the certificate expired on 2021-01-01"),
     row(&[], "SERVER --tls-cert certs/a.crt --tls-key certs/b.key", 2, "is not the key of the certificate"),

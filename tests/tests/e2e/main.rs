@@ -35,6 +35,7 @@ mod object_store;
 mod observe;
 mod operate;
 mod packets;
+mod peer_tls;
 mod power;
 mod redis;
 mod rules;
