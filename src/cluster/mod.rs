@@ -10,6 +10,7 @@ use futures::future::join_all;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway::store::remote::RemoteRegistry;
+use holdfast_wire::balance::{BALANCE, Balance};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
@@ -30,6 +31,8 @@ pub use self::error::{OperationError, RemovalRisk};
 
 /// How often the status history is updated.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
+const ZONES_INTERVAL: Duration = Duration::from_secs(10);
 /// Allows for a change that involves every shard and waits for an election.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -79,8 +82,29 @@ impl Cluster {
         Some(status)
     }
 
-    /// Updates the history from which [`status`](Self::status) knows when a problem began. Never returns.
+    /// Collects what [`status`](Self::status) cannot read from the current heartbeats. Never returns.
     pub async fn watch(&self) {
+        tokio::join!(self.watch_problems(), self.watch_zones());
+    }
+
+    /// Fetches the zones of the nodes from the root leader's rebalancing plan.
+    async fn watch_zones(&self) {
+        loop {
+            let leader = self.router.membership().view().leader(GroupId::ROOT);
+            let Some(leader) = leader else {
+                tokio::time::sleep(WATCH_INTERVAL).await;
+                continue;
+            };
+            match self.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await {
+                Ok(balance) => self.since.lock().locate(balance.nodes.into_iter().map(|it| (it.node.0, it.zone))),
+                Err(error) => tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry"),
+            }
+            tokio::time::sleep(ZONES_INTERVAL).await;
+        }
+    }
+
+    /// Records when problems begin, and why nodes are unreachable.
+    async fn watch_problems(&self) {
         let mut was_at_rest = false;
         loop {
             // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.

@@ -319,7 +319,9 @@ impl<'a> Board<'a> {
     pub fn may_move(&self, group: usize, from: usize, to: usize) -> bool {
         let (moved, target) = (&self.groups[group], &self.nodes[to]);
         let Some(report) = moved.report else { return false };
-        let rested = self.now_ms >= report.moved_ms + self.rests.replica_ms || !self.nodes[from].open;
+        // The cooldown keeps load from moving replicas back and forth. Drains and zones never undo their own moves.
+        let required = !self.nodes[from].open || self.spreads(group, from, to);
+        let rested = required || self.now_ms >= report.moved_ms + self.rests.replica_ms;
         // The leader's replica stays, because moving it would make clients wait for an election.
         let leads = moved.leader == Some(from) && self.nodes[from].open;
         moved.settled

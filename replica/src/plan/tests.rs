@@ -192,6 +192,17 @@ fn who_drains_or_shares_a_zone_gives_first_and_gets_nothing() {
 }
 
 #[test]
+fn copies_that_share_a_zone_move_without_a_cooldown() {
+    // Five nodes just after the bootstrap, which places copies without regard to zones.
+    let mut world = World::new(5, &[[1, 2, 3], [2, 3, 4], [3, 4, 5], [1, 4, 5], [1, 2, 5]]);
+    world.nodes.iter_mut().zip("abcab".chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+    world.groups.iter_mut().for_each(|group| group.moved_ms = world.now_ms);
+    let moved = world.plan().into_iter().filter(|step| step.what == MoveKind::Replica);
+    let moved: Vec<_> = moved.map(|step| (step.group, step.to, step.why)).collect();
+    assert_eq!(moved, [(GroupId(3), NodeId(3), MoveReason::Zones)]);
+}
+
+#[test]
 fn a_full_disk_drains_and_half_the_weight_gets_half() {
     // Groups of node 1 are large.
     let mut world = World::new(

@@ -29,6 +29,7 @@ impl ClusterStatus {
             self.diagnose_group(&group);
         }
         self.diagnose_copies();
+        self.diagnose_zones();
         self.diagnose_disks();
         let versions: BTreeSet<_> = self.nodes.iter().filter(|n| n.alive).map(|n| n.version.clone()).collect();
         if versions.len() > 1 {
@@ -120,7 +121,7 @@ impl ClusterStatus {
             alike.entry((group.copies, group.copies_wanted, since)).or_default().push(group.title());
         }
         for ((copies, wanted, since), groups) in alike {
-            let of = if groups.len() == self.groups.len() { "all groups".to_owned() } else { groups.join(", ") };
+            let of = self.listed(&groups);
             self.problem(Health::Degraded, format!("{copies} of {wanted} copies since {since}: {of}"));
         }
     }

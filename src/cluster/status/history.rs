@@ -18,12 +18,19 @@ pub struct StatusHistory {
     full: BTreeMap<u64, u64>,
     /// The connection errors of nodes that are down.
     unreachable: BTreeMap<u64, String>,
+    /// The last known zone of each node. Heartbeats do not carry it.
+    zones: BTreeMap<u64, String>,
 }
 
 impl StatusHistory {
     /// Stores the connection errors of the nodes that are down.
     pub fn silent(&mut self, unreachable: BTreeMap<u64, String>) {
         self.unreachable = unreachable;
+    }
+
+    /// Stores the zones of these nodes. The others, which are down or draining, keep their last known zones.
+    pub fn locate(&mut self, zones: impl IntoIterator<Item = (u64, String)>) {
+        self.zones.extend(zones);
     }
 
     /// Counts each group's copies: the voters that serve it and are missing only recent blobs.
@@ -67,6 +74,7 @@ impl StatusHistory {
         }
         for node in &mut status.nodes {
             node.full_since_ms = self.full.get(&node.id).copied();
+            node.zone = self.zones.get(&node.id).cloned();
             node.unreachable = self.unreachable.get(&node.id).filter(|_| !node.alive).cloned();
         }
     }

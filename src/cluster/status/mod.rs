@@ -7,6 +7,7 @@ mod facts;
 pub mod history;
 mod identity;
 pub mod load;
+mod zones;
 
 use holdfast_cluster::membership::REPORT_AFTER;
 use holdfast_wire::heartbeat::ClusterView;
@@ -72,6 +73,9 @@ pub struct NodeView {
     pub id: u64,
     pub name: String,
     pub address: String,
+    /// Its failure domain: empty if it has none, or absent until the root leader has reported it.
+    #[serde(default)]
+    pub zone: Option<String>,
     /// Whether a heartbeat arrived in the last 1.5 seconds.
     pub alive: bool,
     /// The age of its last heartbeat, or absent if there has been none.
@@ -222,6 +226,11 @@ impl ClusterStatus {
             Some(node) => format!("{} (id {id})", node.name),
             None => format!("id {id}"),
         }
+    }
+
+    /// The titles of some groups, for messages.
+    fn listed(&self, groups: &[String]) -> String {
+        if groups.len() == self.groups.len() { "all groups".to_owned() } else { groups.join(", ") }
     }
 
     fn is_alive(&self, id: u64) -> bool {

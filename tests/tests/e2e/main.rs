@@ -55,3 +55,4 @@ mod upgrade;
 mod versions;
 mod volumes;
 mod workers;
+mod zones;
