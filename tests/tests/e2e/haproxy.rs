@@ -23,7 +23,7 @@ fn one_node() -> Options {
     Options { nodes: 1, shards: 1, ..Options::default() }
 }
 
-/// Announces an anonymous upload of `length` bytes, and returns all that arrives until the connection is closed.
+/// Announces an upload of `length` bytes to a missing bucket, and returns all that arrives until the connection closes.
 async fn refusal(address: &str, length: u64) -> Result<String, Failure> {
     let mut stream = TcpStream::connect(address).await?;
     let head =
@@ -33,7 +33,7 @@ async fn refusal(address: &str, length: u64) -> Result<String, Failure> {
     let closed = timeout(WITHIN, stream.read_to_end(&mut response)).await;
     let response = String::from_utf8(response)?;
     closed.map_err(|_| Failure::new(format!("the connection stays open after {response}")))??;
-    assert!(response.starts_with("HTTP/1.1 403 ") && response.trim_end().ends_with("</Error>"), "{response}");
+    assert!(response.starts_with("HTTP/1.1 404 ") && response.trim_end().ends_with("</Error>"), "{response}");
     assert!(response.contains("connection: close\r\n"), "{response}");
     Ok(response)
 }
