@@ -151,8 +151,13 @@ impl FuzzGateway {
 async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gateway {
     let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).expect("a sound key");
     let net = Arc::new(QueueListener(Mutex::new(Some(callers))));
-    let seams =
-        Seams { net, clock: Arc::new(SystemClock), random: Arc::new(Counted::default()), turns: Scheduler::default() };
+    let seams = Seams {
+        net,
+        addresses: Arc::default(),
+        clock: Arc::new(SystemClock),
+        random: Arc::new(Counted::default()),
+        turns: Scheduler::default(),
+    };
     let local: Arc<dyn Service> = Arc::new(replica.clone());
     let membership = Membership::start_with(Arc::new(Dialed(replica)), Some(local), Vec::new(), seams.clone());
     let router = Router::new(membership, seams.clone(), RouterOptions::default());

@@ -40,13 +40,16 @@ use crate::cluster::Cluster;
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::config::cgroup::MemoryLimit;
+use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
 use crate::host;
 use crate::http::HttpServer;
+use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
+use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, index, metrics};
 use crate::resource::provision::{Provision, apply};
 use crate::resource::{self, key, remote};
@@ -87,6 +90,8 @@ pub struct Process {
     stop: CancellationToken,
     cluster: Cluster,
     activity: Arc<AuditExchange>,
+    /// `dev` has none, because all its nodes start and stop together.
+    startup: Option<Startup>,
     ops: Arc<Ops>,
     servers: Vec<HttpServer>,
     tls: Arc<Tls>,
@@ -225,10 +230,24 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
+        let startup = (config.role != CommandRole::Dev).then(|| {
+            let others = config.peers.iter().filter(|peer| peer.name != config.name);
+            let announcer = Announcer {
+                name: gateway::name(&config, &*files),
+                listen: nodes.first().and_then(|node| node.local_address().parse().ok()),
+                seeds: others.map(|peer| peer.address.clone()).collect(),
+                membership: membership.clone(),
+                client: client.clone(),
+                seams: seams.clone(),
+            };
+            let starting = |node: &Node| StartingNode { name: config.name.clone(), reached: Box::new(node.reached()) };
+            Startup::new(announcer, nodes.first().map(starting))
+        });
         let activity =
             Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
-        let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason).collect();
+        let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason);
+        let waiting = waiting.chain(startup.iter().map(|startup| Box::new(startup.waiting()) as WaitReason)).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, registry);
         let ops = ops.with_profiles(profiles).with_waiting(waiting);
         let ops = Arc::new(ops);
@@ -276,7 +295,19 @@ impl Process {
             servers.push(HttpServer::start(listener, Arc::new(OpsHandler(ops.clone()))));
         }
         buckets.close();
-        Ok(Process { nodes, membership, gateway, buckets, stop, cluster, activity, ops, servers, tls: certificates })
+        Ok(Process {
+            nodes,
+            membership,
+            gateway,
+            buckets,
+            stop,
+            cluster,
+            activity,
+            startup,
+            ops,
+            servers,
+            tls: certificates,
+        })
     }
 
     /// Waits until every group has a leader, every node of the process is ready, and the default buckets exist.
@@ -295,13 +326,17 @@ impl Process {
         while self.nodes.iter().any(|node| node.not_ready().is_some()) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        if let Some(startup) = &self.startup {
+            startup.finished().await;
+        }
         self.buckets.wait().await;
     }
 
-    /// Runs forever: reloads rotated certificates, forwards audit records, and tracks how long cluster problems have
-    /// lasted.
+    /// Runs forever: announces addresses, reloads rotated certificates, forwards audit records, and tracks how long
+    /// cluster problems have lasted.
     pub async fn supervise(&self) {
-        tokio::join!(self.tls.watch(), self.cluster.watch(), self.activity.watch());
+        let announcing = join_all(self.startup.iter().map(Startup::run));
+        tokio::join!(announcing, self.tls.watch(), self.cluster.watch(), self.activity.watch());
     }
 
     /// Resolves with the reason when a replica fails fatally. The process must then exit immediately.

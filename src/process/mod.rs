@@ -1,5 +1,6 @@
 //! The life cycle of a server process: startup from its settings, supervision and orderly shutdown.
 
+pub mod announce;
 pub mod clock;
 pub mod command;
 pub mod compose;
@@ -16,5 +17,6 @@ pub mod profile;
 pub mod protobuf;
 pub mod run;
 pub mod sockets;
+pub mod startup;
 pub mod traces;
 pub mod unusable;

@@ -3,7 +3,7 @@
 //! ```text
 //! GET /metrics         Prometheus text
 //! GET /health/live     200 as long as the process responds
-//! GET /health/ready    200, or 503 with reasons: whether this process should get requests
+//! GET /health/ready    200, or 503 with reasons: whether this process should get requests (see also startup)
 //! GET /health/cluster  the status and problems; 503 while some keys cannot be written
 //! GET /load            how much of CPU, memory and disks the cluster uses, percent: for other clusters
 //! GET /debug/pprof/…   CPU and heap profiles, where they are configured (profile)
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_replica::file::Files;
-use holdfast_wire::heartbeat::ClusterView;
+use holdfast_wire::heartbeat::{ClusterView, LEADERLESS};
 use holdfast_wire::metrics::{CONTENT_TYPE, MetricsRegistry};
 use http::{Method, Request, Response, StatusCode};
 use serde_json::json as object;
@@ -27,6 +27,7 @@ use crate::http::{HttpBody, HttpHandler, error, json, text};
 use crate::process::metrics;
 use crate::process::metrics::process::ProcessStats;
 use crate::process::profile::Profiles;
+use crate::process::startup::serves_any_group;
 use crate::resource::cluster::load;
 
 /// The state behind the ops listener. Shared with the shutdown code, which marks it as draining.
@@ -35,7 +36,7 @@ pub struct Ops {
     /// Names of the nodes in this process.
     own: Vec<String>,
     metrics: MetricsRegistry,
-    /// One callback for each node of this process.
+    /// One callback for each node of this process, and one for its startup gate.
     waiting: Vec<WaitReason>,
     draining: AtomicBool,
     profiles: Option<Profiles>,
@@ -92,9 +93,13 @@ pub fn not_ready(view: Option<&ClusterView>, own: &[String], draining: bool) -> 
     if view.layout.map.groups.is_empty() {
         reasons.push("the cluster is still bootstrapping".to_owned());
     }
+    // Every node of a group without a leader reports it, and they can all still serve the other groups.
+    let matters = |why: &&String| !(why.starts_with(LEADERLESS) && serves_any_group(view));
     for name in own {
         match view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.name == *name) {
-            Some((heartbeat, _)) => reasons.extend(heartbeat.not_ready.iter().map(|why| format!("node {name}: {why}"))),
+            Some((heartbeat, _)) => {
+                reasons.extend(heartbeat.not_ready.iter().filter(matters).map(|why| format!("node {name}: {why}")))
+            }
             None => reasons.push(format!("node {name} has not started yet")),
         }
     }
@@ -198,6 +203,15 @@ mod tests {
         view.heartbeats[1].0.not_ready = Some("somebody else's".to_owned());
         let (status, body) = get(&ops(Some(view)), "/health/ready").await;
         assert!(status == 503 && body.contains("\"reasons\":[\"node n1: replaying\"]"), "{body}");
+    }
+
+    #[tokio::test]
+    async fn a_group_without_a_leader_makes_only_an_isolated_process_unready() {
+        let mut view = healthy();
+        view.heartbeats[0].0.not_ready = Some(format!("{LEADERLESS} 1"));
+        assert_eq!(get(&ops(Some(view.clone())), "/health/ready").await.0, 200);
+        view.heartbeats.truncate(1);
+        assert_eq!(get(&ops(Some(view)), "/health/ready").await.0, 503);
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! The client side of TLS.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -107,11 +108,13 @@ pub struct TlsNet {
     pub dialer: Arc<Dialer>,
 }
 
-impl Net for TlsNet {
-    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+impl TlsNet {
+    /// Connects to `address`, at `ip` if given. The certificate must be valid for the name in either case.
+    fn open<'a>(&'a self, address: &'a str, ip: Option<IpAddr>) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
         async move {
             let name = server_name(address)?;
-            let stream = self.inner.connect(address).await?;
+            let stream =
+                ip.map_or_else(|| self.inner.connect(address), |ip| self.inner.connect_at(address, ip)).await?;
             let connector = TlsConnector::from(self.dialer.current.read().clone());
             match connector.connect(name, stream).await {
                 Ok(stream) => {
@@ -128,6 +131,16 @@ impl Net for TlsNet {
             }
         }
         .boxed()
+    }
+}
+
+impl Net for TlsNet {
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        self.open(address, None)
+    }
+
+    fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        self.open(address, Some(ip))
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

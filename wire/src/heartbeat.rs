@@ -117,6 +117,9 @@ pub struct DurableMark {
 /// The start of [`Heartbeat::not_ready`] on a node whose committed entries conflict with the log of a leader.
 pub const DIVERGED: &str = "diverged from the leader";
 
+/// The start of [`Heartbeat::not_ready`] on a node that is only unready because some of its groups have no leader.
+pub const LEADERLESS: &str = "no leader known for groups";
+
 /// A running hash of all changes that a replica has applied up to a log index. Two replicas of a group with different
 /// hashes at the same index have diverged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

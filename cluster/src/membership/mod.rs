@@ -132,8 +132,13 @@ impl Membership {
     /// Fails if the heartbeat does not belong to this cluster.
     pub fn hear(&self, heartbeat: Heartbeat, source: HeartbeatSource, at: Instant) -> Result<(), ForeignHeartbeat> {
         self.shared.apply_heartbeat(heartbeat, source, at)?;
-        self.shared.wake.notify_waiters();
+        self.retry_now();
         Ok(())
+    }
+
+    /// Ends the retry delays of all addresses that do not respond.
+    pub fn retry_now(&self) {
+        self.shared.wake.notify_waiters();
     }
 
     /// Records a split that a shard has reported. The next layout replaces this information.
@@ -206,6 +211,9 @@ impl MembershipShared {
         let mut heartbeats = service.heartbeats();
         let mut heard = None;
         while let Some(heartbeat) = heartbeats.next().await {
+            if is_misdirected(&heartbeat, source) {
+                break;
+            }
             let node = heartbeat.node.id;
             match self.apply_heartbeat(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(PAUSE_MIN),
@@ -294,6 +302,14 @@ impl MembershipShared {
             self.tasks.spawn(self.clone().listen(HeartbeatSource::Address(address), stop));
         }
     }
+}
+
+/// Whether the heartbeat came from the address of another node. That happens when an outdated DNS record points to an
+/// IP address that has been reused. Staying subscribed would hide the right node for as long as the stream lasts.
+fn is_misdirected(heartbeat: &Heartbeat, source: &HeartbeatSource) -> bool {
+    let HeartbeatSource::Address(address) = source else { return false };
+    let mut nodes = heartbeat.layout.nodes.iter();
+    heartbeat.node.address != **address && nodes.any(|node| node.address == **address && node.id != heartbeat.node.id)
 }
 
 #[cfg(test)]

@@ -308,3 +308,23 @@ async fn who_still_votes_is_asked_too_while_the_map_has_others() {
     let found: Vec<_> = candidates.into_iter().map(|candidate| (candidate.node, candidate.tier)).collect();
     assert_eq!(found, [(NodeId(2), AvailabilityTier::Suspected), (NodeId(1), AvailabilityTier::Serving)]);
 }
+
+/// Resolves `n2` to node 1 until the record is corrected.
+struct OutdatedDns(Arc<FakeCluster>, Mutex<bool>);
+
+impl Dial for OutdatedDns {
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service> {
+        let outdated = target.address == "n2" && *self.1.lock();
+        self.0.dial(if outdated { PeerTarget { address: "n1".to_owned(), ..target } } else { target })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_that_reaches_another_node_is_retried() {
+    let dns = Arc::new(OutdatedDns(FakeCluster::new(2, 1), Mutex::new(true)));
+    let membership = Membership::start_with(dns.clone(), None, vec!["n1".to_owned()], Seams::real());
+    sleep(Duration::from_secs(5)).await;
+    assert!(alive(&membership, 1) && !alive(&membership, 2));
+    *dns.1.lock() = false;
+    timeout(Duration::from_secs(1), membership.until(|view| heard(view, 2))).await.unwrap();
+}

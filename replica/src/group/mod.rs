@@ -83,6 +83,8 @@ pub struct RaftGroup {
     past: Option<FormerGroup>,
     /// When the last request from a leader arrived.
     heard: Mutex<Instant>,
+    /// The highest term in which a leader has sent this process an `AppendEntries` request.
+    reached_in: Mutex<Option<u64>>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
     stopping: AtomicBool,
@@ -237,6 +239,7 @@ impl RaftGroup {
             commits,
             past,
             heard: Mutex::new(Instant::now()),
+            reached_in: Mutex::default(),
             clock,
             reads: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
@@ -268,7 +271,18 @@ impl RaftGroup {
     ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
         *self.heard.lock() = Instant::now();
         self.commits.leader_committed(request.leader_commit.map_or(0, |committed| committed.index));
-        self.raft.append_entries(request).await
+        let term = Some(request.vote.leader_id.term);
+        let response = self.raft.append_entries(request).await?;
+        let mut reached_in = self.reached_in.lock();
+        *reached_in = term.max(*reached_in);
+        Ok(response)
+    }
+
+    /// Whether this member leads, or the leader of its term has reached this process. [`leader`](Self::leader) does not
+    /// show that, because it survives a restart.
+    pub(crate) fn is_reached(&self) -> bool {
+        let term = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
+        self.leads() || *self.reached_in.lock() == Some(term)
     }
 
     /// Whether this member may vote for a candidate whose log ends at `last`. A member that has rejoined has lost the

@@ -116,7 +116,9 @@ impl RaftGroup {
             (same && status.voters.contains(&self.own) && lists(&heard.heartbeat, self.id)).then_some(heard)
         };
         let Some(replication) = &metrics.replication else {
-            let listed = leader.filter(|_| committed).and_then(|leader| agreeing(leader, RaftRole::Leader));
+            // After a restart, the group stays awake until the leader has shown that it reaches the new process.
+            let reached = *self.reached_in.lock() == Some(term);
+            let listed = leader.filter(|_| committed && reached).and_then(|leader| agreeing(leader, RaftRole::Leader));
             return GroupObservation::Other { listed: listed.map(|heard| heard.at) };
         };
         let membership = metrics.membership_config.membership();

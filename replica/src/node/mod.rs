@@ -35,7 +35,9 @@ use holdfast_wire::request::Request;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
 use holdfast_wire::split::SplitRequest;
-use holdfast_wire::transport::{self, Client, HEARTBEATS, IdentityProvider, PeerHandler, serve_heartbeats};
+use holdfast_wire::transport::{
+    self, ANNOUNCE, AddressBook, Client, HEARTBEATS, IdentityProvider, PeerHandler, serve_heartbeats,
+};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -105,6 +107,7 @@ pub struct Node {
 /// Serves the peer port and the local gateway, also before the node has an identity.
 struct NodeInner {
     stamp: Arc<IdentityStamp>,
+    addresses: Arc<AddressBook>,
     host: RwLock<Option<Arc<Host>>>,
     failed: watch::Sender<Option<String>>,
     faults: Option<Arc<FaultInjector>>,
@@ -161,6 +164,7 @@ impl Node {
         let (failed, _) = watch::channel(None);
         let inner = Arc::new(NodeInner {
             stamp,
+            addresses: seams.addresses.clone(),
             host: RwLock::new(None),
             failed,
             faults: config.faults.clone(),
@@ -240,6 +244,15 @@ impl Node {
     pub fn waiting(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
         let inner = self.inner.clone();
         move || inner.stamp.waiting()
+    }
+
+    /// Returns a function that lists the groups that the node leads, or whose current leader has reached this process.
+    pub fn reached(&self) -> impl Fn() -> Vec<GroupId> + Send + Sync + use<> {
+        let inner = self.inner.clone();
+        move || {
+            let groups = inner.host().map(|host| host.groups()).unwrap_or_default();
+            groups.iter().filter(|group| group.is_reached()).map(|group| group.id()).collect()
+        }
     }
 
     /// Resolves with the reason after a fatal error. The process must then exit at once.
@@ -352,6 +365,9 @@ impl NodeInner {
             HELLO => Some(Ok(transport::encode(&self.stamp.hello()))),
             BOOTSTRAP_PATH => {
                 Some(transport::decode(&head).and_then(|offer| self.stamp.found(offer)).map(|()| Bytes::new()))
+            }
+            ANNOUNCE => {
+                Some(transport::decode(&head).map(|request| transport::encode(&self.addresses.answer(request))))
             }
             BEGIN => Some(self.stamp.begin().map(|()| Bytes::new())),
             INVITE => Some(transport::decode(&head).map(|address| self.invited_by(address)).map(|()| Bytes::new())),

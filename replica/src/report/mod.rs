@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::Clock;
 use holdfast_wire::usage::Usage;
@@ -88,7 +88,7 @@ impl Reporter {
         let leaderless: Vec<String> =
             groups.iter().filter(|group| group.leader().is_none()).map(|group| group.id().to_string()).collect();
         if !leaderless.is_empty() {
-            return Some(format!("no leader known for groups {}", leaderless.join(", ")));
+            return Some(format!("{LEADERLESS} {}", leaderless.join(", ")));
         }
         (self.member.layout().version == 0).then(|| "the cluster's layout is not known yet".to_owned())
     }

@@ -311,6 +311,7 @@ impl Cluster {
             net: self.net.host(host),
             clock: Arc::new(clock),
             random: Arc::new(random),
+            addresses: Arc::default(),
             turns: Scheduler::default(),
         }
     }

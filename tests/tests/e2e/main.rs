@@ -35,6 +35,7 @@ mod observe;
 mod operate;
 mod packets;
 mod power;
+mod readiness;
 mod redis;
 mod rules;
 mod s3;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -58,14 +59,24 @@ struct GatedNet {
     gate: NetGate,
 }
 
+impl GatedNet {
+    async fn open(&self, address: &str, ip: Option<IpAddr>) -> io::Result<Box<dyn Connection>> {
+        std::future::poll_fn(|cx| self.gate.pass(address, cx)).await;
+        let inner = match ip {
+            Some(ip) => self.inner.connect_at(address, ip).await?,
+            None => self.inner.connect(address).await?,
+        };
+        Ok(Box::new(GatedConnection { inner, gate: self.gate.clone(), address: address.to_owned() }))
+    }
+}
+
 impl Net for GatedNet {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        Box::pin(async move {
-            std::future::poll_fn(|cx| self.gate.pass(address, cx)).await;
-            let inner = self.inner.connect(address).await?;
-            Ok(Box::new(GatedConnection { inner, gate: self.gate.clone(), address: address.to_owned() })
-                as Box<dyn Connection>)
-        })
+        Box::pin(self.open(address, None))
+    }
+
+    fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        Box::pin(self.open(address, Some(ip)))
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

@@ -14,10 +14,12 @@ mod slow_reader;
 
 use std::sync::Arc;
 
+use crate::transport::AddressBook;
+
 pub use clock::{Clock, SystemClock};
 pub use gated::NetGate;
 pub use memory::MemoryNet;
-pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside};
+pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside, local_ip_towards};
 pub use random::{OsRandom, Random};
 pub use scheduler::Scheduler;
 
@@ -26,6 +28,8 @@ pub use scheduler::Scheduler;
 pub struct Seams {
     /// Listening and connecting.
     pub net: Arc<dyn Net>,
+    /// The IP addresses that peers have announced, which supplement DNS.
+    pub addresses: Arc<AddressBook>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     /// Schedules the tasks that transfer large bodies.
@@ -37,6 +41,7 @@ impl Seams {
     pub fn real() -> Self {
         Self {
             net: Arc::new(TcpNet),
+            addresses: Arc::default(),
             clock: Arc::new(SystemClock),
             random: Arc::new(OsRandom),
             turns: Scheduler::default(),

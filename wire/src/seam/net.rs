@@ -30,6 +30,15 @@ pub trait Listener: Send + Sync {
 pub trait Net: Send + Sync + 'static {
     /// Connects to `address`. No deadline of its own: callers set one.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>>;
+    /// Like [`connect`](Self::connect), as if the host name in `address` resolved to `ip`. A network that wraps another
+    /// one or uses the name, as TLS does, must override this.
+    fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        Box::pin(async move {
+            let resolved = SocketAddr::new(ip, port.ok_or(io::ErrorKind::InvalidInput)?);
+            self.connect(&resolved.to_string()).await
+        })
+    }
     /// Binds `address`. `[::]` means all interfaces on both IPv4 and IPv6, or on whichever of them the machine
     /// supports.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
@@ -64,12 +73,14 @@ pub fn is_outside(address: IpAddr) -> bool {
     !v6.is_unicast_link_local() && v6 != metadata && carried.is_none_or(v4)
 }
 
+pub use tcp::local_ip_towards;
+
 #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the network seam")]
 mod tcp {
     use std::time::Duration;
 
     use socket2::{SockRef, TcpKeepalive};
-    use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
+    use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, UdpSocket, lookup_host};
 
     use super::*;
     use crate::seam::slow_reader::SlowReaderSocket;
@@ -104,6 +115,18 @@ mod tcp {
         stream.set_nodelay(true)?;
         stream.set_zero_linger()?;
         Ok(Box::new(stream))
+    }
+
+    /// The IP address from which this machine would connect to `address`. Nothing is sent there.
+    pub fn local_ip_towards(address: &str) -> BoxFuture<'_, io::Result<IpAddr>> {
+        Box::pin(async move {
+            let remote = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
+            let any: IpAddr =
+                if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+            let socket = UdpSocket::bind((any, 0)).await?;
+            socket.connect(remote).await?;
+            Ok(socket.local_addr()?.ip())
+        })
     }
 
     impl Net for OutsideNet {

@@ -23,10 +23,11 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
+use super::dial::PeerDialer;
 use super::shared::{SHARED_MAX, SharedConnection, SharedResponse};
-use super::{DEDICATED, LogThrottle, SHARED, decode, encode, is_urgent, join, split};
+use super::{DEDICATED, SHARED, decode, encode, is_urgent, join, split};
 use crate::error::CallError;
-use crate::handshake::{self, ClusterSecret, HandshakeError, PeerIdentity};
+use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::id::{ClusterId, NodeId};
 use crate::seam::{Connection, Seams};
 use crate::service::Body;
@@ -43,8 +44,8 @@ type IdleConnection = (SendRequest<OutBody>, Instant);
 /// The idle connections of each target.
 type Pool = Mutex<HashMap<PeerTarget, Vec<IdleConnection>>>;
 type OutBody = UnsyncBoxBody<Bytes, CallError>;
-/// The connection that a target's small requests share. It is locked while connecting.
-type SharedSlot = Arc<tokio::sync::Mutex<Option<Arc<SharedConnection>>>>;
+/// The connection that a target's small requests share, and when it was opened. It is locked while connecting.
+type SharedSlot = Arc<tokio::sync::Mutex<Option<(Arc<SharedConnection>, Instant)>>>;
 
 /// The destination of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -64,12 +65,10 @@ pub struct Client {
 }
 
 struct ClientShared {
-    seams: Seams,
-    secret: ClusterSecret,
+    dialer: PeerDialer,
     /// Two pools: one for throttled connections that carry large bodies, and one for urgent requests.
     idle: [Pool; 2],
     in_common: Mutex<HashMap<PeerTarget, SharedSlot>>,
-    complaints: LogThrottle,
     /// Owns the tasks that drive connections; each ends with its connection.
     tasks: TaskTracker,
 }
@@ -79,11 +78,9 @@ impl Client {
     pub fn new(seams: Seams, secret: ClusterSecret) -> Self {
         Self {
             shared: Arc::new(ClientShared {
-                seams,
-                secret,
+                dialer: PeerDialer::new(seams, secret),
                 idle: Default::default(),
                 in_common: Mutex::default(),
-                complaints: LogThrottle::default(),
                 tasks: TaskTracker::new(),
             }),
         }
@@ -206,25 +203,34 @@ impl Client {
         let mut idle = self.shared.idle[usize::from(urgent)].lock();
         let connections = idle.get_mut(target)?;
         while let Some((sender, since)) = connections.pop() {
-            if since.elapsed() < IDLE_TIMEOUT && sender.is_ready() {
+            if since.elapsed() < IDLE_TIMEOUT && sender.is_ready() && !self.has_restarted(target, since) {
                 return Some(sender);
             }
         }
         None
     }
 
+    /// Whether `target` has announced itself after `since`. A connection from before may lead to an address that no
+    /// longer answers, and would then block its next request until a timeout.
+    fn has_restarted(&self, target: &PeerTarget, since: Instant) -> bool {
+        self.shared.dialer.seams.addresses.get(&target.address).is_some_and(|known| known.learned > since)
+    }
+
     /// The connection that small requests to `target` share.
     async fn in_common(&self, target: &PeerTarget) -> Result<Arc<SharedConnection>, CallError> {
         let in_common = self.shared.in_common.lock().entry(target.clone()).or_default().clone();
         let mut connection = in_common.lock().await;
-        if let Some(connection) = connection.as_ref().filter(|connection| connection.is_open()) {
-            return Ok(connection.clone());
+        if let Some((connection, opened)) = connection.as_ref().filter(|(connection, _)| connection.is_open()) {
+            if !self.has_restarted(target, *opened) {
+                return Ok(connection.clone());
+            }
+            connection.retire();
         }
         *connection = None;
         let (stream, _) = self.open(target, SHARED).await?;
         let (new, driving) = SharedConnection::new(stream);
         self.shared.tasks.spawn(driving);
-        *connection = Some(new.clone());
+        *connection = Some((new.clone(), Instant::now()));
         Ok(new)
     }
 
@@ -241,21 +247,15 @@ impl Client {
                 tracing::trace!(%error, "a peer connection ended");
             }
         };
-        let turns = &self.shared.seams.turns;
+        let turns = &self.shared.dialer.seams.turns;
         self.shared.tasks.spawn(if urgent { turns.light(driving) } else { turns.heavy(driving) });
         Ok(sender)
     }
 
     /// Connects, performs the handshake and announces the connection's `mode`.
     async fn open(&self, target: &PeerTarget, mode: u8) -> Result<(Box<dyn Connection>, PeerIdentity), CallError> {
-        let shared = &self.shared;
         let connecting = async {
-            let mut stream = shared.seams.net.connect(&target.address).await.map_err(|error| error.to_string())?;
-            let wanted = PeerIdentity { cluster: target.cluster, node: target.node };
-            let identity = handshake::connect(&mut *stream, &shared.secret, &*shared.seams.random, wanted)
-                .await
-                .map_err(|error| self.refused(&target.address, &error))?;
-            shared.complaints.settle(&target.address);
+            let (mut stream, identity) = Box::pin(self.shared.dialer.dial(target)).await?;
             stream.write_u8(mode).await.map_err(|error| error.to_string())?;
             Ok::<_, String>((stream, identity))
         };
@@ -266,19 +266,6 @@ impl Client {
                 reason: format!("{}: no connection within {CONNECT_TIMEOUT:?}", target.address),
             }),
         }
-    }
-
-    /// Logs handshake failures that need an operator's action, and returns the error text.
-    fn refused(&self, address: &str, error: &HandshakeError) -> String {
-        let said = error.to_string();
-        let lasting = matches!(
-            error,
-            HandshakeError::OtherVersion { .. } | HandshakeError::OtherCluster | HandshakeError::WrongSecret
-        );
-        if lasting && self.shared.complaints.is_news(address, &said) {
-            tracing::warn!(peer = address, "failed to connect to a peer: {said}");
-        }
-        said
     }
 }
 

@@ -4,7 +4,9 @@
 //! Every request is `POST PATH` with the body `head length u32 LE | head | payload`. Responses have the same format,
 //! with status 200, or with status 503 and a [`CallError`] as the head. Heads are postcard; payloads are raw bytes.
 
+mod address_book;
 mod client;
+mod dial;
 mod heartbeats;
 mod log_throttle;
 mod remote;
@@ -20,6 +22,7 @@ use serde::de::DeserializeOwned;
 use crate::error::CallError;
 use crate::service::Body;
 
+pub use address_book::{ANNOUNCE, AddressBook, AddressHint, Announcement, ReachReport};
 pub use client::{Client, PeerTarget};
 pub use heartbeats::{HEARTBEATS, serve_heartbeats};
 pub use log_throttle::LogThrottle;

@@ -103,10 +103,7 @@ impl SharedConnection {
             FrameKind::Answer => Ok(SharedResponse::Here(frame.head, frame.payload)),
             FrameKind::TooLong => Ok(SharedResponse::TooLong),
             FrameKind::Refusal => Err(decode::<CallError>(&frame.head).unwrap_or_else(|error| error)),
-            FrameKind::GoAway => {
-                self.retired.store(true, Ordering::Relaxed);
-                return self.close_when_idle();
-            }
+            FrameKind::GoAway => return self.retire(),
             FrameKind::Pong => return,
             FrameKind::Ask | FrameKind::Cancel | FrameKind::Ping => return self.give_up(),
         };
@@ -132,6 +129,12 @@ impl SharedConnection {
                 _ => {}
             }
         }
+    }
+
+    /// Takes no more requests, and closes the connection when those in flight have ended.
+    pub fn retire(&self) {
+        self.retired.store(true, Ordering::Relaxed);
+        self.close_when_idle();
     }
 
     fn give_up(&self) {
