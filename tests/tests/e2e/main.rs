@@ -37,6 +37,7 @@ mod operate;
 mod packets;
 mod peer_tls;
 mod power;
+mod readiness;
 mod redis;
 mod rules;
 mod s3;
