@@ -15,6 +15,7 @@ mod console;
 mod host;
 mod http;
 mod import;
+mod minio;
 mod process;
 mod release;
 mod resource;
@@ -37,7 +38,11 @@ pub use crate::resource::{migration, node, remote};
 
 /// Runs the command line as the given release, which determines the protocol and format versions.
 pub fn main(release: Release) -> ExitCode {
-    let command = match Cli::parse(std::env::args_os()) {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    if minio::is_selected(arguments.first()) {
+        return minio::main(release, &arguments[1..]);
+    }
+    let command = match Cli::parse(arguments) {
         Ok(command) => command,
         Err(error) if error.exit_code() == 0 || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             error.exit()

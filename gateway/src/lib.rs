@@ -18,6 +18,7 @@ mod jobs;
 pub mod limits;
 pub mod metrics;
 pub mod migrate;
+pub mod minio;
 pub mod operation;
 pub mod outbound;
 pub mod ownership;

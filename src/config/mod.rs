@@ -47,6 +47,7 @@ pub use peers::ConfiguredPeer;
 use reader::ConfigReader;
 pub use secret::{RootCredentials, Secret};
 
+use crate::minio::MinioConfig;
 use crate::release::Release;
 use crate::text::{self, Markup, ReadFile};
 use crate::tls::TlsConfig;
@@ -156,6 +157,8 @@ pub struct Config {
     pub profiles: bool,
     /// Which requests are logged.
     pub access_log: AccessLog,
+    /// Set only if the program was started under the name `minio`. No setting sets it.
+    pub minio: Option<MinioConfig>,
 }
 
 /// All layers as one: flags over environment over the file (that `config` names, or `./holdfast.toml`) over defaults.
@@ -205,6 +208,16 @@ impl Config {
 
     /// The configuration of a process of this role.
     pub fn new(role: CommandRole, layer: &Layer, read: ReadFile<'_>) -> Result<Config, ConfigError> {
+        Self::with_root(role, layer, read, None)
+    }
+
+    /// Like [`new`](Self::new), but `root`, if given, replaces the settings of the root key.
+    pub fn with_root(
+        role: CommandRole,
+        layer: &Layer,
+        read: ReadFile<'_>,
+        root: Option<RootCredentials>,
+    ) -> Result<Config, ConfigError> {
         let from = ConfigReader { layer, read };
         let (name, peers, peer_listen, peer_address) = from.place(role)?;
         let listen = |key: &str, in_dev: &str| {
@@ -276,7 +289,7 @@ impl Config {
             split_rows: from.number("split-rows", 0, u64::MAX)?,
             cluster_secret: cluster_secret.unwrap_or_else(|| Secret::new("")),
             other_cluster_secret: from.shared_secret("other-cluster-secret", role)?,
-            root: from.root(role)?,
+            root: if root.is_some() { root } else { from.root(role)? },
             admin_token,
             encryption_keys: if role.has_gateway() { from.encryption_keys()? } else { None },
             customer_keys_over_http: from.customer_keys_over_http()?,
@@ -303,6 +316,7 @@ impl Config {
             profiles,
             tls: tls::config(&from, role)?,
             access_log: from.access_log()?,
+            minio: None,
             linger: Duration::from_secs(linger),
             threads: if threads { Some(from.number("threads", 1, 256)? as usize) } else { None },
         })

@@ -21,6 +21,7 @@ use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
 use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::acl::Acl;
+use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::metrics::MetricsRegistry;
 use holdfast_wire::placement::Placement;
@@ -43,6 +44,7 @@ use crate::config::cgroup::MemoryLimit;
 use crate::console::{Console, ConsoleParts};
 use crate::host;
 use crate::http::HttpServer;
+use crate::minio::buckets::BucketCreator;
 use crate::process::error::StartError;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
@@ -197,16 +199,24 @@ impl Process {
             registry.register(move |page| {
                 metrics::cache(page, &counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
             });
+            let minio = config.minio.clone().map(|minio| {
+                let creator = BucketCreator::new(minio, router.clone(), files.clone(), config.default_ownership);
+                buckets.spawn(stop.clone().run_until_cancelled_owned(creator.clone().create_at_startup()));
+                creator.gateway_defaults()
+            });
             let (server, service, keyring) = gateway::start(
                 &config,
                 root,
-                (&router, elsewhere, cache),
+                (&router, elsewhere, cache, minio),
                 (&seams, providers.clone()),
                 counters.clone(),
                 faults.as_deref(),
                 audit.clone(),
             )
             .await?;
+            if let Some(listener) = config.minio.as_ref().and_then(|it| sockets.take(it.loopback_listen.as_ref()?)) {
+                server.also_listen(listener, config.tls.covers(Port::S3));
+            }
             let tasks = service.tasks().clone();
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
@@ -296,6 +306,9 @@ impl Process {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.buckets.wait().await;
+        if let Some(S3Components { server, .. }) = &self.gateway {
+            server.started();
+        }
     }
 
     /// Runs forever: reloads rotated certificates, forwards audit records, and tracks how long cluster problems have
@@ -414,26 +427,20 @@ async fn apply_provision(admin: Admin, spec: Provision) {
 async fn create_buckets(router: Router, names: Vec<BucketName>, owner: String, ownership: Ownership) {
     let documents = Ownership::documents(None, ownership, &Acl::private(&owner));
     for name in names {
-        loop {
-            match router
-                .create_bucket(
-                    name.clone(),
-                    owner.clone(),
-                    Placement::default(),
-                    Vec::new(),
-                    (false, documents.clone()),
-                )
-                .await
-            {
-                Ok(_) => {
-                    tracing::info!(bucket = %name, "created a default bucket");
-                    break;
-                }
-                Err(RouteError::Root(RootRefusal::BucketExists(_))) => break,
-                Err(error) => {
-                    tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
-                    tokio::time::sleep(BUCKET_RETRY_DELAY).await;
-                }
+        create_bucket(&router, name, &owner, &documents).await;
+    }
+}
+
+/// Creates a bucket unless it exists, retrying until it does.
+pub async fn create_bucket(router: &Router, name: BucketName, owner: &str, documents: &[(Document, String)]) {
+    loop {
+        let settings = (false, documents.to_vec());
+        match router.create_bucket(name.clone(), owner.to_owned(), Placement::default(), Vec::new(), settings).await {
+            Ok(_) => return tracing::info!(bucket = %name, "created a default bucket"),
+            Err(RouteError::Root(RootRefusal::BucketExists(_))) => return,
+            Err(error) => {
+                tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
+                tokio::time::sleep(BUCKET_RETRY_DELAY).await;
             }
         }
     }

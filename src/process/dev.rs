@@ -172,7 +172,7 @@ async fn bind_beside(
 
 /// Replaces a file that only its owner may read.
 #[expect(clippy::disallowed_types, reason = "the file seam knows no modes, and a key must never be readable by others")]
-fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
     let beside = path.with_extension("new");
     match files.remove_file(&beside) {

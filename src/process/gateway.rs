@@ -8,6 +8,7 @@ use holdfast_gateway::auth::{BucketSource, Keyring, RootKey, SigningSecret};
 use holdfast_gateway::cache::BodyCache;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_gateway::minio::MinioDefaults;
 use holdfast_gateway::outbound::proxy::ProxySettings;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::store::remote::RemoteRegistry;
@@ -67,13 +68,15 @@ pub fn name(config: &Config, files: &dyn Files) -> String {
 pub async fn start(
     config: &Config,
     root: &crate::config::RootCredentials,
-    (router, remotes, cache): (&Router, Arc<RemoteRegistry>, Option<Arc<BodyCache>>),
+    (router, remotes, cache, minio): (&Router, Arc<RemoteRegistry>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
     (seams, providers): (&Seams, OidcNets),
     metrics: Arc<GatewayMetrics>,
     faults: Option<&FaultInjector>,
     audit: AuditLog,
 ) -> Result<(Gateway, S3Service, Arc<Keyring>), StartError> {
-    let key = RootKey::new(root.access.clone(), SigningSecret::new(root.secret.reveal()))?;
+    let (access, secret) = (root.access.clone(), SigningSecret::new(root.secret.reveal()));
+    let key =
+        if minio.is_some() { RootKey::with_any_characters(access, secret) } else { RootKey::new(access, secret) }?;
     let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key.clone());
     gateway.domains = config.s3_domains.clone();
     gateway.limits = config.limits.clone();
@@ -91,7 +94,9 @@ pub async fn start(
     gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
     gateway.sampling = config.sampling;
+    gateway.minio.clone_from(&minio);
     let mut s3 = S3Config::new(root.access.clone());
+    s3.minio = minio;
     s3.inline_max = config.inline_max;
     s3.lifecycle_day_ms = config.lifecycle_day_ms;
     s3.default_ownership = config.default_ownership;

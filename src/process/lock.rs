@@ -7,6 +7,8 @@ use holdfast_replica::file::Files;
 
 use crate::process::unusable;
 
+pub const MIGRATION_GUIDE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/moving-in.md");
+
 /// The data directory cannot be locked. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
@@ -19,6 +21,35 @@ pub enum LockError {
     },
     #[error("data directory {}: in use by another process", path.display())]
     Taken { path: PathBuf },
+    #[error(
+        "data directory {}: it holds MinIO's data (.minio.sys), which Holdfast cannot read; start with an empty volume, \
+         and migrate the objects from a running MinIO: {MIGRATION_GUIDE}",
+        path.display()
+    )]
+    Minio { path: PathBuf },
+    #[error(
+        "data directory {0}: it was written under the name `minio`; start under that name again, or use `holdfast \
+         server --data {0}/.holdfast --cluster-secret-file {0}/.holdfast/cluster-secret`",
+        path.display()
+    )]
+    DropIn { path: PathBuf },
+}
+
+/// Whether MinIO has used the directory.
+pub fn has_minio_data(directory: &Path) -> bool {
+    directory.join(".minio.sys").symlink_metadata().is_ok()
+}
+
+/// Refuses a directory whose data would be hidden by a new, empty store. A store that an earlier release created next
+/// to such data keeps working.
+fn check_unused(directory: &Path) -> Result<(), LockError> {
+    let path = directory.to_owned();
+    match () {
+        () if ["identity", "dev.json"].iter().any(|name| directory.join(name).is_file()) => Ok(()),
+        () if has_minio_data(directory) => Err(LockError::Minio { path }),
+        () if directory.join(".holdfast/identity").is_file() => Err(LockError::DropIn { path }),
+        () => Ok(()),
+    }
 }
 
 /// Holds the lock on a data directory until it is dropped.
@@ -30,13 +61,14 @@ pub enum LockError {
 pub struct DataLock(#[expect(dead_code, reason = "held, never read")] std::fs::File);
 
 impl DataLock {
-    /// Creates the directory if necessary and locks it.
+    /// Creates the directory if necessary and locks it. Writes nothing to a directory that MinIO has used.
     #[expect(clippy::disallowed_types, reason = "as above")]
     pub fn take(files: &dyn Files, directory: &Path) -> Result<DataLock, LockError> {
         let unusable = |path: &Path, error: io::Error| LockError::Unusable {
             path: directory.to_owned(),
             why: unusable::explain(directory, path, &error),
         };
+        check_unused(directory)?;
         files.create_dir_all(directory).map_err(|error| unusable(directory, error))?;
         let path = directory.join("lock");
         let file = std::fs::File::options().create(true).append(true).open(&path);

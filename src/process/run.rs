@@ -17,7 +17,6 @@ use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
 use crate::config::{Config, LogConfig, peers};
-use crate::host;
 use crate::process::compose::{self, Process, ProcessPlan};
 use crate::process::container::{self, DataLocation};
 use crate::process::lock::DataLock;
@@ -25,6 +24,7 @@ use crate::process::sockets::Sockets;
 use crate::process::traces::{self, Exporter};
 use crate::release::Release;
 use crate::tls::{self, Port, Tls, TlsNet};
+use crate::{host, minio};
 
 /// Threads for the few calls that block outside of lanes.
 const BLOCKING_MAX: usize = 16;
@@ -36,7 +36,27 @@ type Exporting = (Exporter, Arc<dyn Net>);
 
 /// Runs until a signal or a fatal error.
 pub fn run(release: Release, role: CommandRole, nodes: usize, flags: Flags) -> ExitCode {
-    let (config, exporter) = match configure(release, role, flags) {
+    let load = || -> Result<_, AnyError> {
+        let settings = flags.load()?;
+        Ok((LogConfig::new(&settings)?, Config::new(role, &settings, &host::read)?, is_default(&settings, "s3-listen")))
+    };
+    let (log, mut config, default_listen) = match load() {
+        Ok(loaded) => loaded,
+        Err(error) => return print_error(USAGE_ERROR, &error),
+    };
+    if role == CommandRole::Dev && default_listen && container::inside() {
+        // A container's loopback interface is not reachable from the host.
+        config.s3_listen = "[::]:9000".to_owned();
+        if !config.console.chosen {
+            config.console.listen = "[::]:9004".to_owned();
+        }
+    }
+    serve(Config { release, ..config }, &log, nodes)
+}
+
+/// Like [`run`], with a finished configuration.
+pub fn serve(config: Config, log: &LogConfig, nodes: usize) -> ExitCode {
+    let (config, exporter) = match configure(config, log) {
         Ok(configured) => configured,
         Err(error) => return print_error(USAGE_ERROR, &error),
     };
@@ -79,22 +99,12 @@ fn raise_file_limit() -> u64 {
     if raised.is_ok() { limit.maximum } else { limit.current }.unwrap_or(u64::MAX)
 }
 
-fn configure(release: Release, role: CommandRole, flags: Flags) -> Result<(Config, Option<Exporting>), AnyError> {
-    let settings = flags.load()?;
-    let log = LogConfig::new(&settings)?;
-    let mut config = Config { release, ..Config::new(role, &settings, &host::read)? };
+fn configure(mut config: Config, log: &LogConfig) -> Result<(Config, Option<Exporting>), AnyError> {
     config.limits = config.limits.within_files(raise_file_limit());
-    if role == CommandRole::Dev && is_default(&settings, "s3-listen") && container::inside() {
-        // A container's loopback interface is not reachable from the host.
-        config.s3_listen = "[::]:9000".to_owned();
-        if !config.console.chosen {
-            config.console.listen = "[::]:9004".to_owned();
-        }
-    }
     // Values that are not UTF-8 cannot be ours.
     let variable = |name: &str| std::env::var(name).ok();
-    let Some(traced) = traces::settings(&variable, &config.name, release.version)? else {
-        logging::start(&log, None)?;
+    let Some(traced) = traces::settings(&variable, &config.name, config.release.version)? else {
+        logging::start(log, None)?;
         return Ok((config, None));
     };
     config.sampling = traced.sampling;
@@ -107,7 +117,7 @@ fn configure(release: Release, role: CommandRole, flags: Flags) -> Result<(Confi
         }
     };
     let (spans, exporter) = traces::exporter(traced, sources.clock);
-    logging::start(&log, Some(spans))?;
+    logging::start(log, Some(spans))?;
     Ok((config, Some((exporter, net))))
 }
 
@@ -179,6 +189,9 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         if config.role == CommandRole::Dev {
             print!("{}", dev::greeting(&config, nodes, began.elapsed(), home));
         }
+        if config.minio.is_some() {
+            minio::startup::announce(&config);
+        }
         std::future::pending::<()>().await;
     };
     let at_work = async {
@@ -233,6 +246,8 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
     } else {
         if config.role.has_gateway() {
             config.s3_listen = sockets.bind(&config.s3_listen, "S3").await?;
+        }
+        if !config.console.listen.is_empty() {
             config.console.listen = match sockets.bind(&config.console.listen, "the web console").await {
                 // Only one process per machine gets the default port; the others must still start after an upgrade.
                 Err(taken) if !config.console.chosen => {
@@ -241,6 +256,11 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
                 }
                 bound => bound?,
             };
+        }
+        if config.minio.is_some() {
+            let plan = minio::startup::plan(config, sockets, certificates, &RealFiles, &*seams.random).await?;
+            protect(&plan);
+            return Ok(plan);
         }
         config.admin_listen = sockets.bind(&config.admin_listen, "the admin API").await?;
         config.ops_listen = sockets.bind(&config.ops_listen, "metrics and health").await?;
@@ -263,6 +283,8 @@ fn protect(plan: &ProcessPlan) {
         listeners.push((Port::S3, &config.s3_listen, "S3"));
         listeners.push((Port::Console, &config.console.listen, "web console"));
     }
+    let loopback = config.minio.as_ref().and_then(|minio| minio.loopback_listen.as_ref());
+    listeners.extend(loopback.map(|address| (Port::S3, address, "S3")));
     for (port, address, purpose) in listeners {
         match tls.server(port).filter(|_| config.tls.covers(port)) {
             Some(acceptor) => sockets.protect(address, acceptor),

@@ -13,6 +13,7 @@ use time::{OffsetDateTime, PrimitiveDateTime};
 use super::required::{RequiredAction, RequirementReason};
 use super::upload;
 use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, Params, Provenance, Tags};
+use crate::form;
 use crate::guard::query;
 use crate::operation::Operation;
 use crate::policy::condition::{Condition, ConditionCheck, fold};
@@ -139,9 +140,25 @@ impl SignatureLocation<'_> {
         }
     }
 
-    /// The age of the date that the signature covers. A date elsewhere in the request is not verified.
+    fn is_version_2(self) -> bool {
+        match self {
+            Self::Header(_) => false,
+            Self::Query(call) => {
+                query::pairs(call.head.uri.query().unwrap_or_default()).any(|pair| pair.name == "Signature")
+            }
+            Self::Form(call) => call.form().is_some_and(form::version_2::is_used),
+        }
+    }
+
+    fn version(self) -> &'static str {
+        if self.is_version_2() { "AWS" } else { "AWS4-HMAC-SHA256" }
+    }
+
+    /// The age of the date that the signature covers. A date elsewhere in the request is not verified. Version 2 signs
+    /// no date, so its signatures exceed every age limit.
     fn age_ms(self, now_ms: u64) -> Option<i128> {
         let date = match self {
+            _ if self.is_version_2() => return Some(now_ms.into()),
             Self::Header(None) => return Some(0),
             Self::Header(Some(call)) => call.head.headers.get("x-amz-date")?.to_str().ok()?.into(),
             Self::Query(call) => query::pairs(call.head.uri.query()?).find(|pair| pair.name == "X-Amz-Date")?.value,
@@ -208,7 +225,7 @@ impl RequestFacts<'_> {
             ActionKey::ResourceAccount => ACCOUNT.to_owned(),
             ActionKey::AuthType => context.signature()?.auth_type().to_owned(),
             ActionKey::SignatureAge => context.signature()?.age_ms(context.now_ms)?.to_string(),
-            ActionKey::SignatureVersion => context.signature().map(|_| "AWS4-HMAC-SHA256".to_owned())?,
+            ActionKey::SignatureVersion => context.signature()?.version().to_owned(),
             ActionKey::ContentSha256 => match context.signature()? {
                 SignatureLocation::Header(Some(call)) => call.head.payload_hash()?.to_owned(),
                 SignatureLocation::Header(None) | SignatureLocation::Query(_) => "UNSIGNED-PAYLOAD".to_owned(),

@@ -222,7 +222,7 @@ impl Keyring {
     pub async fn identify(&self, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
         if self.root.is(access_key) {
             no_token(token)?;
-            return Ok(CallerIdentity::Root { access_key: access_key.into() });
+            return Ok(CallerIdentity::Root { access_key: self.root.access_key().into() });
         }
         let directory = self.copy_for(access_key).await?;
         if self.sessions.is_one(access_key) {

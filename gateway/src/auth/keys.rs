@@ -46,6 +46,7 @@ pub enum KeyError {
 #[derive(Clone, Debug)]
 pub struct RootKey {
     access_key: String,
+    alias: Option<String>,
     secret_key: SigningSecret,
 }
 
@@ -57,15 +58,26 @@ impl RootKey {
         if !(3..=128).contains(&access_key.len()) || !access_key.bytes().all(legal) {
             return Err(KeyError::AccessKey);
         }
+        Self::with_any_characters(access_key, secret_key)
+    }
+
+    /// Validates only the length of the secret, for access keys that were chosen for MinIO.
+    pub fn with_any_characters(access_key: String, secret_key: SigningSecret) -> Result<Self, KeyError> {
         if secret_key.expose().len() < 8 {
             return Err(KeyError::SecretKey);
         }
-        Ok(Self { access_key, secret_key })
+        let alias = access_key.contains('/').then(|| access_key.replace('/', "%2F"));
+        Ok(Self { access_key, alias, secret_key })
     }
 
     /// The access key ID.
     pub fn access_key(&self) -> &str {
         &self.access_key
+    }
+
+    /// The spelling without slashes, if the access key has any.
+    pub fn alias(&self) -> Option<&str> {
+        self.alias.as_deref()
     }
 
     /// The secret access key.
@@ -75,11 +87,13 @@ impl RootKey {
 
     /// Whether `access_key` is the root key. The time taken depends only on its length.
     pub fn is(&self, access_key: &str) -> bool {
-        same(self.access_key.as_bytes(), access_key.as_bytes())
+        let is = |known: &str| same(known.as_bytes(), access_key.as_bytes());
+        is(&self.access_key) || self.alias().is_some_and(is)
     }
 }
 
-fn same(one: &[u8], other: &[u8]) -> bool {
+/// Compares in constant time.
+pub(super) fn same(one: &[u8], other: &[u8]) -> bool {
     let differing = one.iter().zip(other).fold(0, |sum, (a, b)| sum | std::hint::black_box(a ^ b));
     one.len() == other.len() && differing == 0
 }

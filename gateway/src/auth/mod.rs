@@ -14,6 +14,7 @@ pub mod required;
 pub mod rights;
 pub mod session;
 pub mod sign;
+pub(crate) mod slashes;
 mod upload;
 
 pub use self::access::{AccessChecker, AccessPermit};

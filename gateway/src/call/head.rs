@@ -6,7 +6,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Uri, Version, header};
 use s3s_sigv4::{AmzDate, AuthorizationV4, CredentialV4, Payload};
 
-use crate::guard::query;
+use crate::guard::{query, version_2};
 
 /// The parts of a request that its signature covers.
 #[derive(Clone, Debug)]
@@ -90,11 +90,16 @@ impl SignedHead {
         let value = |name: &str| query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
         let credential = CredentialV4::parse(value("X-Amz-Credential")?).ok()?;
         let date = AmzDate::parse(value("X-Amz-Date")?).ok()?;
-        let names: Vec<&str> = value("X-Amz-SignedHeaders")?.split(';').collect();
+        Some(told(&self.presigned_canonical_request()?, &credential, value("X-Amz-Signature")?, &date))
+    }
+
+    /// The canonical request of a presigned URL; `None` if the URL does not list its signed headers.
+    pub fn presigned_canonical_request(&self) -> Option<String> {
+        let query = self.query();
+        let (_, names) = query.iter().find(|(name, _)| name == "X-Amz-SignedHeaders")?;
+        let names: Vec<&str> = names.split(';').collect();
         let headers = self.signed(&names);
-        let path = self.path();
-        let canonical = s3s_sigv4::create_presigned_canonical_request(self.method.as_str(), &path, &query, &headers);
-        Some(told(&canonical, &credential, value("X-Amz-Signature")?, &date))
+        Some(s3s_sigv4::create_presigned_canonical_request(self.method.as_str(), &self.path(), &query, &headers))
     }
 
     fn header(&self, name: &str) -> Option<&str> {
@@ -134,7 +139,8 @@ const IN_QUERY: [&str; 6] =
 /// The same target without the parameters of a presigned URL.
 fn without_signature(uri: &Uri) -> Uri {
     let Some(query) = uri.query() else { return uri.clone() };
-    let rest = query.split('&').filter(|one| !query::pairs(one).any(|pair| IN_QUERY.contains(&pair.name.as_ref())));
+    let signs = |name: &str| IN_QUERY.contains(&name) || version_2::SIGNATURE.contains(&name);
+    let rest = query.split('&').filter(|one| !query::pairs(one).any(|pair| signs(&pair.name)));
     let target = format!("{}?{}", uri.path(), rest.collect::<Vec<_>>().join("&"));
     let mut parts = uri.clone().into_parts();
     // Removing parameters from a valid target leaves it valid.

@@ -10,6 +10,7 @@ pub mod fields;
 pub mod plain;
 pub mod policy;
 pub mod signature;
+pub mod version_2;
 
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use s3s::S3Error;
 
-use crate::auth::Keyring;
-use crate::call::Call;
+use crate::auth::{Keyring, slashes};
+use crate::call::{Call, FormFields};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// The reason why a form is rejected.
@@ -43,8 +44,10 @@ pub struct FormValidator {
     pub clock: Arc<dyn Clock>,
     /// Generates multipart boundaries.
     pub random: Arc<dyn Random>,
-    /// The region that signatures must name.
-    pub region: String,
+    /// The region that signatures must name; `None` accepts any.
+    pub region: Option<String>,
+    /// Whether Signature Version 2 is accepted.
+    pub version_2: bool,
 }
 
 impl FormValidator {
@@ -59,9 +62,18 @@ impl FormValidator {
     ) -> Result<s3s::Body, FormRejection> {
         let (fields, file) = fields::read(parts, body).await?;
         let now_ms = self.clock.unix_millis();
-        if let Some(signed) = signature::signed(&fields)? {
-            call.identify(signed.check(self, now_ms).await?);
-            policy::PostPolicy::parse(signed.policy)?.judge(&fields, bucket, file.len, now_ms)?;
+        // The policy applies to the original fields.
+        let aliased = self.with_root_alias(&fields);
+        let signed = if self.version_2 && version_2::is_used(&fields) {
+            Some(version_2::check(self, &fields).await?)
+        } else if let Some(signed) = signature::signed(aliased.as_ref().unwrap_or(&fields))? {
+            Some((signed.check(self, now_ms).await?, signed.policy))
+        } else {
+            None
+        };
+        if let Some((signer, policy)) = signed {
+            call.identify(signer);
+            policy::PostPolicy::parse(policy)?.judge(&fields, bucket, file.len, now_ms)?;
         }
         let plain = plain::NormalizedForm::of(&fields, file.len, self.random.as_ref())?;
         let text = |text: String| HeaderValue::try_from(text).map_err(|_| malformed());
@@ -77,6 +89,14 @@ impl FormValidator {
         }
         call.read_form(fields);
         Ok(plain.body(file.stream))
+    }
+
+    /// The fields with a credential that can be parsed, if the root access key has [slashes].
+    fn with_root_alias(&self, fields: &FormFields) -> Option<FormFields> {
+        let credential = slashes::in_credential(fields.get("x-amz-credential")?, self.keyring.root())?;
+        let mut fields = fields.clone();
+        *fields.get_mut("x-amz-credential")? = credential;
+        Some(fields)
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use super::version_2;
 use crate::call::FormFields;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
@@ -61,7 +62,9 @@ impl PostPolicy {
             return Err(violated("Policy expired."));
         }
         for (name, _) in fields.iter() {
-            let free = matches!(name, "x-amz-signature" | "policy" | "file") || name.starts_with("x-ignore-");
+            let free = matches!(name, "x-amz-signature" | "policy" | "file")
+                || name.starts_with("x-ignore-")
+                || (version_2::FIELDS.contains(&name) && version_2::is_used(fields));
             if !free && !self.conditions.iter().any(|condition| condition.field() == Some(name)) {
                 return Err(violated(format!("Extra input fields: {name}")));
             }

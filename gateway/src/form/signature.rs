@@ -61,7 +61,7 @@ pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRef
 impl FormSignature<'_> {
     /// Verifies the signature and identifies the signer.
     pub async fn check(&self, judge: &FormValidator, now_ms: u64) -> Result<CallerIdentity, FormRejection> {
-        self.scope(&judge.region)?;
+        self.scope(judge.region.as_deref().unwrap_or(self.credential.aws_region))?;
         self.age(now_ms)?;
         let CredentialV4 { access_key_id, aws_region, aws_service, .. } = self.credential;
         let secret =
@@ -131,13 +131,17 @@ impl FormSignature<'_> {
         Ok(())
     }
 
-    /// 403 `SignatureDoesNotMatch`, with the string to sign.
     fn mismatch(&self) -> GuardRefusal {
-        let message = "The request signature we calculated does not match the signature you provided. Check your key and \
-                       signing method.";
-        GuardRefusal::new(StatusCode::FORBIDDEN, "SignatureDoesNotMatch", message, RefusalCause::Credentials)
-            .with("AWSAccessKeyId", self.credential.access_key_id)
-            .with("StringToSign", self.policy)
-            .with("SignatureProvided", self.signature)
+        mismatch(self.credential.access_key_id, self.policy, self.signature)
     }
+}
+
+/// 403 `SignatureDoesNotMatch`, with the string to sign.
+pub(super) fn mismatch(access_key: &str, policy: &str, signature: &str) -> GuardRefusal {
+    let message = "The request signature we calculated does not match the signature you provided. Check your key and \
+                   signing method.";
+    GuardRefusal::new(StatusCode::FORBIDDEN, "SignatureDoesNotMatch", message, RefusalCause::Credentials)
+        .with("AWSAccessKeyId", access_key)
+        .with("StringToSign", policy)
+        .with("SignatureProvided", signature)
 }

@@ -3,7 +3,7 @@
 //! s3s verifies the signature itself. This module covers what s3s does not: credentials in both the header and the
 //! query, session tokens without a session key, a signature that does not cover `host` (which could be replayed against
 //! another cluster with the same key), an incomplete presigned URL (which would count as anonymous), and the retired
-//! Signature Version 2.
+//! Signature Version 2, unless [`super::version_2`] has admitted it.
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
@@ -11,6 +11,7 @@ use s3s_sigv4::CredentialV4;
 
 use super::query::{self, QueryPair};
 use super::refusal::{GuardRefusal, RefusalCause};
+use super::version_2::PresignedV2;
 use crate::operation::Operation;
 
 /// The prefix of the access key IDs of sessions. No other key may use it.
@@ -47,7 +48,8 @@ impl QueryCredentials {
             "X-Amz-Algorithm" => self.version_4 = true,
             "X-Amz-Signature" => (self.version_4, self.signature) = (true, true),
             "X-Amz-SignedHeaders" => self.signs_host = covers_host(&pair.value),
-            "Signature" | "AWSAccessKeyId" => self.version_2 = true,
+            "AWSAccessKeyId" => (self.version_2, self.session_key) = (true, pair.value.starts_with(SESSION_PREFIX)),
+            "Signature" => self.version_2 = true,
             name if name.eq_ignore_ascii_case("x-amz-security-token") => self.token = true,
             _ => {}
         }
@@ -58,7 +60,7 @@ impl QueryCredentials {
 pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), GuardRefusal> {
     let in_query = QueryCredentials::read(query);
     let in_header = parts.headers.get(header::AUTHORIZATION);
-    if in_query.version_2 && in_header.is_none() {
+    if in_query.version_2 && in_header.is_none() && parts.extensions.get::<PresignedV2>().is_none() {
         return Err(unsupported_version());
     }
     let session_key = in_query.session_key || in_header.is_some_and(names_session_key);

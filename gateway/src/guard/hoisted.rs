@@ -8,9 +8,10 @@ use http::{HeaderName, HeaderValue};
 
 use super::query;
 use super::refusal::{GuardRefusal, RefusalCause};
+use super::version_2::PresignedV2;
 
 const PREFIX: &str = "x-amz-";
-/// The signature's own parameters, and those that replace one of its headers.
+/// The parameters of a version 4 signature, and those that replace one of its headers.
 const SIGNATURE: [&str; 8] = [
     "x-amz-algorithm",
     "x-amz-content-sha256",
@@ -30,13 +31,14 @@ pub struct HoistedHeaders(pub Arc<[HeaderName]>);
 /// same value.
 pub fn lift(parts: &mut Parts) -> Result<HoistedHeaders, GuardRefusal> {
     let query = parts.uri.query().unwrap_or_default();
-    if !query::pairs(query).any(|pair| pair.name.eq_ignore_ascii_case("x-amz-signature")) {
+    let version_2 = parts.extensions.get::<PresignedV2>().is_some();
+    if !version_2 && !query::pairs(query).any(|pair| pair.name.eq_ignore_ascii_case("x-amz-signature")) {
         return Ok(HoistedHeaders::default());
     }
     let mut lifted: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for pair in query::pairs(query) {
         let name = pair.name.to_ascii_lowercase();
-        if !name.starts_with(PREFIX) || SIGNATURE.contains(&name.as_str()) {
+        if !name.starts_with(PREFIX) || (!version_2 && SIGNATURE.contains(&name.as_str())) {
             continue;
         }
         let bad = || {

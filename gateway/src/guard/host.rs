@@ -19,7 +19,11 @@ pub enum DomainError {
 
 /// The domains under which `bucket.domain` names a bucket. Ports do not matter.
 #[derive(Clone, Debug, Default)]
-pub struct Domains(Vec<String>);
+pub struct Domains {
+    names: Vec<String>,
+    /// A name that is not a bucket's, so that `reserved.domain` is the endpoint itself.
+    reserved: Option<&'static str>,
+}
 
 impl Domains {
     /// Validates the domains. The list may be empty.
@@ -35,7 +39,12 @@ impl Domains {
             }
             accepted.push(domain);
         }
-        Ok(Self(accepted))
+        Ok(Self { names: accepted, reserved: None })
+    }
+
+    /// Treats `name.domain` like the domain itself.
+    pub fn reserving(self, name: Option<&'static str>) -> Self {
+        Self { reserved: name, ..self }
     }
 
     /// The bucket in `host`, which may have a port. Fails if `host` is not a valid host name.
@@ -44,9 +53,9 @@ impl Domains {
         if is_address(host) || is_address(name) {
             return Ok(None);
         }
-        for domain in &self.0 {
+        for domain in &self.names {
             if let Some(bucket) = prefix_of(without_final_dot(name), domain) {
-                return Ok(Some(bucket).filter(|bucket| !bucket.is_empty()));
+                return Ok(Some(bucket).filter(|bucket| !bucket.is_empty() && Some(*bucket) != self.reserved));
             }
         }
         if is_host_name(name) {

@@ -21,6 +21,7 @@ pub mod query;
 pub mod refusal;
 pub mod request_id;
 pub mod selection;
+pub mod version_2;
 
 use http::request::Parts;
 

@@ -32,7 +32,7 @@ impl CrossOrigin {
         shared: &GatewayShared,
         mut answer: Response<ResponseContent>,
     ) -> Response<ResponseContent> {
-        if let Some(rules) = cors_rules(shared, self.bucket.as_deref()).await {
+        if let Some(rules) = cors_rules(shared, self.bucket.as_deref(), &self.headers).await {
             let allowed = cors::actual(&self.headers, self.method.as_str(), &rules);
             answer.headers_mut().extend(allowed);
         }
@@ -40,18 +40,24 @@ impl CrossOrigin {
     }
 }
 
-async fn cors_rules(shared: &GatewayShared, bucket: Option<&str>) -> Option<CORSConfiguration> {
-    match shared.buckets.as_ref()?.find(bucket?).await {
-        BucketLookup::Found(bucket) => crate::s3::document::cors_rules(&bucket).ok()?,
-        BucketLookup::Missing | BucketLookup::Unknown => None,
-    }
+async fn cors_rules(shared: &GatewayShared, bucket: Option<&str>, headers: &HeaderMap) -> Option<CORSConfiguration> {
+    let own = match bucket {
+        None => None,
+        Some(name) => match shared.buckets.as_ref()?.find(name).await {
+            BucketLookup::Found(bucket) => crate::s3::document::cors_rules(&bucket).ok()?,
+            BucketLookup::Missing => None,
+            // The bucket may have stricter rules than the default.
+            BucketLookup::Unknown => return None,
+        },
+    };
+    own.or_else(|| Some(shared.minio.as_ref()?.cors_rules(headers)))
 }
 
 /// Answers a preflight.
 pub async fn preflight(shared: &GatewayShared, parts: &Parts, completion: &Completion) -> Response<ResponseContent> {
     let allowed = match guard::inspect_preflight(parts, &shared.domains, &shared.limits) {
         Ok((kind, bucket)) => {
-            let rules = cors_rules(shared, bucket.as_deref()).await;
+            let rules = cors_rules(shared, bucket.as_deref(), &parts.headers).await;
             cors::preflight(&parts.headers, kind, rules.as_ref()).map_err(|refusal| *refusal)
         }
         Err(refusal) => Err(refusal),

@@ -21,11 +21,13 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, listing_metadata};
+use super::{GatewayShared, READY_PATH, listing_metadata, minio};
+use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
+use crate::guard::version_2::{self, PresignedV2};
 use crate::guard::{self, cors, document, error_xml, head};
 use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
@@ -49,6 +51,9 @@ pub async fn answer(
     scheduler::light();
     let (mut parts, incoming) = request.into_parts();
     head::fold(&mut parts.headers);
+    if shared.root.alias().is_some() {
+        slashes::replace(&mut parts, &shared.root);
+    }
     let mut completion = Completion::new(shared.clone(), &pulse, &parts);
     let chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
     let http1 = parts.version <= Version::HTTP_11;
@@ -61,6 +66,12 @@ pub async fn answer(
     let answer = if parts.uri.path() == READY_PATH && matches!(parts.method, Method::GET | Method::HEAD) {
         completion.operation = Operation::Health;
         ready(&shared)
+    } else if let Some(answer) = minio::health(&shared, &parts).await {
+        completion.operation = Operation::Health;
+        match shared.minio.is_some() && cors::is_cross_origin(&parts.headers) {
+            true => Box::pin(cross_origin(&shared, &parts).allow(&shared, answer)).await,
+            false => answer,
+        }
     } else if parts.method == Method::OPTIONS {
         completion.operation = Operation::Preflight;
         Box::pin(preflight(&shared, &parts, &completion)).await
@@ -151,11 +162,17 @@ async fn admit(
             RefusalCause::Fault,
         ));
     }
+    if shared.minio.is_some() {
+        version_2::admit(parts)?;
+    }
     let lifted = hoisted::lift(parts)?;
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();
     head::hide_form(parts, inspected.operation);
     completion.permit = Some(make_room(shared, head::length(&parts.headers)).await?);
+    if let Some(defaults) = &shared.minio {
+        Box::pin(minio::prepare(shared, defaults, parts, inspected.operation)).await;
+    }
     Ok((inspected.operation, lifted))
 }
 
@@ -204,9 +221,15 @@ async fn dispatch(
         if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
     let whose = completion.context();
     let mut called = {
+        let exceptions = rules::Exceptions {
+            lifted: call.lifted.clone(),
+            streams: route::has_utf8_header(call),
+            any_region: shared.minio.as_ref().is_some_and(|minio| minio.accepts_any_region(call.operation)),
+            version_2: parts.extensions.get::<PresignedV2>().is_some(),
+        };
         // The future is kilobytes in size, and each wrapper would copy it.
         let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
-        context::within(whose, rules::within(call.lifted.clone(), route::has_utf8_header(call), called)).await
+        context::within(whose, rules::within(exceptions, called)).await
     };
     // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.
     let legible = match called.as_mut().ok().and_then(|response| route::second_pass(call, response)) {

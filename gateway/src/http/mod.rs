@@ -23,6 +23,7 @@ mod failure;
 mod frontend;
 mod last_chunk;
 mod listing_metadata;
+mod minio;
 mod overload;
 mod registry;
 
@@ -52,6 +53,7 @@ use crate::guard::refusal::RefusalCause;
 use crate::guard::request_id::RequestIds;
 use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
+use crate::minio::{MinioDefaults, RESERVED_BUCKET};
 use crate::policy::value::IpNetwork;
 use crate::s3s::protocol;
 use crate::sampling::Sampling;
@@ -102,6 +104,8 @@ pub struct GatewayConfig {
     pub sampling: Sampling,
     /// While set, every request gets a 503, because the fault API simulates a crash of the process.
     pub closed: Arc<AtomicBool>,
+    /// Set only if the program was started under the name `minio`.
+    pub minio: Option<MinioDefaults>,
 }
 
 impl GatewayConfig {
@@ -122,6 +126,7 @@ impl GatewayConfig {
             access_log: AccessLog::default(),
             sampling: Sampling::default(),
             closed: Arc::default(),
+            minio: None,
         }
     }
 }
@@ -168,6 +173,10 @@ struct GatewayShared {
     audit: Auditor,
     clock: Arc<dyn Clock>,
     metrics: Arc<GatewayMetrics>,
+    root: RootKey,
+    minio: Option<MinioDefaults>,
+    /// Cancelled when the process has been ready for the first time.
+    started: CancellationToken,
     /// Cancelled when the gateway keeps serving but directs clients to other gateways.
     leaving: CancellationToken,
     stop: CancellationToken,
@@ -228,7 +237,8 @@ impl Gateway {
         readiness: Readiness,
         metrics: Arc<GatewayMetrics>,
     ) -> Result<Self, GatewayError> {
-        let domains = Domains::new(&config.domains)?;
+        let domains = Domains::new(&config.domains)?.reserving(config.minio.as_ref().map(|_| RESERVED_BUCKET));
+        let any_region = config.minio.as_ref().is_some_and(|minio| minio.any_region);
         let keyring = config.keyring.clone().unwrap_or_else(|| {
             Arc::new(Keyring::new(config.root.clone(), &ClusterSecret::new(""), seams.clock.clone(), None))
         });
@@ -270,7 +280,8 @@ impl Gateway {
                 keyring: keyring.clone(),
                 clock: seams.clock.clone(),
                 random: seams.random.clone(),
-                region: config.region.clone(),
+                region: (!any_region).then(|| config.region.clone()),
+                version_2: config.minio.is_some(),
             },
             region: HeaderValue::try_from(&config.region).map_err(|_| GatewayError::Region(config.region.clone()))?,
             readiness,
@@ -279,6 +290,9 @@ impl Gateway {
             audit: config.audit.clone(),
             clock: seams.clock.clone(),
             metrics,
+            root: config.root,
+            minio: config.minio,
+            started: CancellationToken::new(),
             leaving: leaving.clone(),
             stop: stop.clone(),
             kill: kill.clone(),
@@ -301,6 +315,16 @@ impl Gateway {
     /// Serves another listener with `front`, with or without TLS, until the gateway is stopped.
     pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Frontend>) {
         self.accept(listener, ListenerKind { secure, front: Some(front) });
+    }
+
+    /// Serves S3 on another listener too.
+    pub fn also_listen(&self, listener: Box<dyn Listener>, secure: bool) {
+        self.accept(listener, ListenerKind { secure, front: None });
+    }
+
+    /// Records that the process has finished starting. MinIO's health endpoints fail until then.
+    pub fn started(&self) {
+        self.shared.started.cancel();
     }
 
     fn accept(&self, listener: Box<dyn Listener>, entry: ListenerKind) {

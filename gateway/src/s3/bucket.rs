@@ -26,7 +26,9 @@ use super::{ResponseStatus, S3Service, tags};
 use crate::call::Call;
 use crate::error::of_route;
 use crate::header::PLACEMENT;
+use crate::minio::RESERVED_BUCKET;
 use crate::ownership::Ownership;
+use crate::policy::principal::ACCOUNT;
 
 /// The region in which re-creating a bucket that you own succeeds, and for which `GetBucketLocation` returns an empty
 /// location.
@@ -46,36 +48,47 @@ fn placement(headers: &HeaderMap) -> S3Result<Placement> {
 pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3Result<S3Response<CreateBucketOutput>> {
     let input = &mut req.input;
     let name: BucketName = input.bucket.parse().map_err(|_| s3_error!(InvalidBucketName))?;
+    let minio = s3.config.minio.as_ref();
+    if minio.is_some() && name.as_str() == RESERVED_BUCKET {
+        return Err(s3_error!(InvalidBucketName, "The bucket name {RESERVED_BUCKET} is reserved."));
+    }
     let placement = placement(&req.headers)?;
     let lock = input.object_lock_enabled_for_bucket == Some(true);
     if input.bucket_namespace.as_ref().is_some_and(|namespace| namespace.as_str() != BucketNamespace::GLOBAL) {
         return Err(not_implemented("The account regional bucket namespace"));
     }
-    let controls = input.object_ownership.as_ref().map(|controls| controls.as_str().parse::<Ownership>());
+    // MinIO ignores this header, so a public ACL that comes with it must not take effect.
+    let controls = input
+        .object_ownership
+        .as_ref()
+        .filter(|_| minio.is_none())
+        .map(|controls| controls.as_str().parse::<Ownership>());
     let controls =
         controls.transpose().map_err(|error| s3_error!(InvalidArgument, "x-amz-object-ownership: {error}"))?;
     let configuration = input.create_bucket_configuration.take().unwrap_or_default();
     if let Some(location) = configuration.location_constraint
         && !location.as_str().is_empty()
         && location.as_str() != s3.config.region
+        && !minio.is_some_and(|minio| minio.any_region)
     {
         return Err(s3_error!(InvalidLocationConstraint));
     }
     let tags = tags::of_bucket(configuration.tags.unwrap_or_default())?;
     let Some(owner) = requester(&req.extensions) else { return Err(s3_error!(AccessDenied)) };
+    let owner = if minio.is_some() { ACCOUNT.to_owned() } else { owner };
     let parties = AclOwners { owner: &owner, bucket: &owner, object: false };
     let said = acl_request!(bucket input);
     let list = match controls.unwrap_or(s3.config.default_ownership).lists_count() {
         true => said.list(&parties)?,
-        false => said.changes_nothing(&owner).map(|()| None).map_err(with_ownership)?,
+        false => s3.check_disabled_acl(&said, &owner).map(|()| None).map_err(with_ownership)?,
     };
     let list = list.unwrap_or_else(|| Acl::private(&owner));
     let list = s3.resolve(list, &parties).await?;
     let documents = Ownership::documents(controls, s3.config.default_ownership, &list);
     match s3.router.create_bucket(name.clone(), owner.clone(), placement, tags, (lock, documents)).await {
         Ok(_) => {}
-        Err(RouteError::Root(RootRefusal::BucketExists(bucket))) if bucket.owner == owner => {
-            if s3.config.region != CLASSIC_REGION {
+        Err(RouteError::Root(RootRefusal::BucketExists(bucket))) if bucket.owner == owner || minio.is_some() => {
+            if s3.config.region != CLASSIC_REGION || minio.is_some() {
                 return Err(s3_error!(BucketAlreadyOwnedByYou));
             }
         }

@@ -265,6 +265,12 @@ pub fn allowed(bucket: &Bucket, list: &Acl) -> S3Result<()> {
 }
 
 impl S3Service {
+    /// Checks the ACL of a request to a bucket with ACLs disabled. Under MinIO's defaults, a canned ACL is ignored.
+    pub(super) fn check_disabled_acl(&self, request: &AclRequest<'_>, owner: &str) -> S3Result<()> {
+        let ignored = |name: &&str| self.config.minio.is_some() && CANNED.contains(name);
+        AclRequest { canned: request.canned.filter(|name| !ignored(name)), ..*request }.changes_nothing(owner)
+    }
+
     /// Fails unless each id in the list is the canonical id of a user or role that exists.
     pub(super) async fn resolve(&self, list: Acl, parties: &AclOwners<'_>) -> S3Result<Acl> {
         let known = [parties.owner, parties.bucket, ANONYMOUS, &self.config.root_access_key];
@@ -307,7 +313,7 @@ impl S3Service {
     ) -> S3Result<(String, Option<Acl>)> {
         let ownership = Ownership::of(bucket);
         if !ownership.lists_count() {
-            said.changes_nothing(&bucket.owner)?;
+            self.check_disabled_acl(said, &bucket.owner)?;
             return Ok((bucket.owner.clone(), None));
         }
         let given = ownership == Ownership::Preferred && said.canned == Some("bucket-owner-full-control");

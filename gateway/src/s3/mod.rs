@@ -57,6 +57,7 @@ use tokio_util::task::TaskTracker;
 pub use list::{token, untoken};
 
 use crate::cache::BodyCache;
+use crate::minio::MinioDefaults;
 use crate::ownership::Ownership;
 use crate::seal::KeyProvider;
 use crate::store::Stores;
@@ -80,6 +81,8 @@ pub struct S3Config {
     pub default_ownership: Ownership,
     /// The length of a day for lifecycle rules, in milliseconds. Only tests shorten it.
     pub lifecycle_day_ms: u64,
+    /// Set only if the program was started under the name `minio`.
+    pub minio: Option<MinioDefaults>,
 }
 
 impl S3Config {
@@ -93,6 +96,7 @@ impl S3Config {
             customer_keys_over_http: false,
             default_ownership: Ownership::Enforced,
             lifecycle_day_ms: holdfast_wire::lock::DAY_MS,
+            minio: None,
         }
     }
 }

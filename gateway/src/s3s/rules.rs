@@ -1,5 +1,4 @@
-//! The s3s configuration, with an exception for headers that were lifted from the query. s3s would reject them, because
-//! the signature does not list them as headers.
+//! The s3s configuration, with the exceptions that a single request needs.
 
 use std::sync::Arc;
 
@@ -8,13 +7,25 @@ use s3s::config::{S3Config, S3ConfigProvider};
 use crate::guard::hoisted::HoistedHeaders;
 
 tokio::task_local! {
-    static EXCEPTIONS: (HoistedHeaders, bool);
+    static EXCEPTIONS: Exceptions;
 }
 
-/// Runs `work` so that s3s accepts the `lifted` headers although they are not listed as signed. With `streams`, a
-/// [route](super::route) may receive a body of any size.
-pub fn within<F: Future>(lifted: HoistedHeaders, streams: bool, work: F) -> impl Future<Output = F::Output> {
-    EXCEPTIONS.scope((lifted, streams), work)
+/// What s3s accepts for one request only.
+#[derive(Clone, Default)]
+pub struct Exceptions {
+    /// Headers that were lifted from the query. The signature covers them, but does not list them as headers.
+    pub lifted: HoistedHeaders,
+    /// Whether a [route](super::route) may receive a body of any size.
+    pub streams: bool,
+    /// Whether the signature may name any region.
+    pub any_region: bool,
+    /// Whether the guard has admitted a URL that is presigned with Signature Version 2.
+    pub version_2: bool,
+}
+
+/// Runs `work` with these exceptions.
+pub fn within<F: Future>(exceptions: Exceptions, work: F) -> impl Future<Output = F::Output> {
+    EXCEPTIONS.scope(exceptions, work)
 }
 
 /// The s3s configuration for the current request.
@@ -22,8 +33,9 @@ pub struct Rules(pub Arc<S3Config>);
 
 impl S3ConfigProvider for Rules {
     fn snapshot(&self) -> Arc<S3Config> {
-        let (lifted, streams) = EXCEPTIONS.try_with(Clone::clone).unwrap_or_default();
-        if lifted.0.is_empty() && !streams {
+        let Exceptions { lifted, streams, any_region, version_2 } =
+            EXCEPTIONS.try_with(Clone::clone).unwrap_or_default();
+        if lifted.0.is_empty() && !streams && !any_region && !version_2 {
             return self.0.clone();
         }
         let mut rules = S3Config::clone(&self.0);
@@ -31,6 +43,10 @@ impl S3ConfigProvider for Rules {
         if streams {
             rules.custom_route_max_body_size = None;
         }
+        if any_region {
+            rules.expected_region = None;
+        }
+        rules.enable_sig_v2 = version_2;
         Arc::new(rules)
     }
 }

@@ -29,6 +29,7 @@ mod limits;
 mod lists;
 mod members;
 mod migrate;
+mod minio_mode;
 mod network;
 mod object_store;
 mod observe;

@@ -1,0 +1,83 @@
+//! The steps of a process's startup that differ in this mode.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use holdfast_replica::file::Files;
+use holdfast_replica::group::Guards;
+use holdfast_replica::node::NodeConfig;
+use holdfast_wire::seam::Random;
+
+use super::{credentials, directory};
+use crate::command::AnyError;
+use crate::config::{Config, ConfiguredPeer, ProbeAddress, peers};
+use crate::process::compose::{self, ProcessPlan};
+use crate::process::sockets::{BindError, Sockets};
+use crate::tls::{Port, Tls};
+
+/// Holdfast's usual ports, 9001 and 9002, are common choices for MinIO's console.
+pub const ADMIN_LISTEN: &str = "127.0.0.1:9701";
+pub const OPS_LISTEN: &str = "127.0.0.1:9702";
+pub const FREE_PORT: &str = "127.0.0.1:0";
+
+/// Binds the internal listeners and configures the node. The S3 and console listeners are bound already, and the data
+/// directory is locked.
+pub async fn plan(
+    mut config: Config,
+    sockets: Arc<Sockets>,
+    tls: Arc<Tls>,
+    files: &dyn Files,
+    random: &dyn Random,
+) -> Result<ProcessPlan, AnyError> {
+    if let Some(minio) = &mut config.minio {
+        minio.warnings.drain(..).for_each(|warning| tracing::warn!("{warning}"));
+        // Like MinIO, serve health checks from inside the container too. The first listener may cover them already.
+        if let Some(port) = peers::port(&config.s3_listen).filter(|_| !config.s3_listen.starts_with("[::]:")) {
+            minio.loopback_listen = sockets.bind(&format!("127.0.0.1:{port}"), "S3").await.ok();
+        }
+    }
+    config.admin_listen = bind(&sockets, &config.admin_listen, ADMIN_LISTEN, "the admin API").await?;
+    config.ops_listen = bind(&sockets, &config.ops_listen, OPS_LISTEN, "metrics and health").await?;
+    config.peer_listen = sockets.bind(&config.peer_listen, "peers").await?;
+    config.peer_address.clone_from(&config.peer_listen);
+    config.peers = vec![ConfiguredPeer { name: config.name.clone(), address: config.peer_address.clone() }];
+
+    if config.root == Some(credentials::default()) {
+        tracing::warn!(
+            "using the default credentials minioadmin:minioadmin; set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD"
+        );
+    } else {
+        directory::require_credentials(files, &config.data)?;
+    }
+    let mut node = compose::node_config(&config);
+    if config.cluster_secret.reveal().is_empty() {
+        config.cluster_secret = directory::cluster_secret(files, &config.data, random)?;
+        // No other node knows this secret, so there is no leader to which this node could have granted a lease.
+        let guards = Guards { silence_after_restart: false, ..Guards::default() };
+        node = NodeConfig { guards, secret: config.shared_secret(), ..node };
+    }
+    Ok(ProcessPlan { config, nodes: vec![node], sockets, tls })
+}
+
+/// Binds `address`. If it is the default and in use, for example by a second instance, binds any free port.
+async fn bind(sockets: &Sockets, address: &str, default: &str, purpose: &'static str) -> Result<String, BindError> {
+    match sockets.bind(address, purpose).await {
+        Err(_) if address == default => sockets.bind(FREE_PORT, purpose).await,
+        bound => bound,
+    }
+}
+
+/// Prints the URLs when the node is ready. Test libraries wait for `API:`, some on stdout and some on stderr.
+pub fn announce(config: &Config) {
+    let line = |label: &str, listen: &str, port| {
+        let scheme = if config.tls.covers(port) { "https" } else { "http" };
+        format!("{label}: {scheme}://{}\n", ProbeAddress::of(listen, false).address)
+    };
+    let mut text = line("API", &config.s3_listen, Port::S3);
+    if !config.console.listen.is_empty() {
+        text += &line("WebUI", &config.console.listen, Port::Console);
+    }
+    // A closed stream must not stop the server.
+    let _ = io::stdout().write_all(text.as_bytes());
+    let _ = io::stderr().write_all(text.as_bytes());
+}

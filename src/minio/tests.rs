@@ -1,0 +1,173 @@
+//! Tests of the translation, with files in memory.
+
+use std::path::Path;
+
+use holdfast_gateway::policy::Policy;
+
+use super::MinioConfig;
+use super::arguments::{self, Invocation};
+use super::translation::{Machine, translate};
+use super::variables::Variables;
+use crate::config::{Config, LogConfig, LogFormat};
+
+type Pairs<'a> = &'a [(&'a str, &'a str)];
+
+fn with_files(line: &str, variables: Pairs<'_>, files: Pairs<'_>) -> Result<(Config, LogConfig), String> {
+    let words: Vec<_> = line.split_whitespace().collect();
+    let Invocation::Serve(arguments) = arguments::parse(&words).map_err(|error| error.to_string())? else {
+        return Err("does not serve".to_owned());
+    };
+    let variables = Variables::of(variables.iter().map(|(name, value)| (name.into(), value.into()))).unwrap();
+    let content = |path: &Path| files.iter().find(|(name, _)| Path::new(name) == path).map(|(_, text)| *text);
+    let machine = Machine {
+        read: &|path| Ok(content(path).map(|text| text.as_bytes().to_vec())),
+        exists: &|path| content(path).is_some(),
+    };
+    translate(arguments, &variables, &machine).map_err(|error| error.to_string())
+}
+
+fn config(line: &str, variables: Pairs<'_>) -> Config {
+    with_files(line, variables, &[]).unwrap().0
+}
+
+fn minio(variables: Pairs<'_>) -> MinioConfig {
+    config("server /d", variables).minio.unwrap()
+}
+
+#[test]
+fn flags_may_stand_anywhere_and_in_any_spelling() {
+    for line in [
+        "server /d --address :7000 --console-address host:7001",
+        "server --address=:7000 --console-address=host:7001 /d",
+        "--quiet --anonymous server -address 0.0.0.0:7000 /d -console-address host:7001 --json",
+        "-C /c server --shutdown-timeout 5s --address :1 --address [::]:7000 --console-address host:7001 -- /d",
+    ] {
+        let config = config(line, &[("MINIO_ADDRESS", ":1"), ("HOLDFAST_DATA", "/other")]);
+        assert_eq!((&*config.s3_listen, &*config.console.listen), ("[::]:7000", "host:7001"), "{line}");
+        assert_eq!(config.data, Path::new("/d/.holdfast"), "{line}");
+        assert!(config.linger.is_zero() && config.bootstrap_wait.is_zero());
+    }
+    let (_, log) = with_files("server /d --json --quiet", &[], &[]).unwrap();
+    assert_eq!((&*log.filter, log.format), ("warn", LogFormat::Json));
+    assert_eq!(with_files("server /d --quiet=false", &[], &[]).unwrap().1.filter, "info");
+    assert_eq!(arguments::parse(&["server", "--help"]).unwrap(), Invocation::Help);
+    assert_eq!(arguments::parse(&["-v"]).unwrap(), Invocation::Version);
+}
+
+#[test]
+fn variables_replace_a_missing_command_line() {
+    let place = |config: Config| (config.minio.unwrap().directory, config.s3_listen, config.console.listen);
+    let at = |directory: &str, s3: &str, console: &str| (directory.into(), s3.to_owned(), console.to_owned());
+    assert_eq!(place(config("", &[])), at("/data", "[::]:9000", "[::]:9001"));
+    let mounted = with_files("", &[], &[("/bitnami", "")]).unwrap().0;
+    assert_eq!(place(mounted), at("/bitnami/minio/data", "[::]:9000", "[::]:9001"));
+    let bitnami = [("MINIO_DATA_DIR", "/b"), ("MINIO_API_PORT_NUMBER", "1"), ("MINIO_CONSOLE_PORT_NUMBER", "2")];
+    assert_eq!(place(config("", &bitnami)), at("/b", "[::]:1", "[::]:2"));
+    assert_eq!(place(config("server /d", &bitnami)), at("/d", "[::]:9000", "127.0.0.1:0"));
+    let unit = [("MINIO_VOLUMES", "/v"), ("MINIO_OPTS", "--console-address ':2'"), ("MINIO_ADDRESS", ":1")];
+    assert_eq!(place(config("server", &unit)), at("/v", "[::]:1", "[::]:2"));
+    assert_eq!(config("server /d --console-address :2", &[("MINIO_BROWSER", "off")]).console.listen, "");
+}
+
+#[test]
+fn the_root_key_comes_from_the_first_complete_pair() {
+    let root = |variables: Pairs<'_>, files: Pairs<'_>| {
+        let root = with_files("server /d", variables, files).unwrap().0.root.unwrap();
+        format!("{}:{}", root.access, root.secret.reveal())
+    };
+    let (new, old) = (
+        [("MINIO_ROOT_USER", "a/b"), ("MINIO_ROOT_PASSWORD", "\"ä $= '\"")],
+        [("MINIO_ACCESS_KEY", "old"), ("MINIO_SECRET_KEY", "old-secret")],
+    );
+    assert_eq!(root(&[new, old].concat(), &[]), "a/b:\"ä $= '\"");
+    assert_eq!(root(&old, &[]), "old:old-secret");
+    assert_eq!(root(&[("MINIO_ROOT_USER", ""), ("MINIO_ROOT_PASSWORD", "")], &[]), "minioadmin:minioadmin");
+    let own = [("HOLDFAST_ROOT_ACCESS_KEY", "own"), ("HOLDFAST_ROOT_SECRET_KEY", "own-secret")];
+    assert_eq!(root(&own, &[]), "own:own-secret");
+    assert!(minio(&[]).credentials_unset && !minio(&own).credentials_unset && !minio(&old).credentials_unset);
+
+    let named = [new[0], new[1], ("MINIO_ROOT_USER_FILE", "user"), ("MINIO_ROOT_PASSWORD_FILE", "/p")];
+    assert_eq!(root(&named, &[("/run/secrets/user", "ann\n"), ("/p", " in-a-file\r\n")]), "ann:in-a-file");
+    assert_eq!(root(&named, &[("/p", "in-a-file")]), "a/b:in-a-file");
+    let mounted = [("/run/secrets/access_key", "ann"), ("/run/secrets/secret_key", "in-a-file")];
+    assert_eq!(root(&[], &mounted), "ann:in-a-file");
+}
+
+#[test]
+fn a_refusal_names_the_argument_or_variable() {
+    let refused = |line: &str, variables: Pairs<'_>, named: &str| {
+        let error = with_files(line, variables, &[]).unwrap_err();
+        assert!(error.contains(named) && !error.contains('\n') && !error.contains("hunter2"), "{line}: {error}");
+    };
+    for (line, named) in [
+        ("server /a /b", "/a /b"),
+        ("server /d{1...4}", "/d{1...4}"),
+        ("server http://a/d", "http://a/d"),
+        ("gateway s3", "`gateway`"),
+        ("server /d --sftp=password=hunter2", "`--sftp`"),
+        ("server /d --address", "--address"),
+        ("server /d --console-address 9001", "--console-address"),
+    ] {
+        refused(line, &[], named);
+    }
+    for (variable, value) in [
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE_A", "on"),
+        ("MINIO_IDENTITY_OPENID_CLIENT_SECRET", "hunter2"),
+        ("MINIO_KMS_SECRET_KEY", "hunter2"),
+        ("MINIO_AUDIT_WEBHOOK_ENDPOINT", "a"),
+        ("MINIO_CONFIG_ENV_FILE", "/a"),
+        ("MINIO_DISTRIBUTED_MODE_ENABLED", "yes"),
+        ("MINIO_VOLUMES", "/a /b"),
+        ("MINIO_ADDRESS", ":port"),
+        ("MINIO_ROOT_USER", "ann"),
+        ("MINIO_SECRET_KEY", "hunter2-long"),
+        ("MINIO_ROOT_PASSWORD_FILE", "/missing"),
+        ("MINIO_DEFAULT_BUCKETS", "Upper"),
+        ("MINIO_DEFAULT_BUCKETS", "minio"),
+        ("MINIO_DEFAULT_BUCKETS", "bucket:everything"),
+        ("HOLDFAST_PEERS", "n1=a:1"),
+    ] {
+        refused("server /d", &[(variable, value)], variable);
+    }
+    refused("server /d", &[("MINIO_ROOT_USER", "ann"), ("MINIO_ROOT_PASSWORD", "hunter2")], "MINIO_ROOT_PASSWORD");
+}
+
+#[test]
+fn other_variables_are_reported_without_their_values() {
+    let found = minio(&[("MINIO_BUCKET", "hunter2"), ("MINIO_NOTIFY_AMQP_ENABLE", "off"), ("MINIO_REGION", "eu")]);
+    let expected = "ignoring flags and variables that have no effect: MINIO_BUCKET, MINIO_NOTIFY_AMQP_ENABLE";
+    assert_eq!(found.warnings, [expected]);
+    assert!(!found.any_region && minio(&[]).any_region);
+}
+
+#[test]
+fn domains_urls_and_certificates_map_to_settings() {
+    let domains = config("server /d", &[("MINIO_DOMAIN", "a.example, localhost:9000,http://minio:9000")]).s3_domains;
+    assert_eq!(domains, ["a.example", "localhost"]);
+    let console = |url| {
+        let variables = [("MINIO_BROWSER_REDIRECT_URL", url), ("MINIO_SERVER_URL", "https://s3.example")];
+        config("server /d", &variables).console.url.is_some()
+    };
+    assert!(console("https://console.example") && console("http://localhost:9001"));
+    assert!(!console("http://console.example") && !console("https://s3.example/ui"));
+    for (line, certs) in [("server /d -S /c", "/c"), ("server /d -C /c", "/c/certs"), ("server /d", "/h/.minio/certs")]
+    {
+        let (cert, key) = (format!("{certs}/public.crt"), format!("{certs}/private.key"));
+        let secure = |files: Pairs<'_>| with_files(line, &[("HOME", "/h")], files).unwrap().0.tls.server.is_some();
+        assert!(secure(&[(&cert, ""), (&key, "")]) && !secure(&[(&cert, "")]), "{line}");
+    }
+}
+
+#[test]
+fn default_buckets_may_have_a_policy() {
+    let buckets = minio(&[("MINIO_DEFAULT_BUCKETS", "one, two:download;three:upload four:public,five:none")]).buckets;
+    let grants = buckets.iter().map(|bucket| {
+        let policy = bucket.policy.as_deref().unwrap_or_default();
+        assert!(policy.is_empty() || Policy::bucket(policy, bucket.name.as_str()).is_ok(), "{policy}");
+        (policy.contains("s3:GetObject"), policy.contains("s3:PutObject"))
+    });
+    assert_eq!(
+        grants.collect::<Vec<_>>(),
+        [(false, false), (true, false), (false, true), (true, true), (false, false)]
+    );
+}
