@@ -15,7 +15,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Incoming;
 
 use super::activity::{ActiveRequest, ConnectionActivity};
-use super::{GatewayShared, exchange};
+use super::{GatewayShared, exchange, minio};
 use crate::call::ClientOrigin;
 
 /// A response body.
@@ -71,7 +71,13 @@ pub async fn answer(
 ) -> Result<Response<WatchedBody>, Infallible> {
     scheduler::light();
     let active = way.pulse.begin();
-    let response = front.answer(way, request).await;
+    let (parts, body) = request.into_parts();
+    // Existing health checks of MinIO also use its console port, which responds to any path.
+    let health = if way.shared.minio.is_some() { minio::health(&way.shared, &parts).await } else { None };
+    let response = match health {
+        Some(health) => health.map(|_| FrontendBody::default()),
+        None => front.answer(way, Request::from_parts(parts, body)).await,
+    };
     Ok(response.map(|body| WatchedBody { body, active }))
 }
 

@@ -132,7 +132,9 @@ async fn folders_and_default_buckets_become_buckets() -> Test {
     ];
     let server = site.start(&mut site.command(&site.path("minio"), &variables)).await?;
     assert!(!site.path("data/early").exists());
-    assert_eq!(plain::get(&format!("127.0.0.1:{console}"), "/", None).await?.0, 200);
+    for path in ["/", "/minio/health/live"] {
+        assert_eq!(plain::get(&format!("127.0.0.1:{console}"), path, None).await?.0, 200, "{path}");
+    }
     fs::create_dir(site.path("data/late"))?;
     for (bucket, anonymous) in [("early", 403), ("late", 403), ("closed", 403), ("open", 200)] {
         assert_eq!(site.call(key, Call::object(Method::PUT, bucket, "a")).await?.status, 200, "{bucket}");
