@@ -130,11 +130,9 @@ impl<'a> Translation<'a> {
     }
 
     fn certs(&self) -> Option<PathBuf> {
-        let bitnami = || {
-            let secure = self.bitnami("MINIO_SCHEME") == Some("https");
-            self.bitnami("MINIO_CERTS_DIR").or(secure.then_some("/certs"))
-        };
-        let named = self.arguments.certs_dir.as_deref().or_else(|| bitnami()).map(PathBuf::from);
+        let secure = self.bitnami("MINIO_SCHEME") == Some("https");
+        let bitnami = self.bitnami("MINIO_CERTS_DIR").or(secure.then_some("/certs"));
+        let named = self.arguments.certs_dir.as_deref().or(bitnami).map(PathBuf::from);
         let home = || Some(Path::new(self.variables.get("HOME")?).join(".minio"));
         named.or_else(|| Some(self.arguments.config_dir.as_ref().map(PathBuf::from).or_else(home)?.join("certs")))
     }
