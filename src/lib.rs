@@ -15,6 +15,7 @@ mod console;
 mod host;
 mod http;
 mod import;
+mod mc;
 mod process;
 mod release;
 mod resource;

@@ -43,6 +43,7 @@ use crate::config::cgroup::MemoryLimit;
 use crate::console::{Console, ConsoleParts};
 use crate::host;
 use crate::http::HttpServer;
+use crate::mc::McAdmin;
 use crate::process::error::StartError;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
@@ -247,6 +248,11 @@ impl Process {
         }
         if let Some(spec) = provision {
             buckets.spawn(stop.clone().run_until_cancelled_owned(apply_provision(admin.clone(), spec)));
+        }
+        if let (Some(S3Components { server, .. }), Some((keyring, _))) = (&gateway, &keys) {
+            let other_gateways = nodes.is_empty() || (nodes.len() == 1 && config.peers.len() > 1);
+            let version = config.release.version;
+            server.serve_minio_admin(McAdmin::new(admin.clone(), keyring.clone(), other_gateways, version));
         }
         let api = Api::new(admin, resource::routes());
         let admin = AdminServer::new(api.clone(), config.admin_token.clone());

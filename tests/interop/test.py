@@ -13,6 +13,7 @@ from stores import HOME
 from test_backup import Backup  # noqa: F401
 from test_clients import Clients  # noqa: F401
 from test_import import Import  # noqa: F401
+from test_mc_admin import McAdmin  # noqa: F401
 from test_migrate import Migration  # noqa: F401
 from test_remote import Remote  # noqa: F401
 

@@ -42,8 +42,9 @@ class Clients(Test):
     def test_mc_is_told_what_is_not_implemented(self):
         self.create(holdfast)
         bucket = f"holdfast/{self.bucket}"
-        for command in "admin user ls holdfast", "ilm tier ls holdfast", f"quota info {bucket}":
-            self.assertIn("does not implement MinIO's admin API", mc(*command.split(), status=1))
+        commands = {"admin group ls holdfast": "group", "ilm tier ls holdfast": "remote", f"quota info {bucket}": "bucket"}
+        for command, instead in commands.items():
+            self.assertRegex(mc(*command.split(), status=1), f"does not implement .* `holdfast {instead}")
         self.assertRegex(mc("replicate", "status", bucket, status=1), "(?i)not (implement|support)")
 
     def test_header_beyond_ascii(self):

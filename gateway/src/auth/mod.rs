@@ -12,6 +12,7 @@ pub mod keys;
 pub mod records;
 pub mod required;
 pub mod rights;
+pub mod root_signature;
 pub mod session;
 pub mod sign;
 mod upload;

@@ -1,10 +1,11 @@
 //! Facts about identities for which format 2 has no field: the policy of an access key, the removal of a user or role,
-//! and the findings of `holdfast policy check` that an operator has accepted.
+//! the findings of `holdfast policy check` that an operator has accepted, and the originals of translated policies.
 //!
 //! ```text
 //! holdfast,key,ACCESS-KEY     the key's policy
 //! holdfast,removed,NAME       Id: the version of the identities at the last removal of the user NAME, or of role/NAME
 //! holdfast,accepted           Id: fingerprints of findings, separated by spaces
+//! holdfast,original,POLICY    Id: the MinIO policy that `mc admin` sent for POLICY, which may be a key's
 //! ```
 //! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically
 //! with the identities, and need no new data format: older releases replicate them as policies that are attached to
@@ -16,15 +17,21 @@ use serde_json::{Value, json};
 const KEY: &str = "holdfast,key,";
 const REMOVED: &str = "holdfast,removed,";
 const ACCEPTED: &str = "holdfast,accepted";
+const ORIGINAL: &str = "holdfast,original,";
 
 /// Whether an entry among the policies is one of these records.
 pub fn is_record(name: &str) -> bool {
     name.contains(',')
 }
 
+/// The name under which the policy of an access key is stored.
+pub fn key_policy_name(access_key: &str) -> String {
+    format!("{KEY}{access_key}")
+}
+
 /// The policy of an access key, if it has one.
 pub fn key_policy<'a>(identities: &'a Identities, access_key: &str) -> Option<&'a str> {
-    identities.policies.get(&format!("{KEY}{access_key}")).map(String::as_str)
+    identities.policies.get(&key_policy_name(access_key)).map(String::as_str)
 }
 
 /// The access key whose policy is stored under `name`.
@@ -35,7 +42,7 @@ pub fn key_of(name: &str) -> Option<&str> {
 /// The change that sets or removes the policy of an access key, unless there is nothing to change. The secret must be
 /// sealed for the matching [context](seal_context) in the same step.
 pub fn set_key_policy(identities: &Identities, access_key: &str, policy: Option<&str>) -> Option<IdentityChange> {
-    let change = || IdentityChange::Policy(format!("{KEY}{access_key}"), policy.map(str::to_owned));
+    let change = || IdentityChange::Policy(key_policy_name(access_key), policy.map(str::to_owned));
     (key_policy(identities, access_key) != policy).then(change)
 }
 
@@ -80,6 +87,21 @@ pub fn accepted(identities: &Identities) -> Vec<String> {
 /// The change that accepts these findings and no others.
 pub fn accept(fingerprints: &[String]) -> IdentityChange {
     note(ACCEPTED.to_owned(), &fingerprints.join(" "))
+}
+
+/// The document from which `policy` was translated. The policy may have been replaced since.
+pub fn original(identities: &Identities, policy: &str) -> Option<String> {
+    read_note(identities, &format!("{ORIGINAL}{policy}"))
+}
+
+/// The policy whose original is stored under `name`.
+pub fn original_of(name: &str) -> Option<&str> {
+    name.strip_prefix(ORIGINAL)
+}
+
+/// The change that stores the original of `policy`, unless there is nothing to change.
+pub fn set_original(identities: &Identities, policy: &str, text: &str) -> Option<IdentityChange> {
+    (original(identities, policy).as_deref() != Some(text)).then(|| note(format!("{ORIGINAL}{policy}"), text))
 }
 
 /// A value in the form of a valid policy, so that older releases do not report it as unreadable.

@@ -21,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, listing_metadata};
+use super::{GatewayShared, READY_PATH, listing_metadata, minio_admin};
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
@@ -64,6 +64,8 @@ pub async fn answer(
     } else if parts.method == Method::OPTIONS {
         completion.operation = Operation::Preflight;
         Box::pin(preflight(&shared, &parts, &completion)).await
+    } else if let Some(destination) = minio_admin::destination(&shared, &parts).await {
+        Box::pin(destination.answer(Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
         let admitted = admit(&shared, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {

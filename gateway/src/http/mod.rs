@@ -23,13 +23,14 @@ mod failure;
 mod frontend;
 mod last_chunk;
 mod listing_metadata;
+mod minio_admin;
 mod overload;
 mod registry;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Clock, Listener, Scheduler, Seams};
@@ -41,7 +42,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use self::completion::ErrorCode;
 pub use self::frontend::{Frontend, FrontendBody, S3Channel};
+pub use self::minio_admin::MinioAdmin;
 use self::registry::{ConnectionRegistry, Shortage};
 use crate::access_log::AccessLog;
 use crate::audit::Auditor;
@@ -161,6 +164,7 @@ struct GatewayShared {
     places: Arc<Semaphore>,
     ids: RequestIds,
     forms: form::FormValidator,
+    minio_admin: OnceLock<Box<dyn MinioAdmin>>,
     region: HeaderValue,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
@@ -266,6 +270,7 @@ impl Gateway {
             crowd: ConnectionRegistry::new(config.limits.shed_after),
             places: Arc::new(Semaphore::new(config.limits.max_connections)),
             ids: RequestIds::new(seams.random.as_ref()),
+            minio_admin: OnceLock::new(),
             forms: form::FormValidator {
                 keyring: keyring.clone(),
                 clock: seams.clock.clone(),
@@ -301,6 +306,11 @@ impl Gateway {
     /// Serves another listener with `front`, with or without TLS, until the gateway is stopped.
     pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Frontend>) {
         self.accept(listener, ListenerKind { secure, front: Some(front) });
+    }
+
+    /// Answers MinIO's admin API on the S3 port with `handler`. Only the first call has an effect.
+    pub fn serve_minio_admin(&self, handler: impl MinioAdmin) {
+        self.shared.minio_admin.get_or_init(|| Box::new(handler));
     }
 
     fn accept(&self, listener: Box<dyn Listener>, entry: ListenerKind) {

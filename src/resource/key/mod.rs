@@ -57,17 +57,24 @@ pub fn check_credentials(access: &str, secret: &str) -> Result<(), AdminError> {
     if public && hidden { Ok(()) } else { Err(AdminError::invalid(AccessKeyError::Credentials)) }
 }
 
-/// Creates a key, and generates the ID and the secret if they are not given.
-pub async fn create(admin: &Admin, spec: &CreateKeyRequest) -> Result<CreatedKey, AdminError> {
+/// A random access key ID and secret.
+pub fn generate(admin: &Admin) -> CreatedKey {
     let letters = |letters: &[u8], count: usize| {
         let mut bytes = vec![0; count];
         admin.seams.random.fill(&mut bytes);
         bytes.iter().map(|byte| letters[usize::from(*byte) % letters.len()] as char).collect::<String>()
     };
-    let public = || format!("AKIA{}", letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16));
-    let hidden = || letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 40);
-    let access_key = spec.access_key.clone().unwrap_or_else(public);
-    let secret_key = spec.secret_key.clone().unwrap_or_else(hidden);
+    CreatedKey {
+        access_key: format!("AKIA{}", letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16)),
+        secret_key: letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 40),
+    }
+}
+
+/// Creates a key, and generates the ID and the secret if they are not given.
+pub async fn create(admin: &Admin, spec: &CreateKeyRequest) -> Result<CreatedKey, AdminError> {
+    let generated = generate(admin);
+    let access_key = spec.access_key.clone().unwrap_or(generated.access_key);
+    let secret_key = spec.secret_key.clone().unwrap_or(generated.secret_key);
     let update = KeyUpdate {
         user: Some(&spec.user),
         secret: Some(&secret_key),

@@ -167,6 +167,12 @@ impl Raw {
         Self { net, authority: authority.into(), signer: Signer::new(keys), timeout, connection: None }
     }
 
+    /// Makes a new client sign for another region.
+    pub fn in_region(mut self, region: &'static str) -> Self {
+        self.signer.region = region;
+        self
+    }
+
     /// Drops the connection and switches to another gateway.
     pub fn turn_to(&mut self, authority: impl Into<String>) {
         self.authority = authority.into();

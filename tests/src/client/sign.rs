@@ -28,13 +28,14 @@ pub struct Keys {
 #[derive(Clone, Debug)]
 pub struct Signer {
     keys: Keys,
+    pub(super) region: &'static str,
     day: String,
     pub(super) key: [u8; 32],
 }
 
 impl Signer {
     pub fn new(keys: Keys) -> Self {
-        Self { keys, day: String::new(), key: [0; 32] }
+        Self { keys, region: REGION, day: String::new(), key: [0; 32] }
     }
 
     /// Adds `x-amz-date`, `x-amz-content-sha256` and `authorization`. `path` is percent-encoded already, `query` is
@@ -84,14 +85,14 @@ impl Signer {
     fn begin(&mut self, now: SystemTime) -> String {
         let (day, instant) = stamp(now);
         if self.day != day {
-            self.key = derive(&self.keys.secret, &day);
+            self.key = derive(&self.keys.secret, &day, self.region);
             self.day = day;
         }
         instant
     }
 
     fn scope(&self) -> String {
-        format!("{}/{REGION}/s3/aws4_request", self.day)
+        format!("{}/{}/s3/aws4_request", self.day, self.region)
     }
 
     fn credential(&self) -> String {
@@ -160,9 +161,9 @@ pub(super) fn mac(key: &[u8], data: &[u8]) -> [u8; 32] {
     mac.finalize().into_bytes().into()
 }
 
-pub(super) fn derive(secret: &str, day: &str) -> [u8; 32] {
+pub(super) fn derive(secret: &str, day: &str, region: &str) -> [u8; 32] {
     let day_key = mac(format!("AWS4{secret}").as_bytes(), day.as_bytes());
-    let region_key = mac(&day_key, REGION.as_bytes());
+    let region_key = mac(&day_key, region.as_bytes());
     let service_key = mac(&region_key, b"s3");
     mac(&service_key, b"aws4_request")
 }

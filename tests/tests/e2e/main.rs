@@ -27,6 +27,7 @@ mod life;
 mod lifecycle;
 mod limits;
 mod lists;
+mod mc_admin;
 mod members;
 mod migrate;
 mod network;

@@ -18,13 +18,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-pub use self::policy::{Translation, translate_bucket_policy};
+pub use self::policy::{ELEMENTS, Translation, translate, translate_bucket_policy};
 use super::{GroupEntry, KeyEntry, PolicyEntry, Provision, UserEntry};
 use crate::resource::{identity, key};
 use crate::text::secret;
 
 /// The user that receives the access keys of MinIO's root user.
-const ROOT: &str = "minio-root";
+pub const ROOT: &str = "minio-root";
 /// The claims of an access key that does not come from an identity provider or a directory.
 const USUAL_CLAIMS: [&str; 6] = ["accessKey", "exp", "parent", "sa-policy", "sessionPolicy", "sessionPolicy-extracted"];
 /// The characters that are percent-encoded in the name of a secret's file.
@@ -189,8 +189,7 @@ impl Export {
         let mut failed = BTreeMap::new();
         for name in mappings.flat_map(|mapping| names(Some(mapping))).collect::<BTreeSet<_>>() {
             let document = self.policies.get(name).ok_or_else(|| "it is not in the export".to_owned());
-            let translated =
-                identity::name(name).map_err(|error| error.to_string()).and(document).and_then(policy::translate);
+            let translated = identity::name(name).map_err(|error| error.to_string()).and(document).and_then(translate);
             match translated {
                 Err(why) => drop(failed.insert(name, why)),
                 Ok(Translation { text: None, .. }) => {
@@ -231,7 +230,7 @@ impl Export {
                 return moved.problems.push(format!("{about} is left out: {why}"));
             }
         };
-        let policy = match account.own_policy().map(policy::translate) {
+        let policy = match account.own_policy().map(translate) {
             None => None,
             Some(Ok(Translation { text, notes })) => {
                 moved.notes.extend(notes.iter().map(|note| format!("the policy of {about} {note}")));
@@ -302,7 +301,7 @@ fn key_entry(user: &str, id: &str) -> KeyEntry {
 }
 
 /// A policy that allows or denies all of S3.
-fn whole_policy(effect: &str) -> String {
+pub fn whole_policy(effect: &str) -> String {
     json!({ "Version": "2012-10-17", "Statement": [{ "Effect": effect, "Action": "s3:*", "Resource": "*" }] })
         .to_string()
 }

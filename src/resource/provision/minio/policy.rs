@@ -19,7 +19,8 @@ const LIST_BUCKETS: &str = "s3:ListAllMyBuckets";
 /// The actions that S3 requires along with another one, and MinIO does not.
 const IMPLIED: [&str; 5] =
     ["s3:GetObject", "s3:GetObjectTagging", "s3:GetObjectVersionTagging", "s3:ListBucket", "s3:PutObjectTagging"];
-const ELEMENTS: [&str; 7] = ["Action", "Condition", "Effect", "NotAction", "NotResource", "Resource", "Sid"];
+/// The elements of a statement.
+pub const ELEMENTS: [&str; 7] = ["Action", "Condition", "Effect", "NotAction", "NotResource", "Resource", "Sid"];
 
 /// A translated policy.
 #[derive(Debug)]

@@ -128,7 +128,7 @@ impl ConditionFacts for Given<'_> {
 
 /// Whether the translation of these statements allows `ACTION RESOURCE`, even to the owner of the bucket.
 fn allows(statements: &[Value], request: &str, facts: &[(&str, &str)]) -> bool {
-    let text = policy::translate(&json!({ "Statement": statements })).unwrap().text.unwrap();
+    let text = translate(&json!({ "Statement": statements })).unwrap().text.unwrap();
     let policy = Policy::identity(&text).unwrap();
     assert_eq!(review(&policy, PolicyKind::Identity), [], "{text}");
     let (action, resource) = request.split_once(' ').unwrap();

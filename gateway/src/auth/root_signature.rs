@@ -1,0 +1,129 @@
+//! Verifies requests to MinIO's admin API, which s3s cannot do: their signature (version 4) names the empty region.
+//!
+//! No S3 request is signed for that region, so neither kind of request can pass for the other.
+
+use http::request::Parts;
+use percent_encoding::percent_decode_str;
+use ring::hmac;
+use s3s_sigv4::{AmzContentSha256, AmzDate, AuthorizationV4, Payload};
+
+use super::keys::RootKey;
+use crate::guard::{head, query};
+
+/// The largest difference between the client's clock and ours, as in S3.
+const MAX_SKEW_MS: u64 = 15 * 60 * 1000;
+
+/// The reason why a request does not count as signed by the root key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RootSignatureError {
+    #[error(
+        "The request must be signed with signature version 4 for the service s3 and an empty region, and the \
+         signature must cover the host and the SHA-256 of the body"
+    )]
+    Malformed,
+    #[error("Holdfast accepts mc admin commands only from the root key")]
+    NotRoot,
+    #[error("The difference between the request time and the server's time is too large")]
+    Skewed,
+    #[error("The signature does not match. Check the secret key")]
+    Mismatch,
+}
+
+impl RootSignatureError {
+    /// The S3 error code.
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Malformed | Self::NotRoot => "AccessDenied",
+            Self::Skewed => "RequestTimeTooSkewed",
+            Self::Mismatch => "SignatureDoesNotMatch",
+        }
+    }
+}
+
+/// Verifies the signature of a request's head. Returns the SHA-256 that the body must have.
+pub fn verify(parts: &Parts, root: &RootKey, now_ms: u64) -> Result<[u8; 32], RootSignatureError> {
+    use RootSignatureError::{Malformed, Mismatch, NotRoot, Skewed};
+    let header = |name: &str| match name {
+        "host" => head::host(parts).ok_or(Malformed),
+        name => parts.headers.get(name).and_then(|value| value.to_str().ok()).ok_or(Malformed),
+    };
+    let authorization = AuthorizationV4::parse(header("authorization")?).map_err(|_| Malformed)?;
+    let AuthorizationV4 { algorithm, credential, mut signed_headers, signature } = authorization;
+    let scope = (algorithm, credential.aws_region, credential.aws_service);
+    if scope != ("AWS4-HMAC-SHA256", "", "s3") || !signed_headers.contains(&"host") {
+        return Err(Malformed);
+    }
+    if !root.is(credential.access_key_id) {
+        return Err(NotRoot);
+    }
+    let payload = header("x-amz-content-sha256")?;
+    let Ok(AmzContentSha256::SingleChunk(hash)) = AmzContentSha256::parse(payload) else { return Err(Malformed) };
+    let date = AmzDate::parse(header("x-amz-date")?).map_err(|_| Malformed)?;
+    let signed_ms = date.to_time().and_then(|time| u64::try_from(time.as_millisecond()).ok()).ok_or(Malformed)?;
+    if signed_ms.abs_diff(now_ms) > MAX_SKEW_MS {
+        return Err(Skewed);
+    }
+
+    signed_headers.sort_unstable();
+    let headers = signed_headers.into_iter().map(|name| Ok((name, header(name)?)));
+    let headers = headers.collect::<Result<Vec<_>, RootSignatureError>>()?;
+    let path = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
+    let pairs = query::pairs(parts.uri.query().unwrap_or_default());
+    let mut pairs: Vec<_> = pairs.map(|pair| (pair.name, pair.value)).collect();
+    pairs.sort_by(|one, other| one.0.cmp(&other.0));
+    let (method, payload) = (parts.method.as_str(), Payload::SingleChunk(payload));
+    let canonical = s3s_sigv4::create_canonical_request(method, &path, &pairs, &headers, payload);
+    let to_sign = s3s_sigv4::create_string_to_sign(&canonical, &date, "", "s3");
+    let key = s3s_sigv4::derive_signing_key(root.secret_key().expose(), &date, "", "s3");
+    let signature = hex::decode(signature).map_err(|_| Mismatch)?;
+    hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &key), to_sign.as_bytes(), &signature).map_err(|_| Mismatch)?;
+    Ok(hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RootSignatureError::{Malformed, Mismatch, NotRoot, Skewed};
+    use super::*;
+    use crate::auth::SigningSecret;
+
+    const HASH: &str = "b94f786354d912f2dcd58be6875be21f15591b6d85700118e42be2300384ea24";
+    const AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=rootuser/20261226//s3/aws4_request, \
+        SignedHeaders=host;x-amz-content-sha256;x-amz-date, \
+        Signature=78eb31f98d60423e4252931eefe401dc899fc176ad3e3cd78bbe52a6ef442d6f";
+    const SIGNED_MS: u64 = 1_798_300_341_000;
+
+    /// Verifies a request of the real `mc`, after replacing `from` with `to` in it.
+    fn verified(from: &str, to: &str, now_ms: u64) -> Result<String, RootSignatureError> {
+        let request = http::Request::put("/minio/admin/v3/add-user?accessKey=ann".replace(from, to))
+            .header("host", "127.0.0.1:27411".replace(from, to))
+            .header("authorization", AUTHORIZATION.replace(from, to))
+            .header("x-amz-content-sha256", HASH.replace(from, to))
+            .header("x-amz-date", "20261226T155221Z".replace(from, to));
+        let root = RootKey::new("rootuser", SigningSecret::new("rootsecret")).unwrap();
+        verify(&request.body(()).unwrap().into_parts().0, &root, now_ms).map(hex::encode)
+    }
+
+    #[test]
+    fn a_request_of_mc_is_accepted_for_fifteen_minutes() {
+        assert_eq!(verified("", "", SIGNED_MS + MAX_SKEW_MS).as_deref(), Ok(HASH));
+        assert_eq!(verified("", "", SIGNED_MS + MAX_SKEW_MS + 1), Err(Skewed));
+        assert_eq!(verified("", "", SIGNED_MS - MAX_SKEW_MS - 1), Err(Skewed));
+    }
+
+    #[test]
+    fn a_changed_request_is_refused() {
+        for (from, to, error) in [
+            ("=ann", "=bob", Mismatch),
+            ("add-user", "user-info", Mismatch),
+            (":27411", ":9000", Mismatch),
+            ("b94f", "b94e", Mismatch),
+            ("T155221Z", "T155222Z", Mismatch),
+            ("rootuser", "ann", NotRoot),
+            ("//s3", "/us-east-1/s3", Malformed),
+            ("host;", "", Malformed),
+            (HASH, "UNSIGNED-PAYLOAD", Malformed),
+        ] {
+            assert_eq!(verified(from, to, SIGNED_MS), Err(error), "{to}");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Hands the paths of MinIO's admin API and metrics to a handler, unless they name objects of a bucket `minio`.
+
+use std::net::IpAddr;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{Request, Response};
+use hyper::body::Incoming;
+
+use super::GatewayShared;
+use super::body::ResponseContent;
+use super::completion::Completion;
+use super::failure::refuse;
+use crate::auth::BucketLookup;
+use crate::guard;
+use crate::guard::refusal::{GuardRefusal, RefusalCause};
+
+const BUCKET: &str = "minio";
+const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];
+
+/// Answers the requests that `mc admin` and MinIO's monitoring send to the S3 port.
+#[async_trait::async_trait]
+pub trait MinioAdmin: Send + Sync + 'static {
+    /// Answers a request that has not been authenticated. The gateway writes the audit record for a 403.
+    async fn answer(&self, request: Request<Option<Incoming>>, source: IpAddr, request_id: &str) -> Response<Bytes>;
+}
+
+/// The destination of a request that is not for S3.
+pub enum Destination<'a> {
+    Handler(&'a dyn MinioAdmin),
+    /// It is not known at the moment whether the bucket exists.
+    Undecided,
+}
+
+/// Where the request goes; `None` if it is for S3.
+pub async fn destination<'a>(shared: &'a GatewayShared, parts: &Parts) -> Option<Destination<'a>> {
+    let concerned = PREFIXES.iter().any(|prefix| parts.uri.path().starts_with(prefix))
+        && guard::bucket(parts, &shared.domains).as_deref() == Some(BUCKET)
+        && !shared.closed.load(Ordering::SeqCst);
+    if !concerned {
+        return None;
+    }
+    match shared.buckets.as_ref()?.find(BUCKET).await {
+        BucketLookup::Found(_) => None,
+        BucketLookup::Missing => shared.minio_admin.get().map(|handler| Destination::Handler(&**handler)),
+        BucketLookup::Unknown => Some(Destination::Undecided),
+    }
+}
+
+impl Destination<'_> {
+    pub async fn answer(
+        self,
+        request: Request<Option<Incoming>>,
+        completion: &Completion,
+    ) -> Response<ResponseContent> {
+        match self {
+            Self::Handler(handler) => {
+                let response = handler.answer(request, completion.origin.address, completion.id.as_str()).await;
+                response.map(ResponseContent::Whole)
+            }
+            Self::Undecided => refuse(&GuardRefusal::slow_down(RefusalCause::Query), completion),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Policy documents as clients of MinIO write them.
+//!
+//! The translation expects what MinIO exports, so a document is first read as MinIO reads it. The original is stored
+//! next to its translation, because clients read policies back to compare or edit them.
+
+use holdfast_gateway::auth::records;
+use holdfast_gateway::policy::action;
+use holdfast_gateway::policy::pattern::Pattern;
+use holdfast_wire::identity::{Identities, IdentityChange};
+use serde_json::{Map, Value, json};
+
+use super::managed;
+use crate::resource::policy::document::{from_text, list};
+use crate::resource::provision::minio::{ELEMENTS, translate};
+
+pub const PREDEFINED: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
+
+/// S3 actions of MinIO that AWS does not have, or spells differently.
+const MINIO_ACTIONS: [&str; 9] = [
+    "DeleteBucketCors",
+    "ForceDeleteBucket",
+    "GetBucketCors",
+    "HeadBucket",
+    "ListenBucketNotification",
+    "ListenNotification",
+    "PutBucketCors",
+    "PutObjectFanOut",
+    "ResetBucketReplicationState",
+];
+
+/// A valid policy of MinIO with its translation.
+pub struct MinioPolicy {
+    original: Value,
+    /// The text of the Holdfast policy.
+    pub translated: Value,
+}
+
+impl MinioPolicy {
+    /// Fails with the reason if the document is invalid, or would not have the same effect as in MinIO.
+    pub fn new(document: &Value) -> Result<Self, String> {
+        let mut original = known_fields(document, &["ID", "Statement", "Version"])?;
+        let read = |(index, statement)| read_statement(statement).map_err(|why| format!("statement {index}: {why}"));
+        let statements: Vec<_> = list(&original["Statement"]).iter().enumerate().map(read).collect::<Result<_, _>>()?;
+        if statements.is_empty() {
+            return Err("it has no statement".to_owned());
+        }
+        original["Statement"] = statements.into();
+        let translated = translate(&original)?.text.unwrap_or_else(managed::no_owner_access).into();
+        Ok(Self { original, translated })
+    }
+
+    /// The change that stores the original of the policy `name`, unless it is stored.
+    pub fn keep_original(&self, now: &Identities, name: &str) -> Option<IdentityChange> {
+        records::set_original(now, name, &self.original.to_string())
+    }
+}
+
+/// A policy that MinIO has from the start. Its admin actions grant nothing in Holdfast.
+pub fn predefined(name: &str) -> Option<Value> {
+    let allow = |actions: &[&str]| json!({ "Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"] });
+    let statements = match name {
+        "readwrite" => vec![allow(&["s3:*"])],
+        "readonly" => vec![allow(&["s3:GetBucketLocation", "s3:GetObject"])],
+        "writeonly" => vec![allow(&["s3:PutObject"])],
+        "consoleAdmin" => vec![json!({ "Effect": "Allow", "Action": ["admin:*"] }), allow(&["s3:*"])],
+        "diagnostics" => vec![allow(&["admin:Prometheus", "admin:ServerInfo"])],
+        _ => return None,
+    };
+    Some(json!({ "Version": "2012-10-17", "Statement": statements }))
+}
+
+/// The original of a stored policy. If it has none, or was changed by other means since, the policy itself.
+pub fn shown(now: &Identities, name: &str) -> Option<Value> {
+    let stored = now.policies.get(name)?;
+    let is_current = |original: &Value| MinioPolicy::new(original).is_ok_and(|policy| policy.translated == *stored);
+    let original = records::original(now, name).map(|text| from_text(&text)).filter(is_current);
+    Some(original.unwrap_or_else(|| merged([from_text(stored)].into_iter())))
+}
+
+/// One policy with the statements of all `documents`.
+pub fn merged(documents: impl Iterator<Item = Value>) -> Value {
+    let statements: Vec<_> = documents.flat_map(|document| list(&document["Statement"]).to_vec()).collect();
+    json!({ "Version": "2012-10-17", "Statement": statements })
+}
+
+/// The changes that remove the originals of policies that no longer exist.
+pub fn remove_orphans(now: &Identities) -> impl Iterator<Item = IdentityChange> {
+    let is_orphan = |name: &&String| records::original_of(name).is_some_and(|of| !now.policies.contains_key(of));
+    now.policies.keys().filter(is_orphan).map(|name| IdentityChange::Policy(name.clone(), None))
+}
+
+/// Refuses the mistakes that MinIO refuses and that the translation would ignore.
+fn read_statement(statement: &Value) -> Result<Value, String> {
+    let mut statement = known_fields(statement, &ELEMENTS)?;
+    for element in ["Action", "NotAction", "NotResource", "Resource"] {
+        if let Some(value) = statement.get_mut(element) {
+            *value = list(value).into();
+        }
+    }
+    let both = |name: &str| list(&statement[name]).iter().chain(list(&statement[format!("Not{name}")]));
+    let is_for_s3 = |name: &&str| !["admin:", "kms:", "sts:"].iter().any(|prefix| name.starts_with(prefix));
+    let actions: Vec<_> = both("Action").filter_map(Value::as_str).filter(is_for_s3).collect();
+    if let Some(unknown) = actions.iter().find(|pattern| !is_action(pattern)) {
+        return Err(format!("the action {unknown} is unknown"));
+    }
+    let is_about_s3 = !actions.is_empty() || !list(&statement["NotAction"]).is_empty();
+    if is_about_s3 && both("Resource").next().is_none() {
+        return Err("it has no resource".to_owned());
+    }
+    if !statement["Condition"].is_null() && !statement["Condition"].is_object() {
+        return Err("its condition is not a JSON object".to_owned());
+    }
+    Ok(statement)
+}
+
+fn is_action(pattern: &str) -> bool {
+    let mut names = action::all().map(|(name, _)| name).chain(MINIO_ACTIONS);
+    Pattern::new(pattern, false, true).is_ok_and(|it| names.any(|name| it.could_match(&format!("s3:{name}"))))
+}
+
+/// MinIO matches field names in any case, and ignores unknown fields such as `Principal`.
+fn known_fields(object: &Value, names: &[&str]) -> Result<Value, String> {
+    let mut known = Map::new();
+    for (field, value) in object.as_object().ok_or("it is not a JSON object")? {
+        if let Some(name) = names.iter().find(|name| name.to_uppercase() == field.to_uppercase())
+            && known.insert((*name).to_owned(), value.clone()).is_some()
+        {
+            return Err(format!("it has {name} twice"));
+        }
+    }
+    Ok(known.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(statement: Value) -> Result<Value, String> {
+        MinioPolicy::new(&json!({ "statement": [statement] })).map(|policy| policy.translated)
+    }
+
+    #[test]
+    fn fields_are_read_as_in_minio() {
+        let plain = read(json!({ "Effect": "Deny", "Action": ["s3:GetObject"], "Resource": "arn:aws:s3:::b/*" }));
+        let loose =
+            json!({ "effect": "Deny", "ACTION": "s3:GetObject", "resource": "arn:aws:s3:::b/*", "Principal": 1 });
+        assert_eq!(read(loose).unwrap(), plain.unwrap());
+    }
+
+    #[test]
+    fn mistakes_that_would_widen_a_policy_are_refused() {
+        for (statement, why) in [
+            (json!({ "Effect": "Allow", "Action": "s3:GetObject" }), "no resource"),
+            (json!({ "Effect": "Allow", "NotAction": "admin:*" }), "no resource"),
+            (json!({ "Effect": "Deny", "Action": "s3:getobject", "Resource": "*" }), "unknown"),
+            (json!({ "Effect": "Allow", "NotAction": "s3:GetObjcet", "Resource": "*" }), "unknown"),
+            (json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*", "Condition": [] }), "condition"),
+            (json!({ "Effect": "Allow", "effect": "Deny", "Action": "s3:*", "Resource": "*" }), "twice"),
+        ] {
+            assert!(read(statement.clone()).unwrap_err().contains(why), "{statement}");
+        }
+    }
+
+    #[test]
+    fn the_original_is_shown_only_while_it_is_in_effect() {
+        let (none, original) = (Identities::default(), predefined("readonly").unwrap());
+        let policy = MinioPolicy::new(&original).unwrap();
+        let set = |text: Option<&str>| IdentityChange::Policy("p".to_owned(), text.map(str::to_owned));
+        let made =
+            none.change(vec![set(policy.translated.as_str()), policy.keep_original(&none, "p").unwrap()]).unwrap();
+        assert_eq!(shown(&made, "p"), Some(original));
+        let replaced = made.change(vec![set(Some(&managed::no_owner_access()))]).unwrap();
+        assert_eq!(shown(&replaced, "p"), Some(from_text(&managed::no_owner_access())));
+        let removed = made.change(vec![set(None)]).unwrap();
+        assert_eq!(removed.change(remove_orphans(&removed).collect()).unwrap(), none);
+    }
+}

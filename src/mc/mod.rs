@@ -1,0 +1,132 @@
+//! The part of MinIO's admin API that init scripts use through `mc admin`: users, policies and service accounts.
+//!
+//! ```text
+//! S3 port ─▶ route: offered? ─▶ root signature ─▶ body: size, hash ─▶ users, policies, accounts ─▶ crate::resource
+//!            (else 501)                                                (encryption, document)
+//! ```
+//! The root key gains no permission by this, because it already manages all identities in the console.
+
+mod accounts;
+mod call;
+mod document;
+mod encryption;
+mod error;
+mod managed;
+mod policies;
+mod route;
+mod users;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_gateway::audit::{self, AuditRecord, AuditSink};
+use holdfast_gateway::auth::keyring::CONFIRM_INTERVAL;
+use holdfast_gateway::auth::{Keyring, root_signature};
+use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::http::MinioAdmin;
+use http::{Method, Request, Response};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::{Body as _, Incoming};
+use sha2::{Digest, Sha256};
+use tokio::time::{Instant, sleep, timeout};
+
+use self::call::Call;
+use self::encryption::BodyCipher;
+use self::error::McError;
+use self::route::Operation;
+use crate::admin::Admin;
+
+/// The largest request body, in bytes. A policy has at most 20 KiB.
+const BODY_MAX: usize = 64 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Serves `mc admin`.
+pub struct McAdmin {
+    admin: Admin,
+    keyring: Arc<Keyring>,
+    cipher: BodyCipher,
+    /// Whether the client's next request may reach another gateway.
+    has_other_gateways: bool,
+    version: &'static str,
+    started: Instant,
+}
+
+impl McAdmin {
+    pub fn new(admin: Admin, keyring: Arc<Keyring>, has_other_gateways: bool, version: &'static str) -> Self {
+        let cipher = BodyCipher::new(keyring.root().secret_key().clone(), admin.seams.random.clone());
+        Self { admin, keyring, cipher, has_other_gateways, version, started: Instant::now() }
+    }
+
+    async fn serve(
+        &self,
+        request: Request<Option<Incoming>>,
+        source: IpAddr,
+        request_id: &str,
+    ) -> Result<Response<Bytes>, McError> {
+        let (parts, body) = request.into_parts();
+        let (operation, command) = Operation::of(&parts.method, parts.uri.path())?;
+        let hash = root_signature::verify(&parts, self.keyring.root(), self.keyring.now_ms())?;
+        let mut call = Call::new(self, &parts);
+        let outcome = async {
+            call.body = read(body, hash).await?;
+            operation.run(&mut call).await
+        };
+        let outcome = outcome.await;
+        if parts.method != Method::GET {
+            let root = CallerIdentity::Root { access_key: self.keyring.root().access_key().into() };
+            let status = outcome.as_ref().map_or_else(McError::status, Response::status);
+            self.admin.audit.record(&AuditRecord {
+                time_ms: self.keyring.now_ms(),
+                interface: "admin",
+                who: &root.arn(),
+                access_key: root.access_key(),
+                what: &format!("mc admin {command}"),
+                resource: &call.subject,
+                result: audit::result(status),
+                status: status.as_u16(),
+                code: outcome.as_ref().err().map(McError::code),
+                why: outcome.as_ref().err().map(McError::to_string),
+                needed: None,
+                source: Some(source),
+                request_id,
+            });
+            if outcome.is_ok() {
+                self.take_effect().await;
+            }
+        }
+        outcome
+    }
+
+    /// Waits until the gateways know of a change, because scripts use a new permission in their next line.
+    async fn take_effect(&self) {
+        self.keyring.refresh().await;
+        if self.has_other_gateways {
+            sleep(2 * CONFIRM_INTERVAL).await;
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl MinioAdmin for McAdmin {
+    async fn answer(&self, request: Request<Option<Incoming>>, source: IpAddr, request_id: &str) -> Response<Bytes> {
+        self.serve(request, source, request_id).await.unwrap_or_else(|error| error.response())
+    }
+}
+
+/// Reads a body, which must have the SHA-256 that was signed.
+async fn read(body: Option<Incoming>, hash: [u8; 32]) -> Result<Bytes, McError> {
+    let body = match body {
+        None => Bytes::new(),
+        Some(body) if body.size_hint().lower() > BODY_MAX as u64 => return Err(McError::TooLarge(BODY_MAX)),
+        Some(body) => match timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await {
+            Ok(Ok(body)) => body.to_bytes(),
+            Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => {
+                return Err(McError::TooLarge(BODY_MAX));
+            }
+            Ok(Err(_)) | Err(_) => return Err(McError::Incomplete),
+        },
+    };
+    if Sha256::digest(&body)[..] == hash { Ok(body) } else { Err(McError::BodyHash) }
+}
