@@ -21,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio};
+use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin};
 use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
@@ -75,6 +75,8 @@ pub async fn answer(
     } else if parts.method == Method::OPTIONS {
         completion.operation = Operation::Preflight;
         Box::pin(preflight(&shared, &parts, &completion)).await
+    } else if let Some(destination) = minio_admin::destination(&shared, &parts).await {
+        Box::pin(destination.answer(Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
         let admitted = admit(&shared, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {
