@@ -1,4 +1,4 @@
-# Settings shared by all processes. You create the Secret `holdfast` (docs/install-openshift.md) with the keys
+# Settings shared by all processes. You create the Secret `holdfast` (openshift/README.md) with the keys
 # cluster-secret, root-access-key and root-secret-key. No admin token is needed, because the admin API listens on
 # loopback.
 apiVersion: v1

@@ -16,25 +16,41 @@ KUBERNETES = ["v1/Service"]
 OPENSHIFT = [*KUBERNETES, "route.openshift.io/v1", "security.openshift.io/v1"]
 # Replaces `lookup`, which finds nothing under `helm template`.
 LOOKUP = """{{- define "lookup" }}{{ get (%s | fromJson) (printf "%%s/%%s" (index . 1) (index . 3)) | default dict | toJson }}{{ end }}"""
+# `helm template` does not print the notes, so they are rendered as an object.
+NOTES = """{kind: Notes, apiVersion: v1, metadata: {name: notes}, text: {{ include "notes" . | toJson }}}"""
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-def render(values=None, apis=(), cluster=None, upgrade=False):
-    """The objects of the release `shop` by kind and name, or Helm's error. `cluster` maps KIND/NAME to existing objects."""
+class Release(dict):
+    notes = ""
+
+
+def render(values=None, apis=(), cluster=None, upgrade=False, version="1.34.0"):
+    """The objects of the release `shop` by kind and name, and its notes, or Helm's error.
+
+    `cluster` maps KIND/NAME to existing objects, and KIND/ to lists."""
     with tempfile.TemporaryDirectory() as directory:
         chart = shutil.copytree(CHART, pathlib.Path(directory) / "chart")
+        templates = chart / "templates"
+        notes = (templates / "NOTES.txt").read_text()
+        (templates / "_notes.tpl").write_text('{{ define "notes" }}' + notes + "{{ end }}")
+        (templates / "notes.yaml").write_text(NOTES)
         if cluster is not None:
+            for template in templates.iterdir():
+                template.write_text(with_fake_lookup(template.read_text()))
             found = json.dumps(json.dumps({"ServiceAccount/": {"items": []}, **cluster}))
-            resolve = chart / "templates" / "_resolve.tpl"
-            resolve.write_text(with_fake_lookup(resolve.read_text()) + LOOKUP % found)
-        command = ["helm", "template", "shop", str(chart), "-f", "-", *(f"--api-versions={api}" for api in apis)]
+            (templates / "_lookup.tpl").write_text(LOOKUP % found)
+        command = ["helm", "template", "shop", str(chart), "-f", "-", "--kube-version", version, *(f"--api-versions={api}" for api in apis)]
         done = subprocess.run(command + ["--is-upgrade"] * upgrade, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
     if done.returncode:
         return done.stderr
-    return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
+    made = Release({(one["kind"], one["metadata"]["name"]): one for one in yaml.load_all(done.stdout, LOADER) if one})
+    made.notes = made.pop(("Notes", "notes"))["text"]
+    return made
 
 
 def with_fake_lookup(text):
-    return re.sub(r'lookup ("\S+" "\w+" \$namespace (?:\([^()]*\)|[^\s()]+))', r'include "lookup" (list \1) | fromJson', text)
+    return re.sub(r'lookup ("\S+" "\w+" (?:\$namespace|"") (?:\([^()]*\)|[^\s()]+))', r'include "lookup" (list \1) | fromJson', text)
 
 
 def pod(made):
@@ -99,6 +115,7 @@ def common_values():
         "form": "apart",
         "replicas": {"fit": "always"},
         "backup": {"enabled": True, "place": "s3://backups"},
+        "provision": {"users": [{"name": "app"}]},
         "memory": "300MiB",
         "encryption": {"secretName": "keys"},
         "trustedProxies": ["10.0.0.0/8", "fd00::/8"],
@@ -141,8 +158,47 @@ def common_values():
     must("podLabels" in render({"podLabels": {"app.kubernetes.io/name": "x"}}), "refuse labels that selectors use")
 
 
+def proxies():
+    def notes(apis=OPENSHIFT, **values):
+        return render(values, apis).notes
+
+    edge, passthrough = {"termination": "edge"}, {"termination": "passthrough"}
+    made = render(apis=OPENSHIFT)
+    must("TRUSTED_PROXIES" not in str(made), "trust no proxy by default")
+    must("trustedProxies is empty" in made.notes and "SSE-C" not in made.notes, "say that policies see the router")
+    must("SSE-C is refused" in notes(route=edge), "say what edge termination breaks")
+    must("SSE-C is refused" in notes(KUBERNETES, ingress={"enabled": True, "host": "s3.example.com"}), "say what TLS at an Ingress breaks")
+    must("proxy" not in notes(route=edge, trustedProxies=["10.0.0.1"]) + notes(KUBERNETES), "not mention proxies that are trusted or absent")
+    must("any client can" in notes(route=passthrough, trustedProxies=["10.0.0.1"]), "warn against trusting a passthrough proxy")
+
+
+def zones():
+    def files(made):
+        items = next(volume for volume in pod(made)["volumes"] if volume["name"] == "zones")["configMap"]["items"]
+        return {item["path"]: made["ConfigMap", "shop-zones"]["data"][item["key"]] for item in items}
+
+    def node(name, zone):
+        return {"metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": zone} if zone else {}}}
+
+    five = {"replicas": {"count": 5}}
+    must("do not know their zone" in render(five).notes, "warn of unknown zones")
+    must("zone" not in render(five, version="1.35.0").notes, "rely on the pods' label from Kubernetes 1.35")
+    nodes = {"Node/": {"items": [node("n1", "a"), node("n2", "b"), node("n3", None)]}}
+    made = render(five | {"zones": {"readNodes": True, "nodes": {"n2": "1"}}}, cluster=nodes)
+    must(files(made) == {"n1/holdfast.toml": 'zone = "a"\n', "n2/holdfast.toml": 'zone = "1"\n'} and "zone" not in made.notes, "map nodes to zones")
+    container = pod(made)["containers"][0]
+    mount = next(mount for mount in container["volumeMounts"] if mount["name"] == "zones")
+    named = {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}} in container["env"]
+    must(named and (mount["mountPath"], mount["subPathExpr"]) == (container["workingDir"], "$(NODE_NAME)"), "read the file of the pod's node")
+    kubernetes_validate.validate(made["StatefulSet", "shop"], "1.30", strict=True)
+    must(("ConfigMap", "shop-zones") not in render(cluster=nodes), "read nodes only on request")
+    must("list the nodes" in render({"zones": {"readNodes": True}}), "refuse to read nodes without a cluster")
+
+
 def check():
     if shutil.which("helm"):
         platforms()
         credentials()
         common_values()
+        proxies()
+        zones()

@@ -20,7 +20,9 @@ import chart
 import containers
 import jsonschema
 import kubernetes_validate
+import provision
 import told
+import upgrades
 import yaml
 from problems import complain, noticed, problems
 
@@ -60,6 +62,7 @@ def helm_forms():
 
 def digest():
     files = [path for path in ROOT.rglob("*") if path.is_file() and RENDERED not in path.parents and HERE not in path.parents]
+    files = [path for path in files if path.suffix != ".md"]
     total = hashlib.sha256()
     for path in sorted(files):
         total.update(str(path.relative_to(ROOT)).encode() + b"\0" + path.read_bytes() + b"\0")
@@ -347,7 +350,8 @@ def check(form, text):
 
 def named():
     """What people read names what is made; the notes do whatever the release is called."""
-    forms = [RENDERED / f"{form}.yaml" for form in sorted(MAY_SET_FSGROUP)]
+    forms = [RENDERED / f"{form}.yaml" for form in [*sorted(MAY_SET_FSGROUP), "helm-provisioned", "openshift-passthrough"]]
+    told.reference(overlays() + [form.stem for form in helm_forms()])
     told.page([document for form in forms if form.exists() for document in objects(form.read_text())])
     for form in helm_forms() if shutil.which("helm") else []:
         told.notes(CHART, form, objects(helm(form, "shop") or ""))
@@ -524,6 +528,8 @@ def main():
     bootstraps()
     tested()
     chart.check()
+    upgrades.check()
+    provision.check()
     mutants = self_test()
     for problem in problems:
         print(problem, file=sys.stderr)

@@ -18,7 +18,7 @@ def made(documents):
     for document in documents:
         if document["kind"] == "StatefulSet":
             names |= {f"{document['metadata']['name']}-{at}" for at in range(document["spec"]["replicas"])}
-    asked = re.findall(r"(?:secretName|secretKeyRef': {'name)': '([^']+)'", str(documents))
+    asked = re.findall(r"(?:secretName|(?:secretKeyRef|secret)': {'name)': '([^']+)'", str(documents))
     return names | set(asked)
 
 
@@ -29,10 +29,18 @@ def unknown(text, documents, release="holdfast"):
 
 
 def page(documents):
-    """The page for Kubernetes."""
-    name = "docs/install-kubernetes.md"
-    for missing in unknown((ROOT / name).read_text(), documents):
-        complain(name, f"nothing is called {missing}")
+    """The page for Kubernetes, and the reference."""
+    for name in ("docs/install-kubernetes.md", "openshift/README.md"):
+        for missing in unknown((ROOT / name).read_text(), documents):
+            complain(name, f"nothing is called {missing}")
+
+
+def reference(forms):
+    """The reference lists every overlay and values file."""
+    text = (ROOT / "openshift" / "README.md").read_text()
+    for form in forms:
+        if f"`{form}`" not in text:
+            complain("openshift/README.md", f"does not list {form}")
 
 
 def notes(chart, form, documents):

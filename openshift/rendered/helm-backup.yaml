@@ -400,10 +400,8 @@ spec:
             - name: gateway
               image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
               imagePullPolicy: IfNotPresent
-              # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
-              # This gateway serves no clients.
-              args: [gateway, --s3-listen, "127.0.0.1:9000"]
+              args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
               env:
                 - name: POD_NAME
                   valueFrom:
@@ -453,7 +451,7 @@ spec:
                 httpGet: {path: /health/ready, port: ops}
                 periodSeconds: 2
                 failureThreshold: 150
-              resources: &resources
+              resources:
                 requests: {cpu: 100m, memory: 128Mi}
                 limits: {memory: 512Mi}
               volumeMounts:
@@ -477,7 +475,9 @@ spec:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: {drop: [ALL]}
-              resources: *resources
+              resources:
+                requests: {cpu: 100m, memory: 128Mi}
+                limits: {memory: 512Mi}
           containers:
             - name: prune
               image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
@@ -489,7 +489,9 @@ spec:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: {drop: [ALL]}
-              resources: *resources
+              resources:
+                requests: {cpu: 100m, memory: 128Mi}
+                limits: {memory: 512Mi}
           volumes:
             - name: secret
               secret:

@@ -391,9 +391,8 @@ spec:
         - name: gateway
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
-          # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
-          args: [gateway]
+          args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
           env:
             - name: POD_NAME
               valueFrom:
@@ -443,7 +442,7 @@ spec:
             httpGet: {path: /health/ready, port: ops}
             periodSeconds: 2
             failureThreshold: 150
-          resources: &resources
+          resources:
             requests: {cpu: 100m, memory: 128Mi}
             limits: {memory: 512Mi}
           volumeMounts:
@@ -461,7 +460,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources: *resources
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
       volumes:
         - name: secret
           secret:
@@ -513,9 +514,8 @@ spec:
         - name: gateway
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
-          # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
-          args: [gateway]
+          args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
           env:
             - name: POD_NAME
               valueFrom:
@@ -565,7 +565,7 @@ spec:
             httpGet: {path: /health/ready, port: ops}
             periodSeconds: 2
             failureThreshold: 150
-          resources: &resources
+          resources:
             requests: {cpu: 100m, memory: 128Mi}
             limits: {memory: 512Mi}
           volumeMounts:
@@ -583,7 +583,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources: *resources
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
       volumes:
         - name: secret
           secret:

@@ -21,6 +21,7 @@ replicas:
   # When to run the Jobs that drain and decommission nodes during an upgrade: `auto` (when scaling down), `always` or
   # `never`.
   fit: auto
+  # To grow the volumes later, see docs/install-kubernetes.md.
   storage: 100Gi
   storageClass: ""
   # Require each replica to run on a different machine. Set `false` only for testing with fewer machines than replicas.
@@ -51,6 +52,28 @@ log:
 
 defaultBuckets: []
 
+# Policies, users, groups and buckets, with the fields of provision.toml (docs/access.md) except `…_file`. A Job applies
+# them after every install, upgrade and rollback. Removing an entry deletes nothing. Example: ../forms/provisioned.yaml.
+provision:
+  policies: []
+  # Each user gets one access key, whose ID is `accessKey` (default: the user's name). Helm generates the Secret
+  # RELEASE-user-NAME with the AWS_* variables, unless `secretName` names yours, which needs AWS_SECRET_ACCESS_KEY.
+  # `helm template` and Argo CD generate nothing.
+  users: []
+  groups: []
+  buckets: []
+  # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.
+  endpoint: ""
+
+# Replicas learn their zone automatically from Kubernetes 1.35 on. These values are for older versions. A replica on an
+# unlisted node counts as a zone of its own. Changing the list restarts the replicas.
+zones:
+  # Read the nodes' `topology.kubernetes.io/zone` labels during install and upgrade. The user who runs Helm must be
+  # allowed to list nodes; the pods get no permissions.
+  readNodes: false
+  # Zones by node name, such as `worker-1: zone-a`. These override `readNodes`.
+  nodes: {}
+
 # Memory budget of each replica and gateway, at least 256MiB. Default: the container's memory limit (`resources`).
 memory: ""
 
@@ -61,7 +84,7 @@ encryption:
 
 # CIDRs of the router, ingress controller or load balancer. Unless they are listed, policies and the audit log see the
 # proxy's address, and TLS that ends at the proxy does not count for aws:SecureTransport or SSE-C. Any pod in these
-# ranges can claim any client address.
+# ranges can claim any client address. Never list a proxy that passes TLS through.
 trustedProxies: []
 
 # Any key of docs/configuration.md, such as `scrub_hours: 24`. These override the chart's own. For secrets, use
@@ -102,12 +125,21 @@ service:
 
 tls:
   # `service-ca`: OpenShift issues the certificates. `secrets`: cert-manager or `holdfast certs` provides them in the
-  # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: no TLS. `auto`: `service-ca` on OpenShift,
-  # otherwise `none`. `helm template` assumes OpenShift unless you pass `--api-versions v1/Service`.
+  # Secrets named below (tls.crt, tls.key, and ca.crt for peers). `none`: S3 without TLS. `auto`: `service-ca` on
+  # OpenShift, otherwise `none`. `helm template` assumes OpenShift unless you pass `--api-versions v1/Service`.
   mode: auto
   # Default: holdfast-s3-tls and holdfast-peers-tls. With `service-ca`, `helm install` uses the release's name instead.
   s3SecretName: ""
   peersSecretName: ""
+  # Certificates for mTLS between pods. `derived`: from the cluster secret, with nothing to create or renew. `files`: as
+  # `mode` provides them. `auto`: an installed release keeps its source, and a new one uses `files` unless `mode` is
+  # `none`. Changing the source requires restarting all pods at once.
+  peerCertificates: auto
+  # mTLS between pods: `require`, `prefer` (also accepts plaintext, for migration) or "off" (for images that predate this
+  # setting). With derived certificates, `auto` means `require` on install. An upgrade of a plaintext release goes to
+  # `prefer`, and a later one to `require` once all pods run with `prefer`. `helm template` and Argo CD cannot see the
+  # pods and use `prefer`: set `require` yourself.
+  peers: auto
 
 # Created only if the cluster has OpenShift's Route API. Without TLS in the pods, the termination is always `edge`.
 route:

@@ -1,5 +1,5 @@
 # Plain Kubernetes 1.30 and newer (restricted Pod Security Standard): certificates from Secrets that cert-manager or
-# `holdfast certs` fills (docs/install-kubernetes.md), and an Ingress.
+# `holdfast certs` fills (openshift/README.md), and an Ingress.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# OpenShift with three pods, each both gateway and replica. Recommended for most clusters.
+# OpenShift with three pods, each both gateway and replica.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

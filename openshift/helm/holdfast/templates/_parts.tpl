@@ -39,7 +39,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 # Set only while the cluster secret is being rotated.
 - name: HOLDFAST_OTHER_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ .Values.secretName }}, key: other-cluster-secret, optional: true}}
-{{- if ne .Values.tls.mode "none" }}
+{{- /* `off` is the default and is left unset, because older images refuse variables that they do not know. */}}
+{{- if has .Values.resolved.peerTls (list "prefer" "require") }}
+- {name: HOLDFAST_PEER_TLS, value: {{ .Values.resolved.peerTls }}}
+{{- end }}
+{{- if .Values.resolved.peerFiles }}
 - {name: HOLDFAST_PEER_CERT, value: /etc/holdfast/peer-tls/tls.crt}
 - {name: HOLDFAST_PEER_KEY, value: /etc/holdfast/peer-tls/tls.key}
 - {name: HOLDFAST_PEER_CA, value: {{ ternary "/etc/holdfast/ca/service-ca.crt" "/etc/holdfast/peer-tls/ca.crt" (eq .Values.tls.mode "service-ca") }}}
@@ -53,10 +57,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
 - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).{{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9003"}
 - {name: HOLDFAST_DATA, value: /data}
-# Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty and has no
-# effect.
+# Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty, and the file
+# from `zones` applies.
 - name: HOLDFAST_ZONE
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- if .Values.resolved.zones }}
+- name: NODE_NAME
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{{- end }}
 - {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}
 - {name: HOLDFAST_REPLICAS, value: {{ .Values.cluster.copies | quote }}}
 {{- if eq .Values.form "servers" }}
@@ -67,6 +75,15 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{/* `true` if the gateways serve S3 without TLS. */}}
 {{- define "holdfast.plain" -}}
 {{- or (eq .Values.tls.mode "none") (and .Values.route.enabled (eq .Values.route.termination "edge")) -}}
+{{- end }}
+
+{{/* The S3 endpoint for pods. */}}
+{{- define "holdfast.serviceUrl" -}}
+{{ ternary "http" "https" (eq (include "holdfast.plain" .) "true") }}://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:9000
+{{- end }}
+
+{{- define "holdfast.region" -}}
+{{ get .Values.resolved.env "HOLDFAST_REGION" | default "us-east-1" }}
 {{- end }}
 
 {{/* Environment variables of processes that serve S3. */}}
@@ -110,14 +127,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with .root.Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}
-{{- if ne .root.Values.tls.mode "none" }}
+{{- if .root.Values.resolved.peerFiles }}
 - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
 {{- if eq .root.Values.tls.mode "service-ca" }}
 - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
 {{- end }}
-{{- if .s3 }}
-- {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
 {{- end }}
+{{- if and .s3 (ne .root.Values.tls.mode "none") }}
+- {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
 {{- end }}
 {{- end }}
 
@@ -143,14 +160,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with .root.Values.extraVolumes }}
 {{ toYaml . }}
 {{- end }}
-{{- if ne .root.Values.tls.mode "none" }}
+{{- if .root.Values.resolved.peerFiles }}
 - {name: peer-tls, secret: {secretName: {{ .root.Values.tls.peersSecretName }}}}
 {{- if eq .root.Values.tls.mode "service-ca" }}
 - {name: ca, configMap: {name: {{ .root.Release.Name }}-ca}}
 {{- end }}
-{{- if .s3 }}
-- {name: tls, secret: {secretName: {{ .root.Values.tls.s3SecretName }}}}
 {{- end }}
+{{- if and .s3 (ne .root.Values.tls.mode "none") }}
+- {name: tls, secret: {secretName: {{ .root.Values.tls.s3SecretName }}}}
 {{- end }}
 {{- end }}
 
@@ -299,4 +316,31 @@ enableServiceLinks: false
 {{- with (.Values.affinity).nodeAffinity }}
 {{ toYaml (dict "affinity" (dict "nodeAffinity" .)) }}
 {{- end }}
+{{- end }}
+
+{{- define "holdfast.jobResources" -}}
+requests: {cpu: 100m, memory: 128Mi}
+limits: {memory: 512Mi}
+{{- end }}
+
+{{/* The admin API listens only on loopback, so a Job runs its own gateway, which serves no clients and stops with the Job. */}}
+{{- define "holdfast.sidecar" -}}
+- name: gateway
+  image: "{{ .root.Values.image.repository }}:{{ .root.Values.image.tag }}"
+  imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+  restartPolicy: Always
+  args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
+  {{- include "holdfast.gatewayEnv" . | nindent 2 }}
+  ports:
+    - {name: ops, containerPort: 9002, protocol: TCP}
+  securityContext:
+    {{- include "holdfast.containerSecurity" .root | nindent 4 }}
+  startupProbe:
+    httpGet: {path: /health/ready, port: ops}
+    periodSeconds: 2
+    failureThreshold: 150
+  resources:
+    {{- include "holdfast.jobResources" .root | nindent 4 }}
+  volumeMounts:
+    {{- include "holdfast.mounts" . | nindent 4 }}
 {{- end }}

@@ -11,10 +11,12 @@ Fills in the values that depend on the cluster. Every template includes this fir
 {{- $connected := not (empty (lookup "v1" "ServiceAccount" $namespace "")) }}
 {{- /* Helm's built-in list of APIs has no kinds. A list from a cluster has them, also under Argo CD. */}}
 {{- $apisKnown := $apis.Has "v1/Service" }}
-{{- $installed := lookup "apps/v1" "StatefulSet" $namespace $name }}
-{{- $volumes := dict }}
-{{- range dig "spec" "template" "spec" "volumes" list $installed }}
-{{- $_ := set $volumes .name . }}
+{{- $_ := set $values "resolved" (dict "connected" $connected "env" dict) }}
+{{- include "holdfast.findInstalled" . }}
+{{- $volumes := $values.resolved.installed.volumes }}
+{{- /* The variables that the user sets through `settings` and `extraEnv`. */}}
+{{- range include "holdfast.environment" (dict "root" . "s3" true "component" "replica" "own" "[]") | fromYamlArray }}
+{{- $_ := set $values.resolved.env .name (.value | default "") }}
 {{- end }}
 
 {{- /* Without a list of APIs, assume OpenShift: that fails visibly elsewhere, whereas the opposite would turn TLS off. */}}
@@ -56,6 +58,23 @@ Fills in the values that depend on the cluster. Every template includes this fir
 {{- fail (printf "The Secret %s is missing, but this release or its PVCs exist, and their data needs the original cluster secret. Restore the Secret, or set secretName. To discard the data, uninstall the release and delete the PVCs data-%s-*." $values.secretName $name) }}
 {{- end }}
 {{- end }}
-{{- $_ := set $values "resolved" (dict "generateSecret" $generate "noTlsRouteApi" $noTlsRouteApi) }}
+{{- $_ := set $values.resolved "generateSecret" $generate }}
+{{- $_ := set $values.resolved "noTlsRouteApi" $noTlsRouteApi }}
+
+{{- $zones := deepCopy (($values.zones).nodes | default dict) }}
+{{- if ($values.zones).readNodes }}
+{{- if not $connected }}
+{{- fail "zones.readNodes needs access to the cluster. With helm template or Argo CD, list the nodes in zones.nodes." }}
+{{- end }}
+{{- range (lookup "v1" "Node" "" "").items }}
+{{- $zone := dig "metadata" "labels" "topology.kubernetes.io/zone" "" . }}
+{{- if and $zone (not (hasKey $zones .metadata.name)) }}{{ $_ := set $zones .metadata.name $zone }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $_ := set $values.resolved "zones" $zones }}
+
+{{- include "holdfast.resolvePeers" . }}
+{{- include "holdfast.resolveKeys" . }}
+{{- include "holdfast.checkVolumes" . }}
 {{- end }}
 {{- end }}

@@ -2,10 +2,7 @@
 {{- with .Values.backup }}
 {{- if .enabled }}
 {{- $parts := dict "root" $ "s3" true "component" "backup" }}
-{{- /*
-The admin API listens only on loopback, so this pod runs its own gateway as a sidecar for the backup commands.
-It creates a backup and, if that succeeds, prunes old ones.
-*/}}
+{{- /* Creates a backup and, if that succeeds, prunes old ones. */}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -34,27 +31,7 @@ spec:
           securityContext:
             {{- include "holdfast.podSecurity" $ | nindent 12 }}
           initContainers:
-            - name: gateway
-              image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
-              imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              # A sidecar: it runs alongside the commands and stops with them.
-              restartPolicy: Always
-              # This gateway serves no clients.
-              args: [gateway, --s3-listen, "127.0.0.1:9000"]
-              {{- include "holdfast.gatewayEnv" $parts | nindent 14 }}
-              ports:
-                - {name: ops, containerPort: 9002, protocol: TCP}
-              securityContext:
-                {{- include "holdfast.containerSecurity" $ | nindent 16 }}
-              startupProbe:
-                httpGet: {path: /health/ready, port: ops}
-                periodSeconds: 2
-                failureThreshold: 150
-              resources: &resources
-                requests: {cpu: 100m, memory: 128Mi}
-                limits: {memory: 512Mi}
-              volumeMounts:
-                {{- include "holdfast.mounts" $parts | nindent 16 }}
+            {{- include "holdfast.sidecar" $parts | nindent 12 }}
             - name: create
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
@@ -71,7 +48,8 @@ spec:
               ports: []
               securityContext:
                 {{- include "holdfast.containerSecurity" $ | nindent 16 }}
-              resources: *resources
+              resources:
+                {{- include "holdfast.jobResources" $ | nindent 16 }}
           containers:
             - name: prune
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
@@ -81,7 +59,8 @@ spec:
               ports: []
               securityContext:
                 {{- include "holdfast.containerSecurity" $ | nindent 16 }}
-              resources: *resources
+              resources:
+                {{- include "holdfast.jobResources" $ | nindent 16 }}
           volumes:
             {{- include "holdfast.volumes" $parts | nindent 12 }}
 ---

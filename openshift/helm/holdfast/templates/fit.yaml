@@ -1,11 +1,9 @@
 {{- include "holdfast.resolve" . }}
 {{- /*
 A pod cannot tell a scale-down from a restart. So a pre-upgrade Job drains the nodes that the smaller StatefulSet will
-not have, and a post-upgrade Job removes them from the cluster. Each Job runs the command with its own gateway as a
-sidecar, which provides the admin API.
+not have, and a post-upgrade Job removes them from the cluster.
 */}}
-{{- $now := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- $shrinks := and $now (gt (int $now.spec.replicas) (int .Values.replicas.count)) }}
+{{- $shrinks := gt (int .Values.resolved.installed.replicas) (int .Values.replicas.count) }}
 {{- if or (eq .Values.replicas.fit "always") (and (eq .Values.replicas.fit "auto") $shrinks) }}
 {{- range $hook, $more := dict "pre-upgrade" "" "post-upgrade" "--remove" }}
 {{- with $ }}
@@ -33,26 +31,7 @@ spec:
       securityContext:
         {{- include "holdfast.podSecurity" . | nindent 8 }}
       initContainers:
-        - name: gateway
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # A sidecar: it runs alongside the command and stops with it.
-          restartPolicy: Always
-          args: [gateway]
-          {{- include "holdfast.gatewayEnv" $parts | nindent 10 }}
-          ports:
-            - {name: ops, containerPort: 9002, protocol: TCP}
-          securityContext:
-            {{- include "holdfast.containerSecurity" . | nindent 12 }}
-          startupProbe:
-            httpGet: {path: /health/ready, port: ops}
-            periodSeconds: 2
-            failureThreshold: 150
-          resources: &resources
-            requests: {cpu: 100m, memory: 128Mi}
-            limits: {memory: 512Mi}
-          volumeMounts:
-            {{- include "holdfast.mounts" $parts | nindent 12 }}
+        {{- include "holdfast.sidecar" $parts | nindent 8 }}
       containers:
         - name: fit
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
@@ -61,7 +40,8 @@ spec:
           ports: []
           securityContext:
             {{- include "holdfast.containerSecurity" . | nindent 12 }}
-          resources: *resources
+          resources:
+            {{- include "holdfast.jobResources" . | nindent 12 }}
       volumes:
         {{- include "holdfast.volumes" $parts | nindent 8 }}
 {{- end }}

@@ -37,6 +37,9 @@ spec:
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [{{ ternary "server" "replica" $servers }}]
+          {{- if .Values.resolved.zones }}
+          workingDir: /etc/holdfast/zone
+          {{- end }}
           envFrom:
             - configMapRef: {name: {{ .Release.Name }}-bootstrap}
             {{- with .Values.extraEnvFrom }}
@@ -61,8 +64,20 @@ spec:
             {{- toYaml .Values.replicas.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
+            {{- if .Values.resolved.zones }}
+            - {name: zones, mountPath: /etc/holdfast/zone, subPathExpr: $(NODE_NAME), readOnly: true}
+            {{- end }}
             {{- include "holdfast.mounts" $parts | nindent 12 }}
       volumes:
+        {{- with .Values.resolved.zones }}
+        - name: zones
+          configMap:
+            name: {{ $.Release.Name }}-zones
+            items:
+              {{- range $node, $zone := . }}
+              - {key: {{ quote $zone }}, path: "{{ $node }}/holdfast.toml"}
+              {{- end }}
+        {{- end }}
         {{- include "holdfast.volumes" $parts | nindent 8 }}
   volumeClaimTemplates:
     - metadata:

@@ -70,7 +70,7 @@ spec:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: AWS_ENDPOINT_URL, value: "http://127.0.0.1:9000"}
-            - {name: AWS_REGION, value: {{ (.Values.settings).region | default "us-east-1" | quote }}}
+            - {name: AWS_REGION, value: {{ include "holdfast.region" . | quote }}}
             - name: AWS_ACCESS_KEY_ID
               valueFrom: {secretKeyRef: {name: {{ .Values.secretName }}, key: root-access-key}}
             - name: AWS_SECRET_ACCESS_KEY

@@ -1,0 +1,67 @@
+"""Buckets, users and policies as values: the provision file, its Job and the users' Secrets."""
+
+import base64
+import shutil
+import tomllib
+
+from chart import KUBERNETES, must, render
+
+AWKWARD = 'a"b\'c\\d\n[[users]]\n---\n{{ .Values }} $(HOME) ${aws:username} <no value> \t é # x'
+
+
+def decoded(secret):
+    return {key: base64.b64decode(value).decode() for key, value in secret["data"].items()}
+
+
+def file():
+    tables = {
+        "policies": [{"name": AWKWARD, "document": {"Statement": [{"Sid": AWKWARD, "Condition": {}}]}}, {"name": "text", "document": AWKWARD}],
+        "groups": [{"name": "true", "members": [AWKWARD]}],
+        "buckets": [{"name": "123", "versioning": False, "tags": {AWKWARD: AWKWARD}, "quota": {"objects": 10**12}, "lifecycle": [{"id": "r", "expire_days": 30}]}],
+    }
+    users = [{"name": "app"}, {"name": AWKWARD, "enabled": False, "policies": ["text"], "accessKey": "AKIA1", "secretName": "ours"}]
+    made = render({"provision": tables | {"users": users}})
+    found = tomllib.loads(made["ConfigMap", "shop-provision"]["data"]["provision.toml"])
+    must({table: found[table] for table in tables} == tables, "keep users' text as text in the provision file")
+    must(isinstance(found["buckets"][0]["quota"]["objects"], int), "write whole numbers as integers")
+    must(found["users"] == [{"name": "app", "policies": []}, {"name": AWKWARD, "enabled": False, "policies": ["text"]}], "list each user's policies")
+    job = made["Job", "shop-provision"]
+    sources = job["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
+    mounted = {source["secret"]["items"][0]["path"]: source["secret"]["name"] for source in sources[1:]}
+    keys = [(key["user"], key["access_key"], mounted.get(key["secret_key_file"])) for key in found["keys"]]
+    must(keys == [("app", "app", "shop-user-app"), (AWKWARD, "AKIA1", "ours")], "read each key from its user's Secret")
+    must(job["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback", "provision after every change")
+    labels = job["spec"]["template"]["metadata"]["labels"].items()
+    allowed = made["NetworkPolicy", "shop"]["spec"]["ingress"][0]["from"][0]["podSelector"]["matchLabels"].items()
+    must(allowed <= labels and not made["Service", "shop"]["spec"]["selector"].items() <= labels, "let the Job reach peers, and send it no clients")
+    must(not any(kind == "Secret" for kind, _ in made), "generate no user's Secret without a cluster")
+    must(("Job", "shop-provision") not in render(), "run no Job if there is nothing to provision")
+
+
+def credentials():
+    def generated(existing=None, user=None, **values):
+        cluster = {"Secret/shop-user-app": existing} if existing else {}
+        made = render({"provision": {"users": [{"name": "app", **(user or {})}]}, **values}, KUBERNETES, cluster)
+        return made if isinstance(made, str) else made.get(("Secret", "shop-user-app"))
+
+    first = generated()
+    variables = decoded(first)
+    wanted = {"AWS_ACCESS_KEY_ID": "app", "AWS_ENDPOINT_URL": "http://shop.default.svc:9000", "AWS_REGION": "us-east-1"}
+    must(wanted.items() <= variables.items(), "put the AWS variables into the user's Secret")
+    must(variables["AWS_SECRET_ACCESS_KEY"] != decoded(generated())["AWS_SECRET_ACCESS_KEY"], "generate random keys")
+    must(generated(first) is None, "leave a user's Secret alone")
+    moved = decoded(generated(first, tls={"mode": "secrets"}, settings={"region": "eu"}))
+    changes = {"AWS_ENDPOINT_URL": "https://shop.default.svc:9000", "AWS_REGION": "eu", "AWS_DEFAULT_REGION": "eu"}
+    must(moved == variables | changes, "update the endpoint and region, and keep the key")
+    must(generated({"metadata": {}, "data": first["data"]}, settings={"region": "eu"}) is None, "never replace a Secret that it did not generate")
+    must(generated(user={"secretName": "shop-user-app"}) is None, "not generate a named Secret")
+    must("accessKey to match" in generated(first, {"accessKey": "other"}), "refuse a Secret with another key ID")
+    must("lacks AWS_SECRET_ACCESS_KEY" in generated({"metadata": {}}), "refuse a Secret without a key")
+    for users, error in (([{"name": "Ann"}], "set secretName"), ([{"name": "ci"}], "Set accessKey"), ([{"name": "app"}] * 2, "appears twice")):
+        must(error in render({"provision": {"users": users}}), f"refuse the users {users}")
+
+
+def check():
+    if shutil.which("helm"):
+        file()
+        credentials()

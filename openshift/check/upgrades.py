@@ -1,0 +1,98 @@
+"""What `helm upgrade` makes of a running release: the migration to peer mTLS, and changed volumes."""
+
+import shutil
+
+from chart import KUBERNETES, OPENSHIFT, must, pod, render, secrets
+
+# Every kind of pod that talks to peers.
+EVERYTHING = {
+    "form": "apart",
+    "replicas": {"fit": "always"},
+    "backup": {"enabled": True, "place": "s3://backups"},
+    "provision": {"buckets": [{"name": "logs"}]},
+}
+
+
+def modes(made):
+    """The values of HOLDFAST_PEER_TLS among all processes that have peers; None where it is unset."""
+    found = set()
+    for one in made.values():
+        spec = one.get("spec", {})
+        spec = spec.get("jobTemplate", {}).get("spec", spec).get("template", {}).get("spec", {})
+        for container in spec.get("containers", []) + spec.get("initContainers", []):
+            env = {entry["name"]: entry.get("value") for entry in container.get("env", [])}
+            if "HOLDFAST_PEERS" in env:
+                found.add(env.get("HOLDFAST_PEER_TLS"))
+    return found
+
+
+def running(made, name, component="replica", ready=True, phase="Running", release="shop"):
+    labels = {"app.kubernetes.io/name": "holdfast", "app.kubernetes.io/instance": release, "app.kubernetes.io/component": component}
+    status = {"phase": phase, "conditions": [{"type": "Ready", "status": str(ready)}]}
+    return {"metadata": {"name": name, "labels": labels}, "spec": pod(made), "status": status}
+
+
+def replicas(made, count=3):
+    return [running(made, f"shop-{at}") for at in range(count)]
+
+
+def upgrade(made, pods, values=None, apis=KUBERNETES):
+    """Upgrades a release that has these pods and the StatefulSet of `made`, or none."""
+    cluster = {"Secret/shop": {"metadata": {}}, "Pod/": {"items": pods}}
+    if made:
+        cluster["StatefulSet/shop"] = made["StatefulSet", "shop"]
+    return render(values, apis, cluster, upgrade=True)
+
+
+def peer_tls():
+    off, prefer, require = (render({"tls": {"peers": mode}}, KUBERNETES, {}) for mode in (False, "prefer", "require"))
+    must([modes(made) for made in (off, prefer, require)] == [{None}, {"prefer"}, {"require"}], "obey tls.peers, and leave `off` unset")
+    must(modes(render(EVERYTHING, KUBERNETES, {})) == {"require"}, "require peer mTLS on install")
+    must(modes(render(EVERYTHING, KUBERNETES)) == {"prefer"}, "prefer peer mTLS if the pods cannot be seen")
+    two = replicas(prefer, 2)
+    others = [running(off, "old", "backup", phase="Succeeded"), running(off, "other-0", release="other"), {"metadata": {}, "status": {}}]
+    for case, made, pods, wanted in (
+        ("a plaintext release", off, replicas(off), "prefer"),
+        ("a finished rollout", prefer, replicas(prefer) + others, "require"),
+        ("an unfinished rollout", prefer, [*two, running(off, "shop-2")], "prefer"),
+        ("a pod that is not ready", prefer, [*two, running(prefer, "shop-2", ready=False)], "prefer"),
+        ("a missing pod", prefer, two, "prefer"),
+        ("a plaintext backup", prefer, [*replicas(prefer), running(off, "backup", "backup")], "prefer"),
+        ("a pod that is down under `require`", require, replicas(require, 2), "require"),
+        ("a rollback that skipped `prefer`", off, [*replicas(require, 2), running(off, "shop-2", ready=False)], "prefer"),
+        ("plaintext pods without their StatefulSet", None, replicas(off), "prefer"),
+        ("mTLS pods without their StatefulSet", None, replicas(require), "require"),
+    ):
+        made = upgrade(made, pods, EVERYTHING)
+        must(modes(made) == {wanted} and ("`helm upgrade` again" in made.notes) == (wanted == "prefer"), f"use `{wanted}` for {case}")
+    must("will stall" in upgrade(off, replicas(off), {"tls": {"peers": "require"}}).notes, "warn of skipping `prefer`")
+
+    files = render(apis=OPENSHIFT, cluster={})
+    must(modes(files) == {None} and pod(upgrade(files, replicas(files), apis=OPENSHIFT)) == pod(files), "keep certificate files")
+    derived = upgrade(files, replicas(files), {"tls": {"peerCertificates": "derived"}}, OPENSHIFT)
+    must("Delete all pods" in derived.notes, "warn of changing the source of certificates")
+    own = upgrade(off, replicas(off), {"settings": {"peer_cert": "/own/tls.crt"}})
+    must(modes(own) == {None}, "not weaken mTLS with the user's own certificates")
+    s3 = upgrade(require, replicas(require), {"tls": {"mode": "secrets"}})
+    must(modes(s3) == {"require"} and set(secrets(s3)) == {"secret", "tls"}, "keep derived certificates when S3 gets TLS")
+
+
+def volumes():
+    made = render({"replicas": {"storage": "1536Mi"}}, KUBERNETES, {})
+
+    def change(**values):
+        return upgrade(made, replicas(made), {"replicas": values})
+
+    must(isinstance(change(storage="1.5Gi"), dict), "accept the same size in another unit")
+    must("--cascade=orphan" in change(storage="2G"), "say how to grow volumes")
+    must("cannot shrink" in change(storage="1Gi"), "refuse to shrink volumes")
+    must("cannot change their class" in change(storage="1536Mi", storageClass="fast"), "explain a changed storage class")
+    grown = upgrade(None, replicas(made, 5), {"replicas": {"storage": "2Gi"}})
+    must(pod(grown) == pod(made), "restart no pod when volumes grow")
+    must(("Job", "shop-pre-upgrade") in grown, "drain surplus pods while the StatefulSet is deleted")
+
+
+def check():
+    if shutil.which("helm"):
+        peer_tls()
+        volumes()

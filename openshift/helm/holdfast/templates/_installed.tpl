@@ -1,0 +1,57 @@
+{{/*
+Describes the installed release in `.Values.resolved.installed`: the StatefulSet, its pod `spec`, `volumes` by name and
+number of `replicas`, and all `pods` that have not finished. While the StatefulSet is deleted to grow the volumes, its
+pods stand in for it.
+*/}}
+{{- define "holdfast.findInstalled" -}}
+{{- $name := .Release.Name }}
+{{- $namespace := .Release.Namespace }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $spec := dig "spec" "template" "spec" dict $set }}
+{{- $replicas := dig "spec" "replicas" 0 $set }}
+{{- $pods := list }}
+{{- if or $set .Release.IsUpgrade }}
+{{- range (lookup "v1" "Pod" $namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $ours := and (eq (get $labels "app.kubernetes.io/name") "holdfast") (eq (get $labels "app.kubernetes.io/instance") $name) }}
+{{- if and $ours (not (has .status.phase (list "Succeeded" "Failed"))) }}
+{{- $pods = append $pods . }}
+{{- if and (not $set) (eq (get $labels "app.kubernetes.io/component") "replica") }}
+{{- $spec = .spec }}
+{{- $replicas = max $replicas (.metadata.name | splitList "-" | last | add1) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $volumes := dict }}
+{{- range $spec.volumes }}{{ $_ := set $volumes .name . }}{{ end }}
+{{- $_ := set .Values.resolved "installed" (dict "set" $set "spec" $spec "volumes" $volumes "replicas" $replicas "pods" $pods) }}
+{{- end }}
+
+{{/* A Kubernetes quantity in bytes. The API server rewrites sizes, such as 1024Mi to 1Gi. */}}
+{{- define "holdfast.bytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 }}
+{{- $number := regexFind "^[0-9.]+" . }}
+{{- printf "%.0f" (mulf $number (get $units (trimPrefix $number .))) }}
+{{- end }}
+
+{{/* Kubernetes refuses changes to volumeClaimTemplates without naming the field. This fails first, with the remedy. */}}
+{{- define "holdfast.checkVolumes" -}}
+{{- $name := .Release.Name }}
+{{- $do := printf "kubectl -n %s" .Release.Namespace }}
+{{- $wanted := .Values.replicas }}
+{{- range dig "spec" "volumeClaimTemplates" list .Values.resolved.installed.set }}
+{{- $size := .spec.resources.requests.storage | toString }}
+{{- $class := .spec.storageClassName | default "" }}
+{{- $growth := sub (include "holdfast.bytes" $wanted.storage) (include "holdfast.bytes" $size) }}
+{{- $orphan := printf "%s delete statefulset %s --cascade=orphan" $do $name }}
+{{- if gt $growth 0 }}
+{{- $patch := printf `%s get pvc -l app.kubernetes.io/instance=%s,app.kubernetes.io/component=replica -o name | xargs %s patch -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` $do $name $do $wanted.storage }}
+{{- fail (printf "replicas.storage grows from %s to %s, but a StatefulSet's volume template is immutable. Run these commands, which keep the pods running, then repeat the upgrade:\n  %s\n  %s" $size $wanted.storage $patch $orphan) }}
+{{- else if lt $growth 0 }}
+{{- fail (printf "replicas.storage is %s, but the release has %s and volumes cannot shrink. Set replicas.storage=%s." $wanted.storage $size $size) }}
+{{- else if ne $class $wanted.storageClass }}
+{{- fail (printf "replicas.storageClass is %q, but the release has %q and existing PVCs cannot change their class. To use it for new PVCs only, run this command, which keeps the pods running, then repeat the upgrade:\n  %s" $wanted.storageClass $class $orphan) }}
+{{- end }}
+{{- end }}
+{{- end }}

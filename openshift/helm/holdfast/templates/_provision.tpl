@@ -1,0 +1,59 @@
+{{/* A value as inline TOML. JSON's strings, numbers and booleans are valid TOML, except for a raw DEL character. */}}
+{{- define "holdfast.toml" -}}
+{{- $parts := list }}
+{{- if kindIs "map" . }}
+{{- range $key, $value := . }}
+{{- $parts = append $parts (printf "%s = %s" (include "holdfast.toml" $key) (include "holdfast.toml" $value)) }}
+{{- end }}
+{{- printf "{%s}" (join ", " $parts) }}
+{{- else if kindIs "slice" . }}
+{{- range . }}{{ $parts = append $parts (include "holdfast.toml" .) }}{{ end }}
+{{- printf "[%s]" (join ", " $parts) }}
+{{- else }}
+{{- toJson . | replace "\x7f" "\\u007f" }}
+{{- end }}
+{{- end }}
+
+{{/* Lists each user's access key in `.Values.resolved.keys`: `user`, `accessKey`, `secretName` and whether that is `named`. */}}
+{{- define "holdfast.resolveKeys" -}}
+{{- $keys := list }}
+{{- $seen := dict }}
+{{- range (.Values.provision).users }}
+{{- if not (or .secretName (regexMatch "^[a-z0-9]+([.-][a-z0-9]+)*$" .name)) }}
+{{- fail (printf "provision.users: %q cannot be part of a Secret's name. Use lower-case letters, digits and hyphens, or set secretName." .name) }}
+{{- end }}
+{{- $key := dict "user" .name "accessKey" (.accessKey | default .name) "secretName" (.secretName | default (printf "%s-user-%s" $.Release.Name .name)) }}
+{{- if not (regexMatch "^[^[:space:],=/;]{3,128}$" $key.accessKey) }}
+{{- fail (printf "provision.users: %q is not a valid access key ID. Set accessKey to 3 to 128 characters without spaces or any of ,=/;" $key.accessKey) }}
+{{- end }}
+{{- range $field, $value := $key }}
+{{- $entry := printf "%s %q" $field $value }}
+{{- if hasKey $seen $entry }}{{ fail (printf "provision.users: %s appears twice" $entry) }}{{ end }}
+{{- $_ := set $seen $entry true }}
+{{- end }}
+{{- $keys = append $keys (set $key "named" (not (empty .secretName))) }}
+{{- end }}
+{{- $_ := set .Values.resolved "keys" $keys }}
+{{- end }}
+
+{{/* The file for `holdfast provision`. Secret keys are files beside it, named after their Secrets. */}}
+{{- define "holdfast.provisionFile" -}}
+{{- $tables := pick .Values.provision "policies" "groups" "buckets" }}
+{{- $users := list }}
+{{- range .Values.provision.users }}
+{{- /* Without a list, `provision` would keep the policies that were removed from the values. */}}
+{{- $users = append $users (set (pick . "name" "enabled") "policies" (.policies | default list)) }}
+{{- end }}
+{{- $keys := list }}
+{{- range .Values.resolved.keys }}
+{{- $keys = append $keys (dict "user" .user "access_key" .accessKey "secret_key_file" (printf "keys/%s" .secretName)) }}
+{{- end }}
+{{- range $table, $entries := set (set $tables "users" $users) "keys" $keys }}
+{{- range $entries }}
+[[{{ $table }}]]
+{{- range $field, $value := . }}
+{{ $field }} = {{ include "holdfast.toml" $value }}
+{{- end }}
+{{ end }}
+{{- end }}
+{{- end }}
