@@ -192,6 +192,7 @@ def zones():
     must(named and (mount["mountPath"], mount["subPathExpr"]) == (container["workingDir"], "$(NODE_NAME)"), "read the file of the pod's node")
     kubernetes_validate.validate(made["StatefulSet", "shop"], "1.30", strict=True)
     must(("ConfigMap", "shop-zones") not in render(cluster=nodes), "read nodes only on request")
+    must("would replace" in render({"zones": {"nodes": {"n1": "a"}}, "settings": {"config": "/own.toml"}}), "refuse zones that would be ignored")
     must("list the nodes" in render({"zones": {"readNodes": True}}), "refuse to read nodes without a cluster")
 
 

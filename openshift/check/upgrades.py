@@ -66,6 +66,9 @@ def peer_tls():
         made = upgrade(made, pods, EVERYTHING)
         must(modes(made) == {wanted} and ("`helm upgrade` again" in made.notes) == (wanted == "prefer"), f"use `{wanted}` for {case}")
     must("will stall" in upgrade(off, replicas(off), {"tls": {"peers": "require"}}).notes, "warn of skipping `prefer`")
+    # `--reuse-values` keeps the defaults of the older chart, which lack these values.
+    older = {"tls": {"peers": None, "peerCertificates": None}, "provision": None, "zones": None}
+    must(modes(upgrade(off, replicas(off), older)) == {"prefer"}, "upgrade with the values of an older chart")
 
     files = render(apis=OPENSHIFT, cluster={})
     must(modes(files) == {None} and pod(upgrade(files, replicas(files), apis=OPENSHIFT)) == pod(files), "keep certificate files")

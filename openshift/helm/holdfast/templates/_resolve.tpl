@@ -71,10 +71,12 @@ Fills in the values that depend on the cluster. Every template includes this fir
 {{- if and $zone (not (hasKey $zones .metadata.name)) }}{{ $_ := set $zones .metadata.name $zone }}{{ end }}
 {{- end }}
 {{- end }}
+{{- if and $zones (hasKey $values.resolved.env "HOLDFAST_CONFIG") }}
+{{- fail "zones uses the default configuration file, which HOLDFAST_CONFIG would replace. Move your settings to `settings`." }}
+{{- end }}
 {{- $_ := set $values.resolved "zones" $zones }}
 
 {{- include "holdfast.resolvePeers" . }}
 {{- include "holdfast.resolveKeys" . }}
-{{- include "holdfast.checkVolumes" . }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- include "holdfast.resolve" . }}
+{{- include "holdfast.checkVolumes" . }}
 {{- $servers := eq .Values.form "servers" }}
 {{- $parts := dict "root" . "s3" $servers "component" "replica" }}
 apiVersion: apps/v1
