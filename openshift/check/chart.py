@@ -40,7 +40,7 @@ def render(values=None, apis=(), cluster=None, upgrade=False, version="1.34.0"):
                 template.write_text(with_fake_lookup(template.read_text()))
             found = json.dumps(json.dumps({"ServiceAccount/": {"items": []}, **cluster}))
             (templates / "_lookup.tpl").write_text(LOOKUP % found)
-        command = ["helm", "template", "shop", str(chart), "-f", "-", "--kube-version", version, *(f"--api-versions={api}" for api in apis)]
+        command = ["helm", "template", "shop", str(chart), "--namespace=default", "-f", "-", "--kube-version", version, *(f"--api-versions={api}" for api in apis)]
         done = subprocess.run(command + ["--is-upgrade"] * upgrade, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
     if done.returncode:
         return done.stderr

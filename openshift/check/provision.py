@@ -31,6 +31,8 @@ def file():
     keys = [(key["user"], key["access_key"], mounted.get(key["secret_key_file"])) for key in found["keys"]]
     must(keys == [("app", "app", "shop-user-app"), (AWKWARD, "AKIA1", "ours")], "read each key from its user's Secret")
     must(job["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback", "provision after every change")
+    probe = job["spec"]["template"]["spec"]["initContainers"][0]["startupProbe"]
+    must(probe.get("exec") == {"command": ["/usr/bin/holdfast", "bucket", "list"]}, "wait for a quorum before provisioning")
     labels = job["spec"]["template"]["metadata"]["labels"].items()
     allowed = made["NetworkPolicy", "shop"]["spec"]["ingress"][0]["from"][0]["podSelector"]["matchLabels"].items()
     must(allowed <= labels and not made["Service", "shop"]["spec"]["selector"].items() <= labels, "let the Job reach peers, and send it no clients")

@@ -485,9 +485,11 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          # A gateway can be ready before the cluster has a quorum, as after a cold start. This read needs one.
           startupProbe:
-            httpGet: {path: /health/ready, port: ops}
+            exec: {command: [/usr/bin/holdfast, bucket, list]}
             periodSeconds: 2
+            timeoutSeconds: 10
             failureThreshold: 150
           resources:
             requests: {cpu: 100m, memory: 128Mi}

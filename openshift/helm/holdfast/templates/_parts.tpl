@@ -335,9 +335,11 @@ limits: {memory: 512Mi}
     - {name: ops, containerPort: 9002, protocol: TCP}
   securityContext:
     {{- include "holdfast.containerSecurity" .root | nindent 4 }}
+  # A gateway can be ready before the cluster has a quorum, as after a cold start. This read needs one.
   startupProbe:
-    httpGet: {path: /health/ready, port: ops}
+    exec: {command: [/usr/bin/holdfast, bucket, list]}
     periodSeconds: 2
+    timeoutSeconds: 10
     failureThreshold: 150
   resources:
     {{- include "holdfast.jobResources" .root | nindent 4 }}
