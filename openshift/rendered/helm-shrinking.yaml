@@ -391,9 +391,8 @@ spec:
         - name: gateway
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
-          # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
-          args: [gateway]
+          args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
           env:
             - name: POD_NAME
               valueFrom:
@@ -439,11 +438,13 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          # A gateway can be ready before the cluster has a quorum, as after a cold start. This read needs one.
           startupProbe:
-            httpGet: {path: /health/ready, port: ops}
+            exec: {command: [/usr/bin/holdfast, bucket, list]}
             periodSeconds: 2
+            timeoutSeconds: 10
             failureThreshold: 150
-          resources: &resources
+          resources:
             requests: {cpu: 100m, memory: 128Mi}
             limits: {memory: 512Mi}
           volumeMounts:
@@ -461,7 +462,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources: *resources
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
       volumes:
         - name: secret
           secret:
@@ -513,9 +516,8 @@ spec:
         - name: gateway
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
-          # A sidecar: it runs alongside the command and stops with it.
           restartPolicy: Always
-          args: [gateway]
+          args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
           env:
             - name: POD_NAME
               valueFrom:
@@ -561,11 +563,13 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          # A gateway can be ready before the cluster has a quorum, as after a cold start. This read needs one.
           startupProbe:
-            httpGet: {path: /health/ready, port: ops}
+            exec: {command: [/usr/bin/holdfast, bucket, list]}
             periodSeconds: 2
+            timeoutSeconds: 10
             failureThreshold: 150
-          resources: &resources
+          resources:
             requests: {cpu: 100m, memory: 128Mi}
             limits: {memory: 512Mi}
           volumeMounts:
@@ -583,7 +587,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources: *resources
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
       volumes:
         - name: secret
           secret:
