@@ -1,5 +1,6 @@
 # The Holdfast image contains only a static binary and a CA bundle. `--target ubi` builds on Red Hat's UBI instead.
-# `make image` builds the same image with the local compiler, without pulling anything.
+# `--target minio` builds the drop-in replacement for MinIO's images (docs/minio.md), which adds a shell, curl and mc.
+# `make image` builds the default image and that one with the local compiler, without pulling anything.
 #
 #   docker build -t holdfast:dev --build-arg VERSION=0.1.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #   docker run -p 9000:9000 holdfast:dev dev
@@ -10,6 +11,7 @@
 # digest: --build-arg RUST_IMAGE=docker.io/library/rust@sha256:… (`docker buildx imagetools inspect TAG`).
 
 ARG RUST_IMAGE=docker.io/library/rust:1.99.1-slim-bookworm
+ARG DEBIAN_IMAGE=docker.io/library/debian:13.1-slim
 ARG UBI_IMAGE=registry.access.redhat.com/ubi9/ubi-micro:9.6
 
 FROM ${RUST_IMAGE} AS build
@@ -30,6 +32,32 @@ COPY packaging packaging
 ARG PROFILE=dist
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/target \
     CARGO_TARGET_DIR=/target packaging/image root /out
+
+FROM ${DEBIAN_IMAGE} AS minio-tools
+WORKDIR /src
+COPY .ci/debian .ci/debian
+COPY packaging/minio packaging/minio
+RUN apt-get update && packaging/minio/stage /out
+
+# Like MinIO's image, this one runs as root, exposes one port and has no health check, which would fail in an init step.
+FROM scratch AS minio
+COPY --from=minio-tools /out /
+COPY --from=build /out/authorities /
+COPY --from=build /out/program/licenses /licenses
+COPY --from=build /out/program/usr/bin/holdfast /usr/bin/holdfast
+ARG VERSION=0.0.0
+ARG REVISION=unknown
+LABEL org.opencontainers.image.title="holdfast" \
+      org.opencontainers.image.description="Holdfast with MinIO's command line, a shell, curl and mc; see /licenses/NOTICE" \
+      org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.revision="${REVISION}" \
+      org.opencontainers.image.licenses="Apache-2.0 AND AGPL-3.0-or-later AND LicenseRef-Debian-packages" \
+      org.opencontainers.image.source="https://github.com/holdfast-s3/holdfast"
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin MC_CONFIG_DIR=/tmp/.mc
+VOLUME /data
+EXPOSE 9000
+STOPSIGNAL SIGTERM
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
 
 FROM ${UBI_IMAGE} AS ubi
 ARG VERSION=0.0.0

@@ -11,8 +11,8 @@
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
 # make golden            write a golden data directory for a new format version to tests/golden; never overwrites
 # make package           build a .tar.gz and a .deb with a static binary; PROFILE=dev builds faster, unoptimized
-# make image             build the container image holdfast:dev without pulling anything; PROFILE as above
-# make compose-test      build the image and test docker-compose.yml (requires Docker)
+# make image             build the images holdfast:dev and holdfast:dev-minio without pulling anything; PROFILE as above
+# make compose-test      build the images; test docker-compose.yml and Compose files written for MinIO (requires Docker)
 # make sbom              write a software bill of materials as CycloneDX JSON
 # make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
 #                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the

@@ -1,5 +1,5 @@
-# A tag vX.Y.Z publishes that version: packages, a multi-architecture image and the Helm chart, tested and signed, with
-# an SBOM and build provenance.
+# A tag vX.Y.Z publishes that version: packages, the multi-architecture images X.Y.Z and X.Y.Z-minio and the Helm chart,
+# tested and signed, with an SBOM and build provenance.
 #
 #   gh attestation verify holdfast_X.Y.Z_amd64.deb --repo holdfast-s3/holdfast
 #   gh attestation verify oci://ghcr.io/holdfast-s3/holdfast:X.Y.Z --repo holdfast-s3/holdfast
@@ -44,13 +44,15 @@ jobs:
         run: PACKAGES="$PWD/packages" make package
       - name: What is in them
         run: make sbom && mv holdfast.cdx.json "packages/holdfast_${{ matrix.architecture }}.cdx.json"
-      - name: The image of the same program
+      - name: The images of the same program
         env:
+          PULL: "yes"
           TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           packaging/image "$IMAGE:${GITHUB_REF_NAME#v}-${{ matrix.architecture }}"
           docker push "$IMAGE:${GITHUB_REF_NAME#v}-${{ matrix.architecture }}"
+          docker push "$IMAGE:${GITHUB_REF_NAME#v}-${{ matrix.architecture }}-minio"
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.architecture }}
@@ -89,11 +91,20 @@ jobs:
           # `{{.Manifest.Digest}}` prints the whole table: buildx knows `json` alone.
           digest=$(docker buildx imagetools inspect "$IMAGE:$version" --format '{{json .Manifest}}' | jq -er .digest)
           echo "digest=$digest" >>"$GITHUB_OUTPUT"
+          docker buildx imagetools create --tag "$IMAGE:$version-minio" "$IMAGE:$version-amd64-minio" "$IMAGE:$version-arm64-minio"
+          digest=$(docker buildx imagetools inspect "$IMAGE:$version-minio" --format '{{json .Manifest}}' | jq -er .digest)
+          echo "minio-digest=$digest" >>"$GITHUB_OUTPUT"
       - name: Where the image comes from, signed
         uses: actions/attest-build-provenance@v2
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.image.outputs.digest }}
+          push-to-registry: true
+      - name: Attest the provenance of the -minio image
+        uses: actions/attest-build-provenance@v2
+        with:
+          subject-name: ${{ env.IMAGE }}
+          subject-digest: ${{ steps.image.outputs.minio-digest }}
           push-to-registry: true
       - name: What is in the image, signed
         uses: actions/attest-sbom@v2
@@ -108,7 +119,7 @@ jobs:
           subject-path: packages/*
       - name: The signature that admission controllers look for
         uses: sigstore/cosign-installer@v3
-      - run: cosign sign --yes "$IMAGE@${{ steps.image.outputs.digest }}"
+      - run: cosign sign --yes "$IMAGE@${{ steps.image.outputs.digest }}" "$IMAGE@${{ steps.image.outputs.minio-digest }}"
       - name: Publish and sign the Helm chart
         env:
           TOKEN: ${{ github.token }}

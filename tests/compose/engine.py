@@ -51,12 +51,11 @@ def container(name, *arguments):
 
 
 class Compose:
-    """docker-compose.yml as a project of its own, with the variables of an `.env`."""
+    """Compose files, by default docker-compose.yml, as a project of their own, with the variables of an `.env`."""
 
-    def __init__(self, project, variables):
+    def __init__(self, project, variables=os.devnull, files=("docker-compose.yml", "tests/compose/few-files.yml")):
         self.project = project
-        files = ["--file", "docker-compose.yml", "--file", "tests/compose/few-files.yml"]
-        self.options = ["--project-name", project, "--env-file", str(variables), *files]
+        self.options = ["--project-name", project, "--env-file", str(variables), *(f"--file={file}" for file in files)]
 
     def __call__(self, *arguments, **options):
         return docker("compose", *self.options, *arguments, **options)

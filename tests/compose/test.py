@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Tries docker-compose.yml with a real engine, as people use it. `make compose-test` prepares what it needs: the image
-holdfast:dev, compose, and images for the other services.
+"""Tries docker-compose.yml and the images with a real engine, as people use them. `make compose-test` prepares what it
+needs: the images holdfast:dev and holdfast:dev-minio, compose, and images for the other services.
 
     test.py              everything
     test.py up faults    these steps alone
+    test.py minio        the steps whose names begin with minio_
 """
 
 import concurrent.futures
@@ -15,6 +16,7 @@ import tempfile
 import time
 
 from cluster import Cluster
+from drop_in import DropIn
 from engine import ROOT, Compose, run
 from single import Single
 
@@ -28,6 +30,8 @@ STEPS = [
     ["again", "laptop", "folders", "full", "server"],
     ["redis", "others"],
     ["stop"],
+    ["minio_buckets", "minio_users", "minio_folders", "minio_bitnami", "minio_commands", "minio_testcontainers"],
+    ["minio_footprint"],
 ]
 
 
@@ -51,7 +55,7 @@ def carry_out(step):
 
 def main():
     steps = [name for line in STEPS for name in line]
-    chosen = sys.argv[1:] or steps
+    chosen = [name for word in sys.argv[1:] for name in [s for s in steps if s.startswith(f"{word}_")] or [word]] or steps
     if unknown := set(chosen) - set(steps):
         sys.exit(f"there is no step {', '.join(sorted(unknown))}; there are {', '.join(steps)}")
     # The variables of the new `.env` count, whatever else this shell has.
@@ -64,10 +68,10 @@ def main():
         made, keys = variables(directory)
         compose = Compose(PROJECT, made)
         compose.remove()
-        cluster, single = Cluster(compose, PORT, keys, directory), Single(PROJECT, made, keys, directory)
+        suites = Cluster(compose, PORT, keys, directory), Single(PROJECT, made, keys, directory), DropIn(PROJECT, directory)
         try:
             for line in STEPS:
-                steps = [getattr(cluster, name, None) or getattr(single, name) for name in line if name in chosen]
+                steps = [getattr(suite, name) for name in line if name in chosen for suite in suites if hasattr(suite, name)]
                 for done in [side_by_side.submit(carry_out, step) for step in steps]:
                     done.result()
         except BaseException:
