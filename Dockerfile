@@ -54,6 +54,8 @@ LABEL org.opencontainers.image.title="holdfast" \
       org.opencontainers.image.licenses="Apache-2.0 AND AGPL-3.0-or-later AND LicenseRef-Debian-packages" \
       org.opencontainers.image.source="https://github.com/holdfast-s3/holdfast"
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin MC_CONFIG_DIR=/tmp/.mc
+# Lets `docker exec … holdfast` find the admin API, which leaves port 9001 to the console in this mode.
+ENV HOLDFAST_ADMIN=http://127.0.0.1:9701
 VOLUME /data
 EXPOSE 9000
 STOPSIGNAL SIGTERM

@@ -13,11 +13,13 @@ is_mc_command() { [[ $1 =~ ^[a-z]+$ && $mc_commands =~ [[:space:]]$1[[:space:]] 
 
 # Prints the first of the named variables that is set, directly or as NAME_FILE.
 credential() {
-    local name file
+    local name file path
     for name; do
         file=${name}_FILE
-        [ -z "${!file:-}" ] || [ ! -r "${!file}" ] || { echo "$(<"${!file}")" && return; }
-        [ -z "${!name:-}" ] || { echo "${!name}" && return; }
+        for path in "/run/secrets/${!file:-}" "${!file:-}"; do
+            [ ! -f "$path" ] || { printf '%s\n' "$(<"$path")" && return; }
+        done
+        [ -z "${!name:-}" ] || { printf '%s\n' "${!name}" && return; }
     done
     echo minioadmin
 }

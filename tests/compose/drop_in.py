@@ -125,10 +125,11 @@ class DropIn:
             docker("run", "--rm", "--volume", f"{self.directory}/folders:/mnt", "--entrypoint", "rm", IMAGE, "-rf", "/mnt/data")
 
     def minio_bitnami(self):
-        """Without a command, the server uses Bitnami's directory, default buckets and alias `local`."""
+        """Without a command, the server uses Bitnami's directory, default buckets and alias `local`; `holdfast` reaches it."""
         with self.started("bitnami") as compose:
             keys = ("builder", "builder p@ss/word")
             assert buckets(connect(endpoint(compose.container("minio")), *keys)) == ["artifacts", "cache"]
+            assert "artifacts" in docker("exec", compose.container("minio"), "holdfast", "bucket", "list")
             assert_data_outlives_container(compose, keys, "cache")
 
     def minio_commands(self):
@@ -136,7 +137,7 @@ class DropIn:
         script = """
             docker-entrypoint.sh --json ls /licenses | jq -r .key | grep -qx NOTICE
             docker-entrypoint.sh mc config host add old http://localhost:9000 name password --api S3v4
-            grep -q '"old"' /root/.mc/config.json
+            mc alias list old
             docker-entrypoint.sh --version | grep -i holdfast
             /opt/bin/minio --version | grep -i holdfast
             grep -q 'GNU AFFERO GENERAL PUBLIC LICENSE' /licenses/mc
