@@ -138,6 +138,8 @@ class DropIn:
             docker-entrypoint.sh --json ls /licenses | jq -r .key | grep -qx NOTICE
             docker-entrypoint.sh mc config host add old http://localhost:9000 name password --api S3v4
             mc alias list old
+            type awk curl find gzip hostname nc ps sed tar wget which xargs
+            test -z "$(find -L /opt /usr/bin /licenses -type l)"
             docker-entrypoint.sh --version | grep -i holdfast
             /opt/bin/minio --version | grep -i holdfast
             grep -q 'GNU AFFERO GENERAL PUBLIC LICENSE' /licenses/mc
