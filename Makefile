@@ -13,6 +13,8 @@
 # make package           build a .tar.gz and a .deb with a static binary; PROFILE=dev builds faster, unoptimized
 # make image             build the container image holdfast:dev without pulling anything; PROFILE as above
 # make compose-test      build the image and test docker-compose.yml (requires Docker)
+# make kube-test         install the chart and overlays on a new Kubernetes cluster in Docker, and operate them under load;
+#                        ARGS selects parts. KUBECONFIG=FILE KUBE_IMAGE=REPOSITORY uses an existing cluster instead
 # make sbom              write a software bill of materials as CycloneDX JSON
 # make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
 #                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
@@ -150,6 +152,10 @@ interop: toolchain tools build-tests
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)
+
+.PHONY: kube-test
+kube-test: toolchain tools
+	.ci/kube-test $(ARGS)
 
 sbom: toolchain
 	@command -v cargo-cyclonedx >/dev/null || cargo install cargo-cyclonedx --version $(CARGO_CYCLONEDX) --locked --root "$(TOOLS)"

@@ -14,12 +14,12 @@ BUCKET = "default"
 PAUSE = 0.04
 
 
-def connect(endpoint, access, secret):
+def connect(endpoint, access, secret, verify=None):
     """A client that asks once."""
     config = Config(retries={"total_max_attempts": 1}, connect_timeout=20, read_timeout=20, max_pool_connections=8,
                     s3={"addressing_style": "path"})
     return boto3.session.Session().client("s3", endpoint_url=endpoint, aws_access_key_id=access, aws_secret_access_key=secret,
-                                          region_name="us-east-1", config=config)
+                                          region_name="us-east-1", config=config, verify=verify)
 
 
 def body(key):
@@ -35,8 +35,8 @@ def check(s3, key):
 class Clients:
     """Two that write below `prefix` and one that reads what was acknowledged, each with a connection of its own."""
 
-    def __init__(self, connect, prefix):
-        self.connect, self.prefix = connect, prefix
+    def __init__(self, connect, prefix, pause=PAUSE):
+        self.connect, self.prefix, self.pause = connect, prefix, pause
         self.acknowledged, self.failures, self.durations = [], [], []
         self.counts = collections.Counter()
         self.gap, self.last_write = (0.0, "nothing"), None
@@ -67,7 +67,7 @@ class Clients:
 
     def write(self, name):
         s3, number = self.connect(), 0
-        while not self.ended.wait(PAUSE):
+        while not self.ended.wait(self.pause):
             number += 1
             key, began = f"{self.prefix}/{name}/d{number % 7}/k-{number}", time.monotonic()
             if self.attempt("PUT", lambda: s3.put_object(Bucket=BUCKET, Key=key, Body=body(key))):
@@ -81,7 +81,7 @@ class Clients:
 
     def read(self):
         s3 = self.connect()
-        while not self.ended.wait(PAUSE):
+        while not self.ended.wait(self.pause):
             if self.acknowledged:
                 self.attempt("GET", lambda: check(s3, random.choice(self.acknowledged)))
 

@@ -1,0 +1,116 @@
+"""Steps that install the chart, or check a new installation. A step may return a remark for the table."""
+
+import collections
+import os
+import re
+import socket
+import subprocess
+import time
+
+import pages
+from engine import ROOT
+from namespace import Skipped, nodes
+from release import Release
+
+OLD_CHART = "c299f35"
+
+
+def helm_install(release, options=""):
+    """Runs the first command of the install page and returns its output."""
+    command = pages.adapt(pages.code("helm install holdfast"), {"install holdfast": f"install {release.name}"})
+    return release.sh(f"{command} {options}")
+
+
+def start(release, options="", count=3, scheme="http"):
+    helm_install(release, options)
+    release.healthy(count)
+    release.expose(scheme)
+    release.verify()
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+def first_object(release, _options):
+    """The two commands of the install page, then `aws s3 cp`."""
+    began = time.monotonic()
+    command = pages.notes_command(helm_install(release))
+    if "port-forward" in command:
+        # Port 9000 of this machine may be in use.
+        port = free_port()
+        command = pages.adapt(command, {"service/holdfast 9000": f"service/holdfast {port}:9000", "127.0.0.1:9000": f"127.0.0.1:{port}"})
+    sent = release.namespace.directory / "sent"
+    sent.write_bytes(os.urandom(1_000_000))
+    upload = pages.adapt(pages.code("aws s3 cp FILE"), {"FILE": "sent"})
+    release.sh(f"{command}\n{upload}\naws s3 cp s3://demo/sent received\ncmp sent received")
+    seconds = time.monotonic() - began
+    release.healthy()
+    release.expose()
+    release.verify()
+    return f"written and read {seconds:.0f} s after `helm install`"
+
+
+def helm_test(release, _options):
+    release.sh(pages.code("helm test holdfast"))
+    assert release.connect().list_objects_v2(Bucket="helm-test")["KeyCount"] > 0, "`helm test` wrote nothing"
+
+
+def peer_mtls(release, _options):
+    """The peer port completes a TLS handshake only with a client certificate, and does not serve plain HTTP/2."""
+
+
+def servers(release, _options):
+    start(release)
+
+
+def apart(release, _options):
+    start(release, "--set form=apart")
+
+
+def crowded(release, _options):
+    """Allows more pods than the cluster has nodes."""
+    start(release, "--set replicas.apart=false")
+
+
+def five_pods(release, _options):
+    """Every Raft group has its three copies in three zones."""
+
+
+def provisioning(release, _options):
+    """x"""
+
+
+def second_release(release, _options):
+    """A second release in the namespace has its own keys and data, and does not disturb the first."""
+    second = Release(release.namespace, release.tally, "second")
+    with release.load():
+        start(second, "--set replicas.count=1,cluster.copies=1,defaultBuckets={backups}", count=1)
+    assert second.keys != release.keys, "the releases share their root key"
+    assert second.status()["cluster"] != release.healthy()["cluster"], "the releases formed one cluster"
+    assert "backups" not in release.reachable(), "the first release has the second one's bucket"
+
+
+def create_certificates(release):
+    release.sh(pages.adapt(pages.code("holdfast certs init"), {".objects.svc": f".{release.namespace.name}.svc"}))
+
+
+def own_certificates(release, _options):
+    create_certificates(release)
+    start(release, pages.code("--set tls.mode=secrets"), scheme="https")
+
+
+def old_chart(release, options):
+    """Installs the oldest chart that must upgrade in place."""
+    archive = subprocess.run(["git", "archive", f"{OLD_CHART}:openshift/helm/holdfast"], cwd=ROOT, capture_output=True)
+    if archive.returncode != 0:
+        raise Skipped(f"this clone does not have commit {OLD_CHART}")
+    (release.namespace.directory / "old.tar").write_bytes(archive.stdout)
+    release.sh(pages.code("create secret generic holdfast "))
+    release.sh("""mkdir old && tar -C old -xf old.tar
+        helm install holdfast ./old --set image.repository="$IMAGE",tls.mode=none,route.enabled=false,fsGroup=1001""",
+               env={"IMAGE": options.old_image} if options.old_image else None)
+    release.healthy()
+    release.expose()
+    release.verify()

@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""Installs and operates Holdfast on Kubernetes with the commands of the documentation, while clients without retries write
+and read. Run it through `make kube-test`, which provides the cluster and the image."""
+
+import argparse
+import os
+import signal
+import sys
+import time
+import traceback
+
+import installs
+import operations
+import overlays
+from namespace import Namespace, Skipped
+from release import Release, Tally
+
+# Each part runs in a namespace of its own. Its first step installs Holdfast.
+PARTS = {
+    "install": [installs.first_object, installs.helm_test, installs.peer_mtls, operations.rolling_restart],
+    "restarts": [installs.servers, operations.cold_start, operations.reinstall],
+    "provision": [installs.provisioning],
+    "apart": [installs.apart, installs.helm_test, operations.rolling_restart_once],
+    "upgrade": [installs.old_chart, operations.upgrade],
+    "scale": [installs.crowded, operations.scale_up, operations.scale_down],
+    "zones": [installs.five_pods],
+    "volumes": [installs.servers, operations.lost_volume, operations.grow_volumes],
+    "machine": [installs.servers, operations.dead_machine],
+    "backup": [installs.servers, installs.second_release, operations.backup],
+    "tls": [installs.own_certificates, installs.helm_test],
+    **{f"overlay-{name}": [overlays.step(name)] for name in overlays.names()},
+}
+# The parts that take turns in CI. The other overlays need APIs that its cluster lacks.
+ROTATION = [part for part in PARTS if part != "install" and not overlays.extensions(part.removeprefix("overlay-"))]
+
+
+def arguments():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"default: all of {', '.join(PARTS)}")
+    parser.add_argument("--turn", type=int, metavar="N", help="run `install` with one restart, and the Nth of the other parts")
+    parser.add_argument("--restarts", type=int, metavar="N", help="number of rolling restarts in `install` (default: 10)")
+    parser.add_argument("--old-image", metavar="REPOSITORY", help="image for the old chart in `upgrade` (default: the image under test)")
+    parser.add_argument("--machines", metavar="PROGRAM", help="script that created the cluster and may kill its nodes")
+    parser.add_argument("--list", action="store_true", help="print the selected parts and exit")
+    options = parser.parse_args()
+    if unknown := [part for part in options.parts if part not in PARTS]:
+        parser.error(f"unknown part {', '.join(unknown)}; choose from {', '.join(PARTS)}")
+    if options.turn is not None:
+        options.parts += ["install", ROTATION[options.turn % len(ROTATION)]]
+    options.parts = options.parts or list(PARTS)
+    options.restarts = options.restarts or (10 if options.turn is None else 1)
+    return options
+
+
+def row(step, seconds, requests, failed, result):
+    line = f"{step:<42} {seconds:>7} {requests:>8} {failed:>6}  {result}"
+    print(line, flush=True)
+    return line
+
+
+def run_part(part, options, table):
+    """Runs the steps until one fails or the installation is skipped. Returns whether none failed."""
+    with Namespace() as namespace:
+        tally = Tally()
+        release = Release(namespace, tally)
+        for step in PARTS[part]:
+            began, failure, skipped = time.monotonic(), None, False
+            tally.requests = tally.failed = 0
+            try:
+                result = ": ".join(filter(None, ["ok", step(release, options)]))
+            except Skipped as reason:
+                result, skipped = f"skipped: {reason}", True
+            except Exception:
+                result, failure = "FAILED", traceback.format_exc()
+            table.append(row(f"{part}: {step.__name__}", round(time.monotonic() - began), tally.requests, tally.failed, result))
+            if failure:
+                print(failure, namespace.diagnosis(), sep="\n", flush=True)
+                return False
+            if skipped and step is PARTS[part][0]:
+                break
+    return True
+
+
+def main():
+    options = arguments()
+    if options.list:
+        print(f"Kubernetes test: {', '.join(options.parts)}")
+        return
+    if not os.environ.get("KUBECONFIG"):
+        sys.exit("KUBECONFIG is not set; run this test through `make kube-test`")
+    # Delete the namespace when terminated, too.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    began = time.monotonic()
+    table = [row("step", "seconds", "requests", "failed", "result")]
+    failed = [part for part in options.parts if not run_part(part, options, table)]
+    if failed:
+        print(*table, sep="\n")
+        sys.exit(f"kube-test: {', '.join(failed)} failed")
+    skipped = sum("  skipped: " in line for line in table)
+    print(f"kube-test: {len(table) - 1 - skipped} steps passed and {skipped} were skipped in {time.monotonic() - began:.0f} s")
+
+
+if __name__ == "__main__":
+    main()
