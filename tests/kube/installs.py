@@ -1,15 +1,15 @@
-"""Steps that install the chart, or check a new installation. A step may return a remark for the table."""
+"""Steps that install the chart. A step may return a remark for the table."""
 
-import collections
+import json
 import os
-import re
+import shlex
 import socket
 import subprocess
 import time
 
 import pages
 from engine import ROOT
-from namespace import Skipped, nodes
+from namespace import Skipped, zones
 from release import Release
 
 OLD_CHART = "c299f35"
@@ -52,15 +52,6 @@ def first_object(release, _options):
     return f"written and read {seconds:.0f} s after `helm install`"
 
 
-def helm_test(release, _options):
-    release.sh(pages.code("helm test holdfast"))
-    assert release.connect().list_objects_v2(Bucket="helm-test")["KeyCount"] > 0, "`helm test` wrote nothing"
-
-
-def peer_mtls(release, _options):
-    """The peer port completes a TLS handshake only with a client certificate, and does not serve plain HTTP/2."""
-
-
 def servers(release, _options):
     start(release)
 
@@ -70,16 +61,16 @@ def apart(release, _options):
 
 
 def crowded(release, _options):
-    """Allows more pods than the cluster has nodes."""
-    start(release, "--set replicas.apart=false")
+    """Allows more pods than the cluster has nodes, and lists the nodes' zones as a value."""
+    listed = {node: zone for node, zone in zones().items() if zone}
+    start(release, f"--set replicas.apart=false --set-json {shlex.quote('zones.nodes=' + json.dumps(listed))}")
 
 
 def five_pods(release, _options):
-    """Every Raft group has its three copies in three zones."""
-
-
-def provisioning(release, _options):
-    """x"""
+    """Installs more pods than there are zones, without telling them their zones."""
+    if len(set(zones().values()) - {None}) < 3:
+        raise Skipped("the cluster has fewer than three zones")
+    start(release, "--set replicas.count=5,replicas.apart=false", count=5)
 
 
 def second_release(release, _options):
@@ -93,12 +84,12 @@ def second_release(release, _options):
 
 
 def create_certificates(release):
-    release.sh(pages.adapt(pages.code("holdfast certs init"), {".objects.svc": f".{release.namespace.name}.svc"}))
+    release.sh(pages.adapt(pages.code("for pair in peers s3"), {".objects.svc": f".{release.namespace.name}.svc"}))
 
 
 def own_certificates(release, _options):
     create_certificates(release)
-    start(release, pages.code("--set tls.mode=secrets"), scheme="https")
+    start(release, "-f openshift/helm/forms/kubernetes-three-pods.yaml", scheme="https")
 
 
 def old_chart(release, options):

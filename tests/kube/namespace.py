@@ -5,9 +5,11 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import secrets
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 
@@ -32,6 +34,11 @@ def nodes():
     return [node for node in found if not any(taint["effect"] != "PreferNoSchedule" for taint in node["spec"].get("taints", []))]
 
 
+def zones():
+    """The zone of each node, or `None`."""
+    return {node["metadata"]["name"]: node["metadata"]["labels"].get("topology.kubernetes.io/zone") for node in nodes()}
+
+
 class Namespace:
     """Commands run in a directory with a copy of `openshift`, as they would in a clone."""
 
@@ -46,6 +53,8 @@ class Namespace:
             "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
             "AWS_EC2_METADATA_DISABLED": "true",
         }
+        # The environment for the few commands that need the rights of the given kubeconfig.
+        self.owner = {"KUBECONFIG": str(self.directory / "owner")}
 
     def __enter__(self):
         shutil.copytree(ROOT / "openshift", self.directory / "openshift")
@@ -67,11 +76,11 @@ class Namespace:
         as_owner("-n", self.name, "create", "rolebinding", "installer", "--clusterrole=admin", f"--serviceaccount={self.name}:installer")
         token = as_owner("-n", self.name, "create", "token", "installer", "--duration=2h").strip()
         config = json.loads(as_owner("config", "view", "--minify", "--flatten", "-o", "json"))
-        config["users"] = [{"name": "installer", "user": {"token": token}}]
-        config["contexts"][0]["context"] |= {"user": "installer", "namespace": self.name}
-        path = pathlib.Path(self.env["KUBECONFIG"])
-        path.touch(0o600)
-        path.write_text(json.dumps(config))
+        config["contexts"][0]["context"]["namespace"] = self.name
+        # Only this user can read the directory.
+        pathlib.Path(self.owner["KUBECONFIG"]).write_text(json.dumps(config))
+        config["users"][0]["user"] = {"token": token}
+        pathlib.Path(self.env["KUBECONFIG"]).write_text(json.dumps(config))
         until("the role binding takes effect", lambda: self.sh("kubectl auth can-i create statefulsets"), TIMEOUT)
         self.sh("! kubectl auth can-i list nodes")
 
@@ -95,6 +104,20 @@ class Namespace:
             errors.seek(0)
             assert shell.returncode == 0, f"{script}\n{outcome}:\n{out.read()[-2000:]}{errors.read()[-3000:]}"
             return out.read()
+
+    @contextlib.contextmanager
+    def forward(self, pod, port):
+        """A connection to a port of a pod."""
+        command = ["kubectl", "port-forward", "--address", "127.0.0.1", pod, f":{port}"]
+        with subprocess.Popen(command, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+            try:
+                line = process.stdout.readline()
+                local = re.match(r"Forwarding from 127.0.0.1:(\d+)", line)
+                assert local, line
+                with socket.create_connection(("127.0.0.1", int(local[1])), timeout=60) as connection:
+                    yield connection
+            finally:
+                process.kill()
 
     def get(self, arguments):
         return json.loads(self.sh(f"kubectl get {arguments} -o json"))

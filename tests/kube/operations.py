@@ -1,7 +1,11 @@
 """Steps that operate a running release. A step may return a remark for the table."""
 
+import ssl
+
 import pages
-from namespace import Skipped, as_owner
+from botocore.exceptions import ClientError
+from engine import until
+from namespace import TIMEOUT, Skipped
 
 CHART = "openshift/helm/holdfast"
 
@@ -34,27 +38,6 @@ def rolling_restart_once(release, _options):
     return restart(release, 1)
 
 
-def cold_start(release, _options):
-    """All pods stop together, and start with new addresses while DNS still has the old ones."""
-    with release.load(outage=True) as clients:
-        release.sh("kubectl delete pods -l app.kubernetes.io/component=replica")
-        release.healthy()
-    release.verify()
-    return f"outage of {clients.gap[0]:.0f} s"
-
-
-def reinstall(release, _options):
-    """Uninstalling keeps the Secret and the data."""
-    secret, cluster = release.namespace.secret("holdfast"), release.status()["cluster"]
-    release.sh("helm uninstall holdfast --wait --cascade foreground")
-    assert not release.pods(), "pods are left after uninstalling"
-    release.sh(pages.code("helm install holdfast"))
-    assert release.healthy()["cluster"] == cluster, "a new cluster was bootstrapped"
-    assert release.namespace.secret("holdfast") == secret, "the Secret changed"
-    release.reachable()
-    release.verify()
-
-
 def upgrade(release, _options):
     """`--reuse-values` is the harder case: it also keeps the old chart's defaults, so that new values are missing."""
     before = identities(release)
@@ -63,6 +46,13 @@ def upgrade(release, _options):
         release.sh(f'helm upgrade holdfast {CHART} --reuse-values --set image.repository="$IMAGE"')
         release.healthy()
     assert not before & identities(release), "a pod was not replaced"
+
+
+def require_mtls(release, _options):
+    """The second upgrade of a plaintext release stops accepting plaintext."""
+    with release.load():
+        release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
+        release.healthy()
 
 
 def resize(release, count):
@@ -82,21 +72,57 @@ def scale_down(release, _options):
         release.healthy(3)
 
 
-def lost_volume(release, _options):
-    volume = release.namespace.get("pvc data-holdfast-1")["spec"]["volumeName"]
+def read_zones(release, _options):
+    """This is the only command that needs rights outside the namespace."""
     with release.load():
-        release.sh(pages.code("delete pvc data-holdfast-1"))
-        release.healthy()
-    assert release.namespace.get("pvc data-holdfast-1")["spec"]["volumeName"] != volume, "the pod kept its volume"
+        release.sh(pages.code("--set zones.readNodes=true"), env=release.namespace.owner)
+        release.healthy(5)
 
 
 def grow_volumes(release, _options):
-    pass
+    namespace, before = release.namespace, identities(release)
+    name = namespace.get("pvc data-holdfast-0")["spec"]["storageClassName"]
+    if release.sh(f"kubectl get storageclass {name} -o jsonpath={{.allowVolumeExpansion}}", env=namespace.owner) != "true":
+        raise Skipped(f"the StorageClass {name} does not allow expansion")
+    with release.load():
+        release.sh(pages.adapt(pages.code("--cascade=orphan"), {"200Gi": "101Gi"}))
+        until("the PVCs have grown", lambda: {pvc["status"]["capacity"]["storage"] for pvc in namespace.get("pvc")["items"]} == {"101Gi"}, TIMEOUT)
+        release.healthy()
+    template = namespace.get("statefulset holdfast")["spec"]["volumeClaimTemplates"][0]
+    assert template["spec"]["resources"]["requests"]["storage"] == "101Gi", template
+    assert identities(release) == before, "pods were restarted"
 
 
-def dead_machine(release, options):
-    pass
+def provision(release, _options):
+    """The generated keys have the permissions that the values describe, and survive the next upgrade."""
+    def keys():
+        secrets = [release.namespace.secret(f"holdfast-user-{user}") for user in ("app", "auditor")]
+        return [(secret["AWS_ACCESS_KEY_ID"], secret["AWS_SECRET_ACCESS_KEY"]) for secret in secrets]
+
+    with release.load():
+        release.sh(pages.code("cat > provision.yaml"))
+        generated = keys()
+        release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
+    assert keys() == generated, "an upgrade changed the keys"
+    app, auditor = (release.connect(pair) for pair in generated)
+    assert app.put_object(Bucket="reports", Key="report", Body=b"figures").get("VersionId"), "the bucket is not versioned"
+    assert auditor.get_object(Bucket="reports", Key="report")["Body"].read() == b"figures"
+    try:
+        auditor.put_object(Bucket="reports", Key="report", Body=b"other figures")
+    except ClientError as error:
+        assert error.response["Error"]["Code"] == "AccessDenied", error
+    else:
+        raise AssertionError("the read-only user could write")
 
 
-def backup(release, _options):
-    pass
+def enable_tls(release, _options):
+    """Clients must change their URL, so none runs meanwhile."""
+    namespace = release.namespace
+    release.sh(pages.adapt(pages.code("create secret tls holdfast-s3-tls"), {".objects.svc": f".{namespace.name}.svc"}))
+    release.healthy()
+    with namespace.forward("holdfast-0", 9000) as connection:
+        context = ssl.create_default_context(cafile=namespace.directory / "certs/ca.crt")
+        context.wrap_socket(connection, server_hostname=f"holdfast.{namespace.name}.svc").close()
+    release.expose("https")
+    release.verify()
+    assert namespace.secret("holdfast-user-app")["AWS_ENDPOINT_URL"].startswith("https://"), "the users' Secrets have the old URL"

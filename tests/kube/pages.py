@@ -5,14 +5,14 @@ import textwrap
 
 from engine import ROOT
 
-INSTALL = ["install-kubernetes.md", "install-openshift.md"]
+INSTALL = ["docs/install-kubernetes.md", "docs/install-openshift.md", "openshift/README.md"]
 CODE = re.compile(r"^ *```\w*\n(.*?)^ *```$|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 
 
 def code(containing, pages=INSTALL):
     """The first code block or code span that contains a text."""
     for page in pages:
-        for block, span in CODE.findall((ROOT / "docs" / page).read_text()):
+        for block, span in CODE.findall((ROOT / page).read_text()):
             if containing in (block or span):
                 return textwrap.dedent(block or span).strip()
     raise AssertionError(f"no code in {' or '.join(pages)} contains `{containing}`")

@@ -9,25 +9,27 @@ import sys
 import time
 import traceback
 
+import checks
 import installs
 import operations
 import overlays
+import recovery
 from namespace import Namespace, Skipped
 from release import Release, Tally
 
 # Each part runs in a namespace of its own. Its first step installs Holdfast.
 PARTS = {
-    "install": [installs.first_object, installs.helm_test, installs.peer_mtls, operations.rolling_restart],
-    "restarts": [installs.servers, operations.cold_start, operations.reinstall],
-    "provision": [installs.provisioning],
-    "apart": [installs.apart, installs.helm_test, operations.rolling_restart_once],
-    "upgrade": [installs.old_chart, operations.upgrade],
-    "scale": [installs.crowded, operations.scale_up, operations.scale_down],
-    "zones": [installs.five_pods],
-    "volumes": [installs.servers, operations.lost_volume, operations.grow_volumes],
-    "machine": [installs.servers, operations.dead_machine],
-    "backup": [installs.servers, installs.second_release, operations.backup],
-    "tls": [installs.own_certificates, installs.helm_test],
+    "install": [installs.first_object, checks.helm_test, checks.peer_mtls, operations.rolling_restart],
+    "restarts": [installs.servers, recovery.cold_start, recovery.reinstall],
+    "provision": [installs.servers, operations.provision, checks.env_from, operations.enable_tls],
+    "apart": [installs.apart, checks.helm_test, operations.rolling_restart_once],
+    "upgrade": [installs.old_chart, operations.upgrade, operations.require_mtls, checks.peer_mtls],
+    "scale": [installs.crowded, operations.scale_up, checks.zones_are_distinct, operations.scale_down],
+    "zones": [installs.five_pods, operations.read_zones, checks.zones_are_distinct],
+    "volumes": [installs.servers, recovery.lost_volume, operations.grow_volumes],
+    "machine": [installs.servers, recovery.dead_machine],
+    "backup": [installs.servers, installs.second_release, recovery.backup, recovery.restore],
+    "certificates": [installs.own_certificates, checks.helm_test, checks.peer_mtls],
     **{f"overlay-{name}": [overlays.step(name)] for name in overlays.names()},
 }
 # The parts that take turns in CI. The other overlays need APIs that its cluster lacks.
