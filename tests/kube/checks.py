@@ -3,6 +3,7 @@
 import ssl
 
 import pages
+from clients import BUCKET
 from engine import until
 from namespace import TIMEOUT, Skipped, zones
 
@@ -33,23 +34,21 @@ def peer_mtls(release, _options):
 
 
 def env_from(release, _options):
-    """A pod with nothing but a user's Secret lists that user's bucket. The S3 client is that of `holdfast backup`."""
-    container = {
-        "name": "application",
+    """A pod with only a user's Secret can list that user's bucket and no other. The image's only S3 client is `backup`."""
+    containers = [{
+        "name": bucket,
         "image": release.pods()["holdfast-0"]["spec"]["containers"][0]["image"],
-        "args": ["backup", "list", "s3://reports/backups"],
+        "args": ["backup", "list", f"s3://{bucket}/backups"],
         "envFrom": [{"secretRef": {"name": "holdfast-user-app"}}],
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-    }
+    } for bucket in ("reports", BUCKET)]
     security = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
-    release.namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "application"},
-                             "spec": {"restartPolicy": "Never", "enableServiceLinks": False, "securityContext": security, "containers": [container]}})
-
-    def phase():
-        return release.namespace.get("pod application")["status"]["phase"]
-
-    until("the application ends", lambda: phase() in ("Succeeded", "Failed"), TIMEOUT)
-    assert phase() == "Succeeded", release.sh("kubectl logs application")
+    spec = {"restartPolicy": "Never", "enableServiceLinks": False, "securityContext": security, "containers": containers}
+    release.namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": spec})
+    until("the pod ends", lambda: release.namespace.get("pod app")["status"]["phase"] in ("Succeeded", "Failed"), TIMEOUT)
+    for bucket, expected in [("reports", "there is no backup in"), (BUCKET, "AccessDenied")]:
+        log = release.sh(f"kubectl logs app -c {bucket}")
+        assert expected in log, log
 
 
 def zones_are_distinct(release, _options):

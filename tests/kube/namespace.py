@@ -69,6 +69,9 @@ class Namespace:
 
     def __exit__(self, *_):
         shutil.rmtree(self.directory)
+        # The namespace controller would wait for half of the pods' grace period, which is an hour, before it checks again.
+        as_owner("-n", self.name, "delete", "statefulsets,deployments,cronjobs,jobs", "--all")
+        as_owner("-n", self.name, "delete", "pods", "--all", "--now")
         as_owner("delete", "namespace", self.name)
 
     def log_in(self):
