@@ -1,7 +1,6 @@
 //! The client side of TLS.
 
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -120,13 +119,11 @@ pub struct TlsNet {
     pub dialer: Arc<Dialer>,
 }
 
-impl TlsNet {
-    /// Connects to `address`, at `ip` if given. The certificate must be valid for the name in either case.
-    fn open<'a>(&'a self, address: &'a str, ip: Option<IpAddr>) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+impl Net for TlsNet {
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
         async move {
             let name = server_name(address)?;
-            let stream =
-                ip.map_or_else(|| self.inner.connect(address), |ip| self.inner.connect_at(address, ip)).await?;
+            let stream = self.inner.connect(address).await?;
             match self.dialer.handshake(name, stream).await {
                 Ok(stream) => {
                     self.dialer.complaints.settle(address);
@@ -142,16 +139,6 @@ impl TlsNet {
             }
         }
         .boxed()
-    }
-}
-
-impl Net for TlsNet {
-    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        self.open(address, None)
-    }
-
-    fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        self.open(address, Some(ip))
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

@@ -1,6 +1,7 @@
 //! Mutual TLS on the peer port, in both directions.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -51,14 +52,15 @@ impl PeerTlsState {
         Ok(not_after)
     }
 
-    /// Connects to a peer. Plaintext is used only if it is allowed and the peer does not speak TLS, never because a
-    /// certificate was rejected.
-    async fn connect(&self, net: &dyn Net, address: &str) -> io::Result<Box<dyn Connection>> {
+    /// Connects to a peer, at `ip` if given; the certificate is verified against the name in either case. Plaintext is
+    /// used only if it is allowed and the peer does not speak TLS, never because a certificate was rejected.
+    async fn connect(&self, net: &dyn Net, address: &str, ip: Option<IpAddr>) -> io::Result<Box<dyn Connection>> {
+        let open = || ip.map_or_else(|| net.connect(address), |ip| net.connect_at(address, ip));
         let name = server_name(match self.settings.certificates {
             PeerCertificates::Files(_) => address,
             PeerCertificates::Derived(_) => PEER_NAME,
         })?;
-        let error = match self.dialer.handshake(name, net.connect(address).await?).await {
+        let error = match self.dialer.handshake(name, open().await?).await {
             Ok(stream) => {
                 self.complaints.settle(address);
                 return Ok(stream);
@@ -67,7 +69,7 @@ impl PeerTlsState {
         };
         let reason = match lacks_tls(&error) {
             true if self.settings.allows_plaintext => {
-                let stream = net.connect(address).await?;
+                let stream = open().await?;
                 if self.complaints.is_news(address, NO_TLS) {
                     tracing::warn!(address, "{NO_TLS}; connecting without encryption");
                 }
@@ -92,7 +94,11 @@ pub struct PeerNet {
 
 impl Net for PeerNet {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        self.tls.connect(&*self.inner, address).boxed()
+        self.tls.connect(&*self.inner, address, None).boxed()
+    }
+
+    fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        self.tls.connect(&*self.inner, address, Some(ip)).boxed()
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
