@@ -16,12 +16,13 @@ use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_gateway::sts::oidc::{KeyFiles, OidcNets};
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::FaultInjector;
+use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Net, Seams};
 
 use super::error::StartError;
 use super::ops;
 use crate::audit::log::AuditLog;
-use crate::config::{Config, oidc};
+use crate::config::{Config, Secret, oidc};
 use crate::tls::{self, Port, TlsError};
 
 /// The networks for connecting to identity providers, which do not use the peer TLS settings.
@@ -90,7 +91,13 @@ pub async fn start(
     gateway.secure = config.tls.covers(Port::S3);
     gateway.trusted_proxies.clone_from(&config.trusted_proxies);
     let source = Arc::new(router.clone());
-    let keyring = Arc::new(Keyring::new(key, &config.shared_secret(), seams.clock.clone(), Some(source)));
+    let mut keyring = Keyring::new(key, &config.shared_secret(), seams.clock.clone(), Some(source));
+    if config.cluster_secret.reveal().is_empty() {
+        // Anyone could derive session credentials from the empty secret, and the S3 port may be public.
+        let other = config.other_cluster_secret.as_ref().map(Secret::reveal);
+        keyring = keyring.with_session_secret(&ClusterSecret::new(root.secret.reveal()).or(other));
+    }
+    let keyring = Arc::new(keyring);
     gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
     gateway.sampling = config.sampling;

@@ -126,6 +126,11 @@ impl Keyring {
         }
     }
 
+    /// Derives session credentials from `secret` instead of the cluster secret.
+    pub fn with_session_secret(self, secret: &ClusterSecret) -> Self {
+        Self { sessions: SessionIssuer::new(secret), ..self }
+    }
+
     /// Keeps the copy fresh. Runs until dropped.
     pub async fn watch(self: Arc<Self>) {
         loop {

@@ -5,12 +5,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use holdfast_gateway::auth::session::{SessionClaims, SessionIssuer};
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::client::{plain, xml};
 use holdfast_tests::cluster::{Cluster, Options, binary};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::wait;
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::seam::OsRandom;
 use http::Method;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
@@ -123,6 +126,40 @@ async fn holdfast(cluster: &Cluster, args: &[&str]) -> Result<Value, Failure> {
     let (code, printed) = cluster.holdfast(0, &[args, &["-o", "json"]].concat()).await?;
     must(code == Some(0), format!("{args:?}: {printed}"))?;
     Ok(serde_json::from_str(&printed)?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_cluster_secret_rejects_sessions_that_are_derived_from_the_empty_secret() {
+    let env = [("HOLDFAST_CLUSTER_SECRET", ""), ("HOLDFAST_DEFAULT_BUCKETS", "data")];
+    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    on_cluster(Options { nodes: 1, shards: 1, env, ..Options::default() }, async |cluster| -> Test {
+        let [policy, trust] = ["policy.json", "trust.json"].map(|name| cluster.dir().join(name).display().to_string());
+        let document = |statement: Value| json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
+        std::fs::write(&policy, document(json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*" })))?;
+        let ann = json!({ "AWS": "arn:aws:iam:::user/ann" });
+        std::fs::write(&trust, document(json!({ "Effect": "Allow", "Principal": ann, "Action": "sts:AssumeRole" })))?;
+        holdfast(cluster, &["policy", "set", "all", &policy]).await?;
+        holdfast(cluster, &["role", "set", "app", "--policies", "all", "--trust", &trust]).await?;
+
+        let claims =
+            SessionClaims { role: "app".into(), session: "s".into(), expires_ms: u64::MAX, ..Default::default() };
+        let status_with = async |secret: &str| -> Result<u16, Failure> {
+            let session = SessionIssuer::new(&ClusterSecret::new(secret)).issue(&OsRandom, &claims);
+            let keys = Keys { access: session.access_key, secret: session.secret.expose().to_owned() };
+            let put = Call::object(Method::PUT, "data", "k").body("bytes");
+            Ok(ask(cluster, &keys, &session.token, put).await?.status.as_u16())
+        };
+        wait::until("a session from the root key's secret", Duration::from_secs(10), || async {
+            match status_with(&cluster.keys().secret).await {
+                Ok(200) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        })
+        .await?;
+        let forged = status_with("").await?;
+        must(matches!(forged, 400 | 403), format!("a forged session got status {forged}"))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
