@@ -64,6 +64,9 @@ struct Arguments {
     /// Rounds per binary or store in a comparison.
     #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
     turns: usize,
+    /// Seconds between filling and measuring in the first table of `scale`. CPU time in this pause counts as filling.
+    #[arg(long, default_value_t = 60)]
+    settle: u64,
     /// Rows that are created and deleted for the second table of `scale`.
     #[arg(long, default_value_t = 1_000_000)]
     deleted: u64,
@@ -195,8 +198,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         Some(Figure::Scale) => {
             println!("{}", scale::HEAD);
+            let schedule =
+                scale::Schedule { span, turns: arguments.turns, settle: Duration::from_secs(arguments.settle) };
             for shape in scale::SHAPES.iter().filter(|shape| asked(shape.name)) {
-                scale::print(shape, span, arguments.turns, &options).await?;
+                scale::print(shape, schedule, &options).await?;
             }
             println!("\n{}", used::HEAD);
             for history in used::HISTORIES.into_iter().filter(|(name, _)| asked(name)) {

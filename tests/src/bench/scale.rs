@@ -16,6 +16,8 @@ use crate::cluster::{Cluster, Options, READY_WITHIN};
 const SIZE: u64 = 100;
 /// Size of the objects that are written during a split.
 const PUT: u64 = 4096;
+/// A cluster is idle in a second in which its nodes together use no more CPU time than this.
+const IDLE_CPU_MS: u64 = 80;
 
 /// The contents of the larger cluster. Each bucket has one prefix and so uses one shard, which is the worst case.
 pub struct Shape {
@@ -34,8 +36,18 @@ pub const SHAPES: [Shape; 3] = [
 pub const HEAD: &str = "µs of CPU per operation: 1 % of the data → all data (ratio)\n\n\
     | | filling | get | list | put | delete | start, ms | memory, MiB |\n|---|---|---|---|---|---|---|---|";
 
+/// How long each measurement lasts, and how often it is taken.
+#[derive(Clone, Copy)]
+pub struct Schedule {
+    pub span: Duration,
+    pub turns: usize,
+    /// The pause after filling. Without one, the first measurements include the compactions that the fill has left, and
+    /// startup loads the IDs of the last minute's requests. Both follow the write rate, not the amount of data.
+    pub settle: Duration,
+}
+
 /// Prints the row of a shape and, if it has one bucket, the cost of splitting its shard.
-pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Options) -> Measured<()> {
+pub async fn print(shape: &Shape, Schedule { span, turns, settle }: Schedule, options: &Options) -> Measured<()> {
     let large = Cluster::start_with(options.clone()).await?;
     let mut clusters = [Cluster::start_with(options.clone()).await?, large];
     let mut subjects = clusters.each_ref().map(|cluster| Subject::of(cluster, PUT));
@@ -55,7 +67,8 @@ pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Option
         subject.make_buckets().await?;
         filling[at] = subject.fill(&case(Kind::Create, at)).await?.cpu_us_per_op;
     }
-    let mut figures = vec![filling];
+    let deferred = busy_cpu_us(&subjects, settle).await?;
+    let mut figures = vec![[0, 1].map(|at| filling[at] + deferred[at] / (shape.objects / parts[at]) as f64)];
     for kind in [Kind::Get, Kind::List, Kind::Put, Kind::Delete] {
         figures.push(medians(turns, async |at| Ok(subjects[at].run(&case(kind, at)).await?.cpu_us_per_op)).await?);
     }
@@ -73,6 +86,21 @@ pub async fn print(shape: &Shape, span: Duration, turns: usize, options: &Option
         }
     }
     Ok(())
+}
+
+/// Waits for `span`, and returns the CPU time that each side used in the seconds in which it was not idle.
+async fn busy_cpu_us(subjects: &[Subject; 2], span: Duration) -> Measured<[f64; 2]> {
+    let used_ms = |at: usize| subjects[at].usage().map(|all| all.iter().map(|usage| usage.cpu_ms).sum::<u64>());
+    let mut busy = [0.0; 2];
+    for _ in 0..span.as_secs() {
+        let before = [used_ms(0)?, used_ms(1)?];
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        for at in 0..2 {
+            let ms = used_ms(at)? - before[at];
+            busy[at] += if ms > IDLE_CPU_MS { ms as f64 * 1e3 } else { 0.0 };
+        }
+    }
+    Ok(busy)
 }
 
 /// Splits the shard that holds the data, while clients write to it continuously.
