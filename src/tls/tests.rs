@@ -132,7 +132,8 @@ async fn derived_certificates_work_between_adjacent_steps_of_a_rotation_whatever
 
 #[tokio::test]
 async fn a_rejected_certificate_is_explained_and_never_leads_to_plaintext() {
-    let files = PeerCertificates::Files(Ca::new().peer("n1", "127.0.0.1"));
+    let ca = Ca::new();
+    let files = PeerCertificates::Files(ca.peer("n1", "127.0.0.1"));
     for (theirs, reason) in [(derived("theirs", None), "the cluster secrets differ"), (files, "set peer-cert on every")]
     {
         let (listener, address) = listen(load(theirs, true, sources()).peers().unwrap()).await;
