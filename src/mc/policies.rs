@@ -16,6 +16,7 @@ use super::{managed, users};
 use crate::admin::AdminError;
 use crate::resource::group::{self, GroupSpec};
 use crate::resource::policy::{self, PolicySpec};
+use crate::resource::timestamp;
 use crate::resource::user::{self, UserSpec};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,11 +94,13 @@ pub async fn change(call: &mut Call<'_>, attachment: Attachment) -> Reply {
     })
     .await?;
     let changed = changed.into_inner();
-    match attachment {
-        _ if changed.is_empty() => Err(McError::AlreadyApplied),
-        Attachment::Attach => call.encrypted(json!({ "policiesAttached": changed })).await,
-        Attachment::Detach => call.encrypted(json!({ "policiesDetached": changed })).await,
+    if changed.is_empty() {
+        return Err(McError::AlreadyApplied);
     }
+    let field = if attachment == Attachment::Attach { "policiesAttached" } else { "policiesDetached" };
+    // `mc` ignores a response without a time.
+    let time = timestamp::format(call.admin().seams.clock.unix_millis());
+    call.encrypted(json!({ field: changed, "updatedAt": time })).await
 }
 
 /// Replaces all policies of a user or group. Releases of `mc` before 2023 and several SDKs use this call.

@@ -42,8 +42,8 @@ class Clients(Test):
     def test_mc_is_told_what_is_not_implemented(self):
         self.create(holdfast)
         bucket = f"holdfast/{self.bucket}"
-        commands = {"admin group ls holdfast": "group", "ilm tier ls holdfast": "remote", f"quota info {bucket}": "bucket"}
-        for command, instead in commands.items():
+        commands = "admin group ls holdfast", "ilm tier ls holdfast", f"quota info {bucket}"
+        for command, instead in zip(commands, ["group", "remote", "bucket quota"]):
             self.assertRegex(mc(*command.split(), status=1), f"does not implement .* `holdfast {instead}")
         self.assertRegex(mc("replicate", "status", bucket, status=1), "(?i)not (implement|support)")
 

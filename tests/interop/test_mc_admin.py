@@ -142,7 +142,7 @@ def script(store):
     admin("user svcacct remove", "mca-limited")
     observe("account removed", "mca-limited")
     admin("user svcacct info", "mca-limited", status=1)
-    admin("policy detach", "readwrite", "--user=mca-readwrite")
+    seen["detach"] = admin("policy detach", "readwrite", "readonly", "--user=mca-readwrite")
     observe("detached", "mca-readwrite")
     admin("user disable", "mca-readonly")
     observe("disabled", "mca-readonly")
