@@ -180,9 +180,14 @@ async fn a_cold_start_under_new_addresses_needs_one_correct_record() -> Test {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_its_leaders_cannot_reach_is_not_ready() {
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
+        cluster.node(2).terminate(READY_WITHIN).await?;
+        // Each new term adds an entry that n3 lacks, so it cannot win an election and lead instead.
+        for group in [0, 1] {
+            let other = ["n2", "n1"][cluster.leader(group, READY_WITHIN).await?];
+            cluster.transfer(group, other, 0).await?;
+        }
         let node = cluster.node(2);
         let (advertised, actual) = (node.at(node.ports.peer), format!("127.0.1.1:{}", node.ports.peer));
-        node.terminate(READY_WITHIN).await?;
         set_flag(node, "--peer-listen", actual.clone());
         node.start()?;
         let reason = "waiting for the leader to reach this node in groups 0, 1";
