@@ -80,7 +80,8 @@ pub struct BucketCreator {
     files: Arc<dyn Files>,
     ownership: Ownership,
     /// Held while folders are turned into buckets, so that a concurrent request finds either the folder or the bucket.
-    creating: Mutex<()>,
+    /// It lists the folders that could not be removed, which are not converted again until the next start.
+    creating: Mutex<Vec<BucketName>>,
 }
 
 impl BucketCreator {
@@ -109,14 +110,18 @@ impl BucketCreator {
     }
 
     async fn convert_folders(&self, only: Option<String>) {
-        let _creating = self.creating.lock().await;
+        let mut kept = self.creating.lock().await;
         let found = self.on_disk(move |files, path| directory::pending_buckets(files, &path, only.as_deref())).await;
         for name in found.unwrap_or_default() {
+            if kept.contains(&name) {
+                continue;
+            }
             self.ensure(DefaultBucket::private(name.clone())).await;
             let folder = name.clone();
             let removed = self.on_disk(move |files, path| directory::remove_folder(files, &path, &folder)).await;
             if let Some(Err(error)) = removed {
-                tracing::warn!(bucket = %name, %error, "failed to remove a bucket's folder; it will recreate the bucket");
+                tracing::warn!(bucket = %name, %error, "kept a bucket's folder, which recreates the bucket at every start");
+                kept.push(name);
             }
         }
     }

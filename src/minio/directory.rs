@@ -25,12 +25,17 @@ use crate::process::unusable;
 pub const DATA: &str = ".holdfast";
 const CLUSTER_SECRET: &str = "cluster-secret";
 const CREDENTIALS_REQUIRED: &str = "credentials-required";
+/// Files that version control or a file manager leaves in a folder. They do not count as content, and are never removed.
+const PLACEHOLDERS: [&str; 5] = [".DS_Store", ".gitignore", ".gitkeep", ".keep", "Thumbs.db"];
 
 /// Refuses a directory with foreign data, and the default credentials where others were used. Writes nothing.
 pub fn check(files: &dyn Files, config: &MinioConfig) -> Result<(), MinioError> {
     let path = &config.directory;
     if lock::has_minio_data(path) {
         return Err(LockError::Minio { path: path.clone() }.into());
+    }
+    if path.join("identity").is_file() && path.join("lock").is_file() {
+        return Err(MinioError::ServerData { path: path.clone() });
     }
     let entries = match files.read_dir(path) {
         Ok(entries) => entries,
@@ -39,7 +44,9 @@ pub fn check(files: &dyn Files, config: &MinioConfig) -> Result<(), MinioError> 
             return Err(LockError::Unusable { path: path.clone(), why: unusable::explain(path, path, &error) }.into());
         }
     };
-    for entry in entries.into_iter().filter(|entry| entry.is_dir && entry.name != DATA && entry.name != "lost+found") {
+    // A hidden folder, such as `.snapshot` or `.mc`, is not a bucket in MinIO either.
+    let may_be_bucket = |name: &str| !name.starts_with('.') && name != "lost+found";
+    for entry in entries.into_iter().filter(|entry| entry.is_dir && may_be_bucket(&entry.name)) {
         let folder = path.join(&entry.name);
         let has_certs = config.certs.as_ref().is_some_and(|certs| certs.starts_with(&folder));
         if !has_certs && empty_tree(files, &folder).is_none() {
@@ -69,12 +76,17 @@ pub fn remove_folder(files: &dyn Files, directory: &Path, name: &BucketName) -> 
     files.sync_dir(directory)
 }
 
-/// A folder and all folders below it, parents first; `None` if one is unreadable or contains anything else.
+/// A folder and all folders below it, parents first; `None` if one is unreadable or contains anything but
+/// [`PLACEHOLDERS`].
 fn empty_tree(files: &dyn Files, folder: &Path) -> Option<Vec<PathBuf>> {
     let (mut tree, mut unread) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = unread.pop() {
         for entry in files.read_dir(&folder).ok()? {
-            unread.push(entry.is_dir.then(|| folder.join(entry.name))?);
+            if entry.is_dir {
+                unread.push(folder.join(entry.name));
+            } else if !PLACEHOLDERS.contains(&entry.name.as_str()) {
+                return None;
+            }
         }
         tree.push(folder);
     }

@@ -52,6 +52,12 @@ pub enum MinioError {
         path.display()
     )]
     ForeignFolder { path: PathBuf, folder: String },
+    #[error(
+        "data directory {0}: it is the data directory of a Holdfast node; run `holdfast server` on it, or move its \
+         contents into {0}/.holdfast",
+        path.display()
+    )]
+    ServerData { path: PathBuf },
     #[error("{}: {error}", path.display())]
     State { path: PathBuf, error: io::Error },
     #[error(transparent)]

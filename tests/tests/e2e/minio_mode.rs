@@ -151,6 +151,26 @@ async fn folders_and_default_buckets_become_buckets() -> Test {
 }
 
 #[tokio::test]
+async fn placeholder_files_and_hidden_folders_are_left_alone() -> Test {
+    let (site, key) = (Site::new()?, ("minioadmin", "minioadmin"));
+    let files = ["data/tracked/.gitkeep", "data/.snapshot/hourly"];
+    for folder in ["data/tracked", "data/.snapshot"] {
+        fs::create_dir_all(site.path(folder))?;
+    }
+    for file in files {
+        fs::write(site.path(file), "")?;
+    }
+    let server = site.start(&mut site.minio(&[])).await?;
+    assert_eq!(site.call(key, Call::bucket(Method::DELETE, "tracked")).await?.status, 204);
+    assert_eq!(site.call(key, Call::bucket(Method::HEAD, "tracked")).await?.status, 404);
+    stop(server).await?;
+    assert!(files.iter().all(|file| site.path(file).exists()));
+
+    let mut inner = site.command(&site.path("minio"), &[]);
+    refused(inner.args(["server", "--address", &site.s3(), "data/.holdfast"]), &["holdfast server"]).await
+}
+
+#[tokio::test]
 async fn foreign_data_is_refused_before_anything_is_written() -> Test {
     let site = Site::new()?;
     fs::create_dir_all(site.path("data/photos"))?;
