@@ -32,6 +32,9 @@ const PLACEHOLDERS: [&str; 5] = [".DS_Store", ".gitignore", ".gitkeep", ".keep",
 pub fn check(files: &dyn Files, config: &MinioConfig) -> Result<(), MinioError> {
     let path = &config.directory;
     if lock::has_minio_data(path) {
+        if path.join(DATA).join("identity").is_file() {
+            return Err(MinioError::MixedData { path: path.clone() });
+        }
         return Err(LockError::Minio { path: path.clone() }.into());
     }
     if path.join("identity").is_file() && path.join("lock").is_file() {

@@ -58,6 +58,12 @@ pub enum MinioError {
         path.display()
     )]
     ServerData { path: PathBuf },
+    #[error(
+        "data directory {}: it holds both Holdfast's data (.holdfast) and MinIO's (.minio.sys); move .holdfast into an \
+         empty volume and start there, then migrate any objects from a running MinIO: {MIGRATION_GUIDE}",
+        path.display()
+    )]
+    MixedData { path: PathBuf },
     #[error("{}: {error}", path.display())]
     State { path: PathBuf, error: io::Error },
     #[error(transparent)]

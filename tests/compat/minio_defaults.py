@@ -77,6 +77,7 @@ def cors(root):
     assert allowed["Access-Control-Allow-Credentials"] == "true"
     read = expect(200, "GET", presign(root, "get_object", "a"), headers=origin)
     assert "ETag" in read.headers["Access-Control-Expose-Headers"]
+    assert expect(200, "GET", presign(root, "get_object", "a")).headers["Vary"] == "Origin"
     rule = {"AllowedOrigins": ["http://other.example"], "AllowedMethods": ["PUT"]}
     root.put_bucket_cors(Bucket=BUCKET, CORSConfiguration={"CORSRules": [rule]})
     expect(403, "OPTIONS", f"{ENDPOINT}/{BUCKET}/a", headers=preflight)

@@ -86,7 +86,7 @@ pub async fn answer(
             };
             Ok((operation, lifted, claim))
         });
-        let answer = match admitted {
+        let mut answer = match admitted {
             Ok((operation, lifted, claim)) => {
                 let upload = incoming.map(|incoming| {
                     let document = !operation.streams();
@@ -115,6 +115,11 @@ pub async fn answer(
         };
         match cross_origin {
             Some(cross_origin) => cross_origin.allow(&shared, answer).await,
+            // Otherwise a browser that has cached an image would reuse it, without CORS headers, for a script's request.
+            None if shared.minio.is_some() => {
+                answer.headers_mut().append(header::VARY, HeaderValue::from_static("Origin"));
+                answer
+            }
             None => answer,
         }
     };

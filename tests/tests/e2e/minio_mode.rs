@@ -114,7 +114,10 @@ async fn data_survives_a_change_of_credentials_but_is_not_served_without_any() -
     assert_eq!(site.call(changed, Call::object(Method::PUT, "index", "b")).await?.status, 200);
     assert_eq!(site.call(default, Call::object(Method::GET, "index", "a")).await?.status, 403);
     stop(server).await?;
-    refused(&mut site.minio(&[]), &["MINIO_ROOT_USER"]).await
+    refused(&mut site.minio(&[]), &["MINIO_ROOT_USER"]).await?;
+    // MinIO was started on the directory in the meantime.
+    fs::create_dir(site.path("data/.minio.sys"))?;
+    refused(&mut site.minio(&root(changed)), &[".minio.sys", "move .holdfast"]).await
 }
 
 #[tokio::test]
