@@ -52,6 +52,18 @@ pub enum MinioError {
         path.display()
     )]
     ForeignFolder { path: PathBuf, folder: String },
+    #[error(
+        "data directory {0}: it is the data directory of a Holdfast node; run `holdfast server` on it, or move its \
+         contents into {0}/.holdfast",
+        path.display()
+    )]
+    ServerData { path: PathBuf },
+    #[error(
+        "data directory {}: it holds both Holdfast's data (.holdfast) and MinIO's (.minio.sys); move .holdfast into an \
+         empty volume and start there, then migrate any objects from a running MinIO: {MIGRATION_GUIDE}",
+        path.display()
+    )]
+    MixedData { path: PathBuf },
     #[error("{}: {error}", path.display())]
     State { path: PathBuf, error: io::Error },
     #[error(transparent)]

@@ -114,7 +114,10 @@ async fn data_survives_a_change_of_credentials_but_is_not_served_without_any() -
     assert_eq!(site.call(changed, Call::object(Method::PUT, "index", "b")).await?.status, 200);
     assert_eq!(site.call(default, Call::object(Method::GET, "index", "a")).await?.status, 403);
     stop(server).await?;
-    refused(&mut site.minio(&[]), &["MINIO_ROOT_USER"]).await
+    refused(&mut site.minio(&[]), &["MINIO_ROOT_USER"]).await?;
+    // MinIO was started on the directory in the meantime.
+    fs::create_dir(site.path("data/.minio.sys"))?;
+    refused(&mut site.minio(&root(changed)), &[".minio.sys", "move .holdfast"]).await
 }
 
 #[tokio::test]
@@ -148,6 +151,26 @@ async fn folders_and_default_buckets_become_buckets() -> Test {
 
     let mut ordinary = site.command(&binary::find()?, &[]);
     refused(ordinary.args(["dev", "--data", "data", "--listen", &site.s3()]), &["data/.holdfast"]).await
+}
+
+#[tokio::test]
+async fn placeholder_files_and_hidden_folders_are_left_alone() -> Test {
+    let (site, key) = (Site::new()?, ("minioadmin", "minioadmin"));
+    let files = ["data/tracked/.gitkeep", "data/.snapshot/hourly"];
+    for folder in ["data/tracked", "data/.snapshot"] {
+        fs::create_dir_all(site.path(folder))?;
+    }
+    for file in files {
+        fs::write(site.path(file), "")?;
+    }
+    let server = site.start(&mut site.minio(&[])).await?;
+    assert_eq!(site.call(key, Call::bucket(Method::DELETE, "tracked")).await?.status, 204);
+    assert_eq!(site.call(key, Call::bucket(Method::HEAD, "tracked")).await?.status, 404);
+    stop(server).await?;
+    assert!(files.iter().all(|file| site.path(file).exists()));
+
+    let mut inner = site.command(&site.path("minio"), &[]);
+    refused(inner.args(["server", "--address", &site.s3(), "data/.holdfast"]), &["holdfast server"]).await
 }
 
 #[tokio::test]
