@@ -117,6 +117,7 @@ fn a_refusal_names_the_argument_or_variable() {
         ("MINIO_AUDIT_WEBHOOK_ENDPOINT", "a"),
         ("MINIO_CONFIG_ENV_FILE", "/a"),
         ("MINIO_DISTRIBUTED_MODE_ENABLED", "yes"),
+        ("MINIO_API_ROOT_ACCESS", "off"),
         ("MINIO_VOLUMES", "/a /b"),
         ("MINIO_ADDRESS", ":port"),
         ("MINIO_ROOT_USER", "ann"),

@@ -19,6 +19,9 @@ const REFUSED: [(&str, &str); 8] = [
     ("MINIO_DISTRIBUTED_MODE_ENABLED", "remove it to run one node, or install a Holdfast cluster"),
 ];
 
+/// MinIO rejects the root key if this is off. Ignoring it would leave a key valid that the operator believes disabled.
+const ROOT_ACCESS: &str = "MINIO_API_ROOT_ACCESS";
+
 /// The variables that are set and not empty. It remembers which were read, so that the others can be reported.
 pub struct Variables {
     values: BTreeMap<String, String>,
@@ -64,6 +67,10 @@ impl Variables {
             if let Some((_, advice)) = REFUSED.iter().find(|(prefix, _)| name.starts_with(prefix)) {
                 return Err(MinioError::Variable { variable: name.clone(), advice });
             }
+        }
+        if self.is_off(ROOT_ACCESS) {
+            let advice = "it cannot disable the root key, so remove the variable and set a long random password";
+            return Err(MinioError::Variable { variable: ROOT_ACCESS.to_owned(), advice });
         }
         Ok(())
     }
