@@ -81,10 +81,13 @@ pub async fn update(call: &Call<'_>) -> Reply {
 
 pub async fn info(call: &Call<'_>) -> Reply {
     let (id, now) = (call.query("accessKey"), call.admin().identities().await?);
-    let mut info = describe(call.admin(), &now, &id, find(&now, &id)?);
+    let key = find(&now, &id)?;
+    let mut info = describe(call.admin(), &now, &id, key);
+    // `mc` recognizes `NEVER` only in lists, and would show the key as expired here.
+    info["expiration"] = json!(key.expires_ms.map(timestamp::format));
     // Without a policy of its own, the key has those of its user.
     let implied = || {
-        let names = now.keys.get(&id).and_then(|key| now.users.get(&key.user)).into_iter().flat_map(|it| &it.policies);
+        let names = now.users.get(&key.user).into_iter().flat_map(|it| &it.policies);
         let documents = names.filter(|name| *name != managed::NO_OWNER_ACCESS);
         document::merged(documents.filter_map(|name| document::shown(&now, name)))
     };

@@ -115,6 +115,7 @@ def script(store):
         observe(f"account {key}", f"mca-{key}")
     fields("accounts", "user svcacct list", "mca-keep", names=["accessKey"])
     fields("account", "user svcacct info", "mca-root", names=["parentUser", "accountStatus", "impliedPolicy"])
+    fields("account without expiry", "user svcacct info", "mca-inherits", names=["expiration"])
     generated = json.loads(admin("user svcacct add", "mca-bucket", "--json"))
     observe("account generated", generated["accessKey"], generated["secretKey"])
 
