@@ -86,17 +86,6 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
     if parts.uri.path().starts_with(CONTROL) && parts.headers.contains_key("x-amz-account-id") {
         return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Query));
     }
-    // MinIO's admin clients sign for the empty region, which s3s would report instead. Their requests get here only
-    // if the path names an object of a bucket.
-    let no_region = |value: &http::HeaderValue| value.to_str().is_ok_and(|text| text.contains("//s3/aws4_request"));
-    if parts.uri.path().starts_with("/minio/admin/v") && parts.headers.get("authorization").is_some_and(no_region) {
-        let message = "This is Holdfast, which does not implement MinIO's admin API while a bucket named minio exists. \
-                       Use the holdfast command instead.";
-        return Err(GuardRefusal {
-            message: message.into(),
-            ..GuardRefusal::not_implemented(refusal::RefusalCause::Query)
-        });
-    }
     let bucket_in_host = match head::host(parts) {
         Some(host) => domains.bucket(host)?.is_some(),
         None => false,

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{Request, Response};
+use http::{Request, Response, header};
 use hyper::body::Incoming;
 
 use super::GatewayShared;
@@ -15,8 +15,8 @@ use super::failure::refuse;
 use crate::auth::BucketLookup;
 use crate::guard;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
+use crate::minio::RESERVED_BUCKET;
 
-const BUCKET: &str = "minio";
 const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];
 
 /// Answers the requests that `mc admin` and MinIO's monitoring send to the S3 port.
@@ -36,16 +36,25 @@ pub enum Destination<'a> {
 /// Where the request goes; `None` if it is for S3.
 pub async fn destination<'a>(shared: &'a GatewayShared, parts: &Parts) -> Option<Destination<'a>> {
     let concerned = PREFIXES.iter().any(|prefix| parts.uri.path().starts_with(prefix))
-        && guard::bucket(parts, &shared.domains).as_deref() == Some(BUCKET)
+        && (is_from_admin_client(parts) || guard::bucket(parts, &shared.domains).as_deref() == Some(RESERVED_BUCKET))
         && !shared.closed.load(Ordering::SeqCst);
     if !concerned {
         return None;
     }
-    match shared.buckets.as_ref()?.find(BUCKET).await {
-        BucketLookup::Found(_) => None,
-        BucketLookup::Missing => shared.minio_admin.get().map(|handler| Destination::Handler(&**handler)),
+    match shared.buckets.as_ref()?.find(RESERVED_BUCKET).await {
+        BucketLookup::Found(_) if !is_from_admin_client(parts) => None,
+        BucketLookup::Found(_) | BucketLookup::Missing => {
+            shared.minio_admin.get().map(|handler| Destination::Handler(&**handler))
+        }
         BucketLookup::Unknown => Some(Destination::Undecided),
     }
+}
+
+/// Admin clients sign for the empty region. Their requests never name an object; otherwise any user could keep the root
+/// key from disabling it by creating the bucket.
+fn is_from_admin_client(parts: &Parts) -> bool {
+    let authorization = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    authorization.is_some_and(|text| text.contains("//s3/aws4_request"))
 }
 
 impl Destination<'_> {

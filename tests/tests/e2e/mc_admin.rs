@@ -105,7 +105,10 @@ async fn other_calls_name_the_holdfast_command_unless_a_bucket_has_the_path() {
             done(&mut s3, admin(Method::PUT, path).body(path)).await?;
             must(done(&mut s3, admin(Method::GET, path)).await?.text() == path, path)?;
         }
-        refused(&mut root, create_policy("p"), 501, "NotImplemented").await
+        done(&mut root, create_policy("despite-bucket")).await?;
+        let listed = works(cluster, &["policy", "list"], "").await?.to_string();
+        must(listed.contains("despite-bucket"), listed)?;
+        refused(&mut s3, admin(Method::GET, "admin/v3/add-canned-policy"), 404, "NoSuchKey").await
     })
     .await;
 }
