@@ -116,7 +116,7 @@ impl ClusterStatus {
     /// time.
     fn diagnose_copies(&mut self) {
         let mut alike: BTreeMap<(usize, usize, String), Vec<String>> = BTreeMap::new();
-        for group in self.groups.iter().filter(|group| group.copies < group.copies_wanted) {
+        for group in self.groups.iter().filter(|group| !group.voters.is_empty() && group.copies < group.copies_wanted) {
             let since = group.short_since_ms.map_or(String::new(), moment);
             alike.entry((group.copies, group.copies_wanted, since)).or_default().push(group.title());
         }
@@ -165,6 +165,10 @@ impl ClusterStatus {
 
     fn diagnose_group(&mut self, group: &RaftGroupView) {
         let what = group.title();
+        if group.voters.is_empty() {
+            self.problem(Health::Unavailable, format!("{what} has no voters yet: it is still bootstrapping"));
+            return;
+        }
         let alive = self.living(group);
         let quorum = group.voters.len() / 2 + 1;
         if !self.has_majority(group) {

@@ -72,7 +72,9 @@ pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
     let newest = live().max_by_key(|(_, status, _)| (status.role == RaftRole::Leader, status.term, status.last_log));
     let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by.node.id, status)).collect();
     members.sort_by_key(|member| member.node);
-    let voters = newest.map_or(&place.voters, |(_, status, _)| &status.voters);
+    // A member with an empty log knows no voters. Only during the bootstrap does that mean that there are none.
+    let reported = newest.map(|(_, status, _)| &status.voters);
+    let voters = reported.filter(|voters| !voters.is_empty() || place.epoch == Epoch(1)).unwrap_or(&place.voters);
     RaftGroupView {
         id: place.group.0,
         kind: if place.group == GroupId::ROOT { "root" } else { "shard" }.to_owned(),

@@ -189,6 +189,23 @@ fn a_down_node_degrades_the_cluster_and_does_not_count_as_leader() {
 }
 
 #[test]
+fn a_group_without_voters_is_bootstrapping_only_in_its_first_epoch() {
+    let mut view = healthy();
+    for (heartbeat, _) in &mut view.heartbeats {
+        heartbeat.groups[1].role = RaftRole::Learner;
+        heartbeat.groups[1].voters.clear();
+    }
+    let status = ClusterStatus::of(&view);
+    assert_eq!(status.problems, ["shard 1 has no voters yet: it is still bootstrapping"]);
+    assert!(status.health == Health::Unavailable && status.todo.is_empty(), "{status:?}");
+
+    view.layout.map.groups[1].epoch = Epoch(2);
+    view.heartbeats.truncate(1);
+    let status = ClusterStatus::of(&view);
+    assert!(status.problems.iter().any(|p| p.contains("shard 1 has lost quorum (1 of 3 voters alive)")), "{status:?}");
+}
+
+#[test]
 fn lost_quorum_is_unavailable() {
     let mut view = healthy();
     view.heartbeats.truncate(1);
