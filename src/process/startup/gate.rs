@@ -56,6 +56,7 @@ enum Obstacle {
     NotReached,
     NotVoter,
     Log,
+    DiskFull,
     Blobs,
 }
 
@@ -106,6 +107,8 @@ impl StartupGate {
                     Obstacle::NoQuorum => waives_quorum,
                     Obstacle::Blobs => own.full || now >= self.blobs[&place.group].0 + BLOB_TIMEOUT,
                     Obstacle::NoLeader | Obstacle::NotReached | Obstacle::NotVoter | Obstacle::Log => false,
+                    // The node cannot acknowledge writes, so stopping another voter would stop them.
+                    Obstacle::DiskFull => false,
                 };
                 obstacles.entry((obstacle, waived)).or_default().push(place.group);
             }
@@ -150,7 +153,7 @@ impl StartupGate {
         };
         let target = *self.targets.entry(id).or_insert(leader.committed);
         if own.applied < target || own.applied + LAG_MAX < leader.committed {
-            return Some(Obstacle::Log);
+            return Some(if group.own.full { Obstacle::DiskFull } else { Obstacle::Log });
         }
         if !voters.contains(&node) {
             return Some(Obstacle::NotVoter);
@@ -182,6 +185,7 @@ impl Obstacle {
             Self::NotReached => "waiting for the leader to reach this node",
             Self::NotVoter => "waiting to replace a removed voter",
             Self::Log => "catching up with the log",
+            Self::DiskFull => "the disk is full; expand it so that this node can catch up with the log",
             Self::Blobs => "fetching missing blobs",
         };
         let listed = groups.iter().take(LISTED_MAX).map(GroupId::to_string).collect::<Vec<_>>().join(", ");

@@ -53,6 +53,18 @@ fn a_node_waits_without_a_limit_for_its_leaders_and_the_log() {
 }
 
 #[test]
+fn a_node_that_lags_on_a_full_disk_names_the_disk() {
+    let mut scene = Scene::of(Some("n3"));
+    scene.shard(2).committed = 20;
+    scene.view.heartbeats[2].0.full = true;
+    for seconds in [0, 9000] {
+        assert!(scene.waiting_at(seconds).starts_with("the disk is full"));
+    }
+    scene.shard(3).applied = 20;
+    assert_eq!(scene.waiting_at(9001), "");
+}
+
+#[test]
 fn a_node_waits_for_blobs_as_long_as_they_arrive() {
     let mut scene = Scene::of(Some("n3"));
     for (seconds, missing) in [(0, 9), (100, 8), (109, 8)] {
