@@ -16,7 +16,7 @@ def decoded(secret):
 def file():
     tables = {
         "policies": [{"name": AWKWARD, "document": {"Statement": [{"Sid": AWKWARD, "Condition": {}}]}}, {"name": "text", "document": AWKWARD}],
-        "groups": [{"name": "true", "members": [AWKWARD]}],
+        "groups": [{"name": "true", "members": [AWKWARD], "policies": ["text"]}],
         "buckets": [{"name": "123", "versioning": False, "tags": {AWKWARD: AWKWARD}, "quota": {"objects": 10**12}, "lifecycle": [{"id": "r", "expire_days": 30}]}],
     }
     users = [{"name": "app"}, {"name": AWKWARD, "enabled": False, "policies": ["text"], "accessKey": "AKIA1", "secretName": "ours"}]
@@ -25,6 +25,8 @@ def file():
     must({table: found[table] for table in tables} == tables, "keep users' text as text in the provision file")
     must(isinstance(found["buckets"][0]["quota"]["objects"], int), "write whole numbers as integers")
     must(found["users"] == [{"name": "app", "policies": []}, {"name": AWKWARD, "enabled": False, "policies": ["text"]}], "list each user's policies")
+    bare = render({"provision": {"groups": [{"name": "team"}]}})["ConfigMap", "shop-provision"]["data"]["provision.toml"]
+    must(tomllib.loads(bare) == {"groups": [{"name": "team", "members": [], "policies": []}]}, "revoke what a group no longer lists")
     job = made["Job", "shop-provision"]
     sources = job["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
     mounted = {source["secret"]["items"][0]["path"]: source["secret"]["name"] for source in sources[1:]}

@@ -38,10 +38,15 @@
 
 {{/* The file for `holdfast provision`. Secret keys are files beside it, named after their Secrets. */}}
 {{- define "holdfast.provisionFile" -}}
-{{- $tables := pick .Values.provision "policies" "groups" "buckets" }}
+{{- $tables := pick .Values.provision "policies" "buckets" }}
+{{- /* Without a list, `provision` would keep the policies and members that were removed from the values. */}}
+{{- $groups := list }}
+{{- range .Values.provision.groups }}
+{{- $groups = append $groups (dict "name" .name "members" (.members | default list) "policies" (.policies | default list)) }}
+{{- end }}
+{{- $_ := set $tables "groups" $groups }}
 {{- $users := list }}
 {{- range .Values.provision.users }}
-{{- /* Without a list, `provision` would keep the policies that were removed from the values. */}}
 {{- $users = append $users (set (pick . "name" "enabled") "policies" (.policies | default list)) }}
 {{- end }}
 {{- $keys := list }}
