@@ -17,10 +17,11 @@ import recovery
 from namespace import Namespace, Skipped
 from release import Release, Tally
 
-# Each part runs in a namespace of its own. Its first step installs Holdfast.
+# The first step of each part installs Holdfast.
 PARTS = {
-    "install": [installs.first_object, checks.helm_test, checks.peer_mtls, operations.rolling_restart],
-    "restarts": [installs.servers, recovery.cold_start, recovery.reinstall],
+    "install": [installs.first_object, checks.helm_test, checks.peer_mtls],
+    "restarts": [installs.servers, operations.rolling_restart],
+    "cold-start": [installs.servers, recovery.cold_start, recovery.reinstall],
     "provision": [installs.servers, operations.provision, checks.env_from, operations.enable_tls],
     "apart": [installs.apart, checks.helm_test, operations.rolling_restart_once],
     "upgrade": [installs.old_chart, operations.upgrade, operations.require_mtls, checks.peer_mtls],
@@ -39,8 +40,8 @@ ROTATION = [part for part in PARTS if part != "install" and not overlays.extensi
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"default: all of {', '.join(PARTS)}")
-    parser.add_argument("--turn", type=int, metavar="N", help="run `install` with one restart, and the Nth of the other parts")
-    parser.add_argument("--restarts", type=int, metavar="N", help="number of rolling restarts in `install` (default: 10)")
+    parser.add_argument("--turn", type=int, metavar="N", help="run `install` and the Nth of the other parts, as CI does")
+    parser.add_argument("--restarts", type=int, metavar="N", help="number of rolling restarts (default: 10, or 2 with --turn)")
     parser.add_argument("--old-image", metavar="REPOSITORY", help="image for the old chart in `upgrade` (default: the image under test)")
     parser.add_argument("--machines", metavar="PROGRAM", help="script that created the cluster and may kill its nodes")
     parser.add_argument("--list", action="store_true", help="print the selected parts and exit")
@@ -50,8 +51,20 @@ def arguments():
     if options.turn is not None:
         options.parts += ["install", ROTATION[options.turn % len(ROTATION)]]
     options.parts = options.parts or list(PARTS)
-    options.restarts = options.restarts or (10 if options.turn is None else 1)
+    options.restarts = options.restarts or (10 if options.turn is None else 2)
     return options
+
+
+def plan(parts):
+    """The steps for each namespace. A part that follows `install` and needs the default release reuses it."""
+    runs = []
+    for part in parts:
+        steps = [(part, step) for step in PARTS[part]]
+        if runs and runs[-1][-1][0] == "install" and PARTS[part][0] is installs.servers:
+            runs[-1] += steps[1:]
+        else:
+            runs.append(steps)
+    return runs
 
 
 def row(step, seconds, requests, failed, result):
@@ -60,12 +73,12 @@ def row(step, seconds, requests, failed, result):
     return line
 
 
-def run_part(part, options, table):
+def run_steps(steps, options, table):
     """Runs the steps until one fails or the installation is skipped. Returns whether none failed."""
     with Namespace() as namespace:
         tally = Tally()
         release = Release(namespace, tally)
-        for step in PARTS[part]:
+        for part, step in steps:
             began, failure, skipped = time.monotonic(), None, False
             tally.requests = tally.failed = 0
             try:
@@ -78,7 +91,7 @@ def run_part(part, options, table):
             if failure:
                 print(failure, namespace.diagnosis(), sep="\n", flush=True)
                 return False
-            if skipped and step is PARTS[part][0]:
+            if skipped and step is steps[0][1]:
                 break
     return True
 
@@ -94,10 +107,10 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     began = time.monotonic()
     table = [row("step", "seconds", "requests", "failed", "result")]
-    failed = [part for part in options.parts if not run_part(part, options, table)]
-    if failed:
+    passed = [run_steps(steps, options, table) for steps in plan(options.parts)]
+    if not all(passed):
         print(*table, sep="\n")
-        sys.exit(f"kube-test: {', '.join(failed)} failed")
+        sys.exit(f"kube-test: {passed.count(False)} steps failed")
     skipped = sum("  skipped: " in line for line in table)
     print(f"kube-test: {len(table) - 1 - skipped} steps passed and {skipped} were skipped in {time.monotonic() - began:.0f} s")
 
