@@ -38,7 +38,7 @@ def step(name):
         if "holdfast-s3-tls" in manifests and "serving-cert-secret-name" not in manifests:
             installs.create_certificates(release)
         if re.search(r"(?m)secretName: holdfast-s3$", manifests):
-            release.sh("holdfast certs init . --name s3=s3.example.com\n" + pages.code("create secret tls holdfast-s3"))
+            release.sh("holdfast certs init . --name s3=s3.example.com\n" + pages.code("create secret tls holdfast-s3 "))
         apply(release, name)
         release.healthy(release.namespace.get("statefulset holdfast")["spec"]["replicas"])
         plain = "HOLDFAST_TLS_CERT" not in manifests or re.search(r"value: s3,", manifests)
