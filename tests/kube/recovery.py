@@ -50,7 +50,7 @@ def lost_volume(release, _options):
 
 
 def dead_machine(release, options):
-    """Requests fail until Kubernetes notices, because the Service still routes to the dead pod. None may fail afterwards."""
+    """Requests may fail until Kubernetes notices, because the Service still routes to the dead pod. None may fail afterwards."""
     if not options.machines:
         raise Skipped("this test did not create the cluster")
     # The clients use the NodePort of one node, and the status comes from the first pod.
@@ -60,6 +60,7 @@ def dead_machine(release, options):
         with release.load(outage=True) as clients:
             run(options.machines, "kill", placed[pod])
             until("the node is not ready", lambda: placed[pod] not in [node["metadata"]["name"] for node in nodes()], TIMEOUT)
+            release.sh(f"kubectl wait pod/{pod} --for=condition=Ready=false --timeout=1h")
         with release.load():
             replace(release, pod, pages.code("delete pod holdfast-1 --force"))
     finally:
