@@ -35,7 +35,7 @@ def step(name):
             raise Skipped(f"the cluster lacks {', '.join(sorted(missing))}")
         manifests = rendered(name)
         release.sh(pages.code("create secret generic holdfast "))
-        if "holdfast-s3-tls" in manifests and "serving-cert-secret-name" not in manifests:
+        if "holdfast-s3-tls" in manifests and "serving-cert-secret-name: holdfast" not in manifests:
             installs.create_certificates(release)
         if re.search(r"(?m)secretName: holdfast-s3$", manifests):
             release.sh("holdfast certs init . --name s3=s3.example.com\n" + pages.code("create secret tls holdfast-s3 "))
