@@ -85,7 +85,9 @@ class Response:
 
 def send(port, method, target, headers={}, body=None):
     with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as connection:
-        connection.request(method, target, body, headers)
+        # A server may respond and close the connection before the body has been sent. As in urllib3, the response counts.
+        with suppress(BrokenPipeError):
+            connection.request(method, target, body, headers)
         response = connection.getresponse()
         headers = {name.lower(): value for name, value in response.getheaders()}
         return Response(response.status, headers, response.read())
