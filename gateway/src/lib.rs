@@ -9,6 +9,7 @@ pub mod cache;
 pub mod call;
 pub mod checksum;
 pub mod error;
+pub mod feed;
 
 pub mod form;
 pub mod guard;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::feed::FeedChange;
 use crate::lifecycle::Lifecycle;
 use crate::lock::BucketLock;
 use crate::usage::Quota;
@@ -53,6 +54,8 @@ pub enum Document {
     Elsewhere,
     /// The source of a running or finished migration: [`MigrationOrigin`](crate::moving::MigrationOrigin).
     Origin,
+    /// Why and for how long changes are recorded: [`FeedSettings`](crate::feed::FeedSettings).
+    Feed,
 }
 
 /// A change of one bucket.
@@ -70,4 +73,6 @@ pub enum BucketChange {
     Document(Document, Option<String>),
     /// Sets or removes the quota.
     Quota(Option<Quota>),
+    /// Changes the feed settings.
+    Feed(FeedChange),
 }

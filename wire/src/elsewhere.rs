@@ -46,6 +46,21 @@ pub enum RemoteSetting {
     Ca,
     /// The ops endpoint, if the remote is a Holdfast cluster: `http://HOST:PORT` or `https://HOST:PORT`.
     Ops,
+    /// The [protocol](crate::feed::target::TargetKind), if the remote is a target of events. All later settings are only
+    /// for targets.
+    Kind,
+    /// The buckets that may use the target: names separated by commas, in which `*` stands for any text.
+    Buckets,
+    /// Present if writes are refused rather than events lost.
+    Strict,
+    /// The Redis stream, NATS subject or Kafka topic.
+    Topic,
+    /// The JSON dialect of events: `aws` (the default) or `minio`.
+    Format,
+    /// The maximum number of records in one webhook request. The default is 1.
+    Batch,
+    /// The SASL mechanism for Kafka.
+    Sasl,
 }
 
 impl Remote {
@@ -75,6 +90,12 @@ pub enum RemoteRefusal {
     TooEarly(String),
     #[error("a cluster can have at most {REMOTES_MAX} remotes")]
     TooMany,
+    /// The change would take a target away from a bucket, or turn a store into a target or a target into a store.
+    #[error("bucket {bucket:?} sends events to this remote; change its notification configuration first")]
+    Notifies {
+        /// One of the buckets that use it.
+        bucket: String,
+    },
 }
 
 /// The location of a remote bucket.

@@ -2,7 +2,7 @@
 //!
 //! This crate depends on neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock,
 //! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`sealed`], [`identity`],
-//! [`elsewhere`] and [`condition`] (records); [`request`] and [`error`] (requests and responses); [`heartbeat`]
+//! [`elsewhere`], [`feed`] and [`condition`] (records); [`request`] and [`error`] (requests and responses); [`heartbeat`]
 //! (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and [`transport`] (authenticated
 //! connections); and [`service`] (the trait for a replica, in this process or on another node).
 
@@ -20,6 +20,7 @@ pub mod elsewhere;
 mod encryption;
 pub mod error;
 pub mod fault;
+pub mod feed;
 pub mod frame;
 pub mod handover;
 pub mod handshake;

@@ -84,11 +84,25 @@ pub enum PlantedBug {
     BroughtNewest,
     /// An empty node ignores the calls of cluster members and bootstraps a second cluster.
     Deaf,
+    /// A change is stored in another batch than the write that made it.
+    ChangeApart,
+    /// A cursor passes changes that the target has not confirmed.
+    AdvanceEarly,
+    /// The cursors of a child shard start at the split instead of at the parent's cursors.
+    ChildCursorAhead,
+    /// A change is sent although an earlier one of its key is parked.
+    ParkedOvertaken,
+    /// A sender judges changes by rules that are older than the shard's.
+    StaleRules,
+    /// Changes are dropped at the limit without a gap being recorded.
+    GapUntold,
+    /// A bucket may use a target that the operator has not opened to it.
+    TargetUnchecked,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 40] = [
+    pub const ALL: [(&'static str, Self); 47] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -129,6 +143,13 @@ impl PlantedBug {
         ("drop-forgotten", Self::DropForgotten),
         ("brought-newest", Self::BroughtNewest),
         ("deaf", Self::Deaf),
+        ("change-apart", Self::ChangeApart),
+        ("advance-early", Self::AdvanceEarly),
+        ("child-cursor-ahead", Self::ChildCursorAhead),
+        ("parked-overtaken", Self::ParkedOvertaken),
+        ("stale-rules", Self::StaleRules),
+        ("gap-untold", Self::GapUntold),
+        ("target-unchecked", Self::TargetUnchecked),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

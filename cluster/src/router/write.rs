@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use holdfast_wire::bucket::{AckMode, Bucket};
+use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement;
-use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Request, Response, Write, WriteOutcome, WriteRequest};
+use holdfast_wire::request::{
+    DeleteKey, Deleted, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest,
+};
 use tokio::time::Instant;
 
 use super::core::RouterCore;
@@ -47,7 +50,8 @@ impl RouterCore {
     ) -> Result<RequestOutcome, RouteError> {
         let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
         let request = |group, deadline_ms| {
-            Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone() })
+            let actor = TrailingField(Actor::current());
+            Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor })
         };
         let led = self.lead(lead, &request).await?;
         match led.response {

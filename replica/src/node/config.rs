@@ -81,6 +81,8 @@ pub struct NodeConfig {
     pub rests: Cooldowns,
     /// A shard with more objects and versions than this is split. 0 disables automatic splits.
     pub split_rows: u64,
+    /// The space for change feeds in bytes, over all groups. `None` selects a default for the disk and the index engine.
+    pub changes_max: Option<u64>,
     /// Enables fault injection, if set.
     pub faults: Option<Arc<FaultInjector>>,
 }
@@ -117,6 +119,7 @@ impl Default for NodeConfig {
             memory_limit: None,
             rests: Cooldowns::default(),
             split_rows: 4_000_000,
+            changes_max: None,
             faults: None,
         }
     }

@@ -11,6 +11,7 @@ use crate::bucket::{AckMode, Bucket};
 use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::elsewhere::Remotes;
+use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
@@ -56,6 +57,8 @@ pub enum Request {
     Backup(BackupRequest),
     /// Whether a group can do without a node's copies. Leader only; releases before the custody rules refuse it.
     Handover(HandoverRequest),
+    /// A request about change feeds. Releases before format 3 refuse it.
+    Feed(FeedRequest),
 }
 
 impl Request {
@@ -71,6 +74,7 @@ impl Request {
             Self::TransferLeader { .. } => "transfer-leader",
             Self::Backup(_) => "backup",
             Self::Handover(_) => "handover",
+            Self::Feed(_) => "feed",
         }
     }
 }
@@ -157,4 +161,6 @@ pub enum Response {
     KeyStates(KeyStates),
     /// To [`Request::Handover`].
     Handover(Box<Handover>),
+    /// To [`Request::Feed`].
+    Feed(Box<FeedResponse>),
 }

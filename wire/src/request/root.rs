@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::bucket::Bucket;
 use crate::configuration::{BucketChange, Document};
 use crate::elsewhere::{Remote, RemoteRefusal};
+use crate::feed::FeedRefusal;
 use crate::heartbeat::NodeInfo;
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
@@ -158,6 +159,8 @@ pub enum RootRefusal {
     Remote(RemoteRefusal),
     #[error(transparent)]
     Split(SplitRefusal),
+    #[error(transparent)]
+    Feed(FeedRefusal),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.

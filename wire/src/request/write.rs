@@ -1,17 +1,21 @@
 //! Write requests to a shard, and their outcomes.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::acl::Acl;
 use crate::bucket::AckMode;
 use crate::condition::{ReadCondition, UnmetCondition, WriteCondition};
 use crate::deleted::Undelete;
+use crate::feed::Actor;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
 use crate::moving::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::sealed::Salt;
 use crate::split::Split;
+use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
 
 /// A write to a shard.
@@ -25,6 +29,8 @@ pub struct WriteRequest {
     /// Give up after this many milliseconds (the result is then unknown).
     pub deadline_ms: u32,
     pub write: Write,
+    /// The client that sent the write. It is only stored if the bucket has a feed.
+    pub actor: TrailingField<Arc<Actor>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -377,6 +383,9 @@ pub enum Refusal {
     /// The version was already ingested, is not the next one of its key, or belongs to a migration that has ended.
     #[error("the migration does not expect this version")]
     NotAwaited,
+    /// The backlog of a strict target has reached its limit. Never stored.
+    #[error("the bucket has too many undelivered events for a strict target")]
+    BacklogFull,
 }
 
 impl WriteOutcome {

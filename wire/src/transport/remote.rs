@@ -52,6 +52,7 @@ impl Service for RemoteReplica {
                 Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. }) => {
                     CALL_TIMEOUT + SLACK
                 }
+                Request::Feed(feed) => feed.wait() + CALL_TIMEOUT,
                 Request::DropBlob { .. }
                 | Request::Root(_)
                 | Request::View
