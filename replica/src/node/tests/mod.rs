@@ -269,6 +269,7 @@ impl Cluster {
             ack: None,
             deadline_ms: 3000,
             write: Write::Put(put(bucket, key, NewBody::Blob { id: blob, len })),
+            actor: Default::default(),
         };
         match self.ask(Request::Write(write)).await {
             Response::Written { outcome: WriteOutcome::Stored { .. }, .. } => {}
@@ -284,6 +285,7 @@ impl Cluster {
             ack: None,
             deadline_ms: 3000,
             write: Write::Put(put(bucket, key, NewBody::Inline(Bytes::copy_from_slice(bytes)))),
+            actor: Default::default(),
         };
         match self.ask(Request::Write(write)).await {
             Response::Written { outcome: WriteOutcome::Stored { seq, .. }, .. } => seq.index,

@@ -23,6 +23,7 @@ async fn write_with(
         ack: Some(ack),
         deadline_ms: 3000,
         write,
+        actor: Default::default(),
     };
     match cluster.ask(Request::Write(write)).await {
         Response::Written { outcome, ack } => (outcome, ack),

@@ -65,6 +65,7 @@ impl Cluster {
                 keys: vec![DeleteKey::current(key, WriteCondition::default())],
                 bypass_governance: false,
             },
+            actor: Default::default(),
         };
         self.ask(Request::Write(write)).await;
     }

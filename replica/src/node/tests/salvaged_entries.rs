@@ -24,8 +24,16 @@ impl Cluster {
 
     async fn write_to(&self, bucket: BucketId, key: &str, write: Write) {
         let (group, request) = (self.shard_of(bucket, &key.parse().unwrap()), RequestId(OsRandom.next_u128()));
-        let answer =
-            self.ask(Request::Write(WriteRequest { group, request, ack: None, deadline_ms: 3000, write })).await;
+        let answer = self
+            .ask(Request::Write(WriteRequest {
+                group,
+                request,
+                ack: None,
+                deadline_ms: 3000,
+                write,
+                actor: Default::default(),
+            }))
+            .await;
         assert!(
             matches!(&answer, Response::Written { outcome, .. } if !matches!(outcome, WriteOutcome::Refused(_))),
             "{answer:?}"
