@@ -399,3 +399,27 @@ impl WriteOutcome {
         whole.into_iter().chain(keys.iter_mut().filter_map(|key| key.as_mut().err()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::Request;
+    use crate::transport::{decode, encode};
+
+    /// The request of the test, as releases without change feeds encode it.
+    const WITHOUT_ACTOR: [u8; 10] = [0, 3, 7, 0, 20, 9, 1, 1, b'k', 5];
+
+    #[test]
+    fn the_actor_follows_everything_that_earlier_releases_read() {
+        let write = Write::AbortUpload { bucket: BucketId(1), key: "k".parse().unwrap(), upload: UploadId(5) };
+        let (group, request) = (GroupId(3), RequestId(7));
+        let earlier = WriteRequest { group, request, ack: None, deadline_ms: 20, write, actor: TrailingField(None) };
+        assert_eq!(decode::<Request>(&WITHOUT_ACTOR), Ok(Request::Write(earlier.clone())));
+
+        let actor = Arc::new(Actor { principal: "alice".to_owned(), ..Actor::default() });
+        let current = Request::Write(WriteRequest { actor: TrailingField(Some(actor)), ..earlier });
+        let encoded = encode(&current);
+        assert!(encoded.starts_with(&WITHOUT_ACTOR), "{encoded:?}");
+        assert_eq!(decode::<Request>(&encoded), Ok(current));
+    }
+}
