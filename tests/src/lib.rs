@@ -25,3 +25,4 @@ pub mod sim;
 pub mod skip;
 pub mod storm;
 pub mod wait;
+pub mod webhook;
