@@ -1,19 +1,18 @@
 //! The manifest and file layout of a backup.
 
 use futures::TryStreamExt;
+use holdfast_replica::node::format::NEWEST;
 use serde::{Deserialize, Serialize};
 
 use super::store::BackupStore;
 use super::{BackupError, FORMAT};
 
-/// The newest supported manifest version. A manifest's version is the format version that its rows require.
-const NEWEST: u32 = 2;
 const MARKER: &str = "holdfast-backup";
 
 /// The manifest of a backup. Fields may be added, but never removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The format version.
+    /// The format version that the rows require.
     pub format: u32,
     /// The backup's name, which is its start time in UTC.
     pub name: String,

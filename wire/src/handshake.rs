@@ -26,7 +26,7 @@ use crate::seam::{Connection, Random};
 
 /// The protocol version of this release. Increment it in every release that changes the messages between processes; the
 /// previous version must remain supported.
-pub const VERSION: u8 = 2;
+pub const VERSION: u8 = 3;
 
 const MAGIC: [u8; 3] = *b"HFP";
 const CLIENT_HELLO: usize = 4 + 32 + 16 + 8;
@@ -56,9 +56,10 @@ impl ProtocolVersions {
         self.oldest.fetch_max(version, Ordering::Relaxed);
     }
 
-    /// The number of incoming connections from peers with an older protocol version.
-    pub fn older(&self) -> usize {
-        self.older.load(Ordering::Relaxed)
+    /// Whether this process and the peers of all incoming connections support `version`.
+    pub fn all_support(&self, version: u8) -> bool {
+        // Only adjacent versions connect, so every older peer has the previous one.
+        version <= self.newest - u8::from(self.older.load(Ordering::Relaxed) > 0)
     }
 
     /// Checks that the peer's version is adjacent to ours and not below the minimum.
@@ -361,14 +362,15 @@ mod tests {
 
     #[tokio::test]
     async fn older_ones_are_counted_until_they_are_refused() {
-        let [older, newer] = [1, 2].map(|version| ClusterSecret::new("s").speaking(version));
+        let [older, newer] = [2, 3].map(|version| ClusterSecret::new("s").speaking(version));
+        let supported = || [2, 3, 4].map(|version| newer.versions().all_support(version));
         let (_, same) = meet(&newer, &newer).await;
-        assert_eq!((same.is_ok(), newer.versions().older()), (true, 0));
+        assert_eq!((same.is_ok(), supported()), (true, [true, true, false]));
         let (_, accepted) = meet(&older, &newer).await;
-        assert_eq!((accepted.is_ok(), newer.versions().older()), (true, 1));
+        assert_eq!((accepted.is_ok(), supported()), (true, [true, false, false]));
         drop(accepted);
-        assert_eq!(newer.versions().older(), 0);
-        newer.versions().none_before(2);
+        assert_eq!(supported(), [true, true, false]);
+        newer.versions().none_before(3);
         for (client, server) in [(&older, &newer), (&newer, &older)] {
             let (connected, _) = meet(client, server).await;
             assert!(matches!(connected, Err(HandshakeError::OtherVersion { .. })), "{connected:?}");

@@ -1,11 +1,10 @@
-//! Checks that every process of the cluster reads the newest format version before anything is stored in it.
+//! Checks that every process of the cluster reads a format version before anything is stored in it.
 
 use holdfast_wire::heartbeat::NodeInfo;
 
 use super::Coordinator;
-use crate::format::NEWEST;
 
-/// Why the newest format version cannot be used yet.
+/// Why a format version cannot be used yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatUpgradeBlocked {
     /// A node that is down may run an older release.
@@ -16,14 +15,14 @@ pub enum FormatUpgradeBlocked {
     Connected,
 }
 
-/// Checks that every node and gateway reads the newest format version. Call it on the root leader: every process
+/// Checks that every node and gateway reads format version `form`. Call it on the root leader: every process
 /// subscribes to its heartbeats and reports its protocol version in the handshake.
-pub fn read_by_all(coordinator: &Coordinator) -> Result<(), FormatUpgradeBlocked> {
-    if coordinator.format.form() >= NEWEST {
+pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgradeBlocked> {
+    if coordinator.format.form() >= u32::from(form) {
         // No older release has been admitted since the version was raised.
         return Ok(());
     }
-    if coordinator.secret.versions().older() > 0 {
+    if !coordinator.secret.versions().all_support(form) {
         return Err(FormatUpgradeBlocked::Connected);
     }
     let silent = |node: &&NodeInfo| node.id != coordinator.member.id() && coordinator.member.peer(node.id).is_none();

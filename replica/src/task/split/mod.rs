@@ -100,7 +100,7 @@ impl Splitting {
         if !root.leads() {
             return Err(CallError::NotLeader { leader: member.leader_of(GroupId::ROOT) });
         }
-        if let Err(older) = format::read_by_all(&self.coordinator) {
+        if let Err(older) = format::read_by_all(&self.coordinator, 2) {
             return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
         }
         if let Err(pending) = custody::all_nodes_upgraded(member) {
