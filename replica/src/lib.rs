@@ -9,6 +9,7 @@
 pub mod blob;
 mod coordinator;
 pub mod custody;
+mod feed;
 pub mod file;
 pub mod format;
 mod gather;

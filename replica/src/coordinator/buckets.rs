@@ -3,11 +3,12 @@
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Coordinator, propose, push, respond};
+use super::{Coordinator, propose, push, respond, uploads};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 
 /// Replaces a bucket's document if it is still what the caller has read, or already has the new value, which means that
@@ -48,6 +49,8 @@ pub async fn activate(coordinator: &Coordinator, bucket: Bucket, deadline: Insta
             // it.
             let copy = Bucket { state: BucketState::Active, ..bucket.clone() };
             install_everywhere(coordinator, &copy, deadline).await?;
+            // The activation is the next revision, and the copy already has its state.
+            coordinator.note_installed(&Bucket { revision: copy.revision + 1, ..copy });
             propose(&coordinator.member, None, RootCommand::ActivateBucket { bucket: bucket.id }, deadline).await?
         }
         BucketState::Active | BucketState::Deleting => CommandOutcome::Bucket(bucket),
@@ -94,18 +97,19 @@ pub async fn finish_delete(
         Some(now) if now.id == bucket.id => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
         _ => return Ok(Response::Done),
     }
-    let empty = install_everywhere(coordinator, &bucket, deadline).await?;
-    if !empty {
+    if let Some(refusal) = obstacle(&everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await?)
+    {
         let active =
             propose(&coordinator.member, None, RootCommand::AbandonDeleteBucket { bucket: bucket.id }, deadline)
                 .await?;
         if let CommandOutcome::Bucket(bucket) = &active {
             install_everywhere(coordinator, bucket, deadline).await?;
         }
-        return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty));
+        return Ok(Response::RootRefused(refusal));
     }
+    uploads::abort_most(coordinator, bucket.id, deadline).await?;
     // A shard only removes a copy that is frozen.
-    if !everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await? {
+    if obstacle(&everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await?).is_some() {
         return busy();
     }
     match propose(&coordinator.member, None, RootCommand::RemoveBucket { bucket: bucket.id }, deadline).await? {
@@ -116,19 +120,34 @@ pub async fn finish_delete(
     }
 }
 
-/// Sets every shard's copy of a bucket. Returns whether the bucket is empty in all of them.
+/// Why the outcomes of all shards do not allow a bucket to be removed.
+fn obstacle(outcomes: &[CommandOutcome]) -> Option<RootRefusal> {
+    let is_empty =
+        |outcome: &_| matches!(outcome, CommandOutcome::BucketInstalled { empty: true } | CommandOutcome::Undelivered);
+    if !outcomes.iter().all(is_empty) {
+        return Some(RootRefusal::BucketNotEmpty);
+    }
+    outcomes.contains(&CommandOutcome::Undelivered).then_some(RootRefusal::Feed(FeedRefusal::Undelivered))
+}
+
+/// Sets every shard's copy of a bucket.
 pub async fn install_everywhere(
     coordinator: &Coordinator,
     bucket: &Bucket,
     deadline: Instant,
-) -> Result<bool, CallError> {
-    everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await
+) -> Result<(), CallError> {
+    everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await?;
+    coordinator.note_installed(bucket);
+    Ok(())
 }
 
-async fn everywhere(coordinator: &Coordinator, command: &Command, deadline: Instant) -> Result<bool, CallError> {
+async fn everywhere(
+    coordinator: &Coordinator,
+    command: &Command,
+    deadline: Instant,
+) -> Result<Vec<CommandOutcome>, CallError> {
     let _all = coordinator.all_shards_mapped(deadline).await?;
     let shards: Vec<GroupId> = coordinator.member.layout().map.shards().map(|place| place.group).collect();
     let pushes = shards.into_iter().map(|shard| push(&coordinator.member, shard, command, deadline));
-    let outcomes = futures::future::try_join_all(pushes).await?;
-    Ok(outcomes.iter().all(|outcome| matches!(outcome, CommandOutcome::BucketInstalled { empty: true })))
+    futures::future::try_join_all(pushes).await
 }

@@ -6,15 +6,17 @@ pub mod format;
 pub mod join;
 pub mod quota;
 pub mod request;
+pub mod uploads;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
-use holdfast_wire::bucket::AckMode;
+use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::id::{GroupId, RequestId};
+use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::request::Response;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -51,6 +53,8 @@ pub struct Coordinator {
     quotas: quota::QuotaRounds,
     /// Held for reading while a command goes to all shards, and for writing while a new shard is not in the map yet.
     shards: RwLock<()>,
+    /// The newest revision of each bucket that this node has installed in every shard.
+    installed: parking_lot::Mutex<BTreeMap<BucketId, u64>>,
 }
 
 impl Coordinator {
@@ -63,7 +67,24 @@ impl Coordinator {
             bucket_changes: RwLock::default(),
             quotas: quota::QuotaRounds::default(),
             shards: RwLock::default(),
+            installed: parking_lot::Mutex::default(),
         }
+    }
+
+    /// Whether every shard is known to have the bucket's current settings.
+    pub fn is_installed(&self, bucket: &Bucket) -> bool {
+        self.installed.lock().get(&bucket.id).is_some_and(|revision| *revision >= bucket.revision)
+    }
+
+    fn note_installed(&self, bucket: &Bucket) {
+        let mut installed = self.installed.lock();
+        let revision = installed.entry(bucket.id).or_default();
+        *revision = bucket.revision.max(*revision);
+    }
+
+    /// Forgets the installed revisions of deleted buckets.
+    pub fn retain_installed(&self, exists: impl Fn(BucketId) -> bool) {
+        self.installed.lock().retain(|id, _| exists(*id));
     }
 
     /// Waits until the map lists every shard, and keeps it so until the guard is dropped.
@@ -136,6 +157,8 @@ fn respond(coordinator: &Coordinator, outcome: CommandOutcome) -> Result<Respons
         | CommandOutcome::BucketInstalled { .. }
         | CommandOutcome::Expired(_)
         | CommandOutcome::Shared { .. }
+        | CommandOutcome::Dropped(_)
+        | CommandOutcome::Undelivered
         | CommandOutcome::Round(_) => {
             Err(CallError::Malformed { reason: format!("the request id belongs to another request: {outcome}") })
         }

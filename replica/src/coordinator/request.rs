@@ -4,6 +4,7 @@ use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteRefusal;
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::{self, FeedRefusal};
 use holdfast_wire::id::{BucketName, GroupId};
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::Placement;
@@ -11,6 +12,7 @@ use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
 use super::buckets::{activate, bucket_changes_wait, delete_bucket, install_everywhere, replace_document};
+use super::format::FormatUpgradeBlocked;
 use super::{Coordinator, format, join, propose, quota, respond};
 use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
@@ -35,12 +37,12 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         }
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
             if documents.iter().any(|(kind, _)| *kind == Document::Elsewhere)
-                && let Some(refused) = refuse_before_upgrade(coordinator)?
+                && let Some(refused) = refuse_before_upgrade(coordinator, 2)?
             {
                 return Ok(refused);
             }
             let placement = match placement {
-                Placement::RootDirectory if format::read_by_all(coordinator).is_ok() => {
+                Placement::RootDirectory if format::read_by_all(coordinator, 2).is_ok() => {
                     Placement::nested(coordinator.member.layout().map.shards().count())
                 }
                 placement => placement,
@@ -52,6 +54,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             }
         }
         RootRequest::ChangeBucket { request, name, change } => {
+            if matches!(change, BucketChange::Feed(_))
+                && let Some(blocked) = upgrade_needed(coordinator, feed::FORMAT)?
+            {
+                return Ok(Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(blocked.to_string()))));
+            }
             let quota = matches!(change, BucketChange::Quota(_));
             let command = RootCommand::ChangeBucket { name, change };
             let outcome = {
@@ -106,11 +113,21 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             Ok(Response::Remotes(newer))
         }
         RootRequest::ChangeRemote { request, expect, name, remote } => {
-            if let Some(refused) = refuse_before_upgrade(coordinator)? {
+            let is_target = remote.as_ref().is_some_and(|remote| !remote.is_store());
+            if let Some(refused) = refuse_before_upgrade(coordinator, if is_target { feed::FORMAT } else { 2 })? {
                 return Ok(refused);
             }
             let command = RootCommand::ChangeRemote { expect, name, remote };
             let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+            if is_target {
+                // A change of `strict` changes the buckets that use the target.
+                let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
+                for bucket in buckets.iter().filter(|bucket| bucket.document(Document::Feed).is_some()) {
+                    if !coordinator.is_installed(bucket) {
+                        install_everywhere(coordinator, bucket, deadline).await?;
+                    }
+                }
+            }
             respond(coordinator, outcome)
         }
         RootRequest::Moves(bucket) => {
@@ -149,11 +166,16 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
     }
 }
 
-/// Refuses a change that a connected process could not read. Only the root leader can determine that.
-fn refuse_before_upgrade(coordinator: &Coordinator) -> Result<Option<Response>, CallError> {
-    let leads = coordinator.member.group(GroupId::ROOT)?.leads();
-    let older = format::read_by_all(coordinator).err().filter(|_| leads);
+/// Refuses a change of remotes in format `form` that a connected process could not read.
+fn refuse_before_upgrade(coordinator: &Coordinator, form: u8) -> Result<Option<Response>, CallError> {
+    let older = upgrade_needed(coordinator, form)?;
     Ok(older.map(|older| Response::RootRefused(RootRefusal::Remote(RemoteRefusal::TooEarly(older.to_string())))))
+}
+
+/// Why format `form` cannot be used yet. Only the root leader can determine that; other nodes refuse the change anyway.
+fn upgrade_needed(coordinator: &Coordinator, form: u8) -> Result<Option<FormatUpgradeBlocked>, CallError> {
+    let leads = coordinator.member.group(GroupId::ROOT)?.leads();
+    Ok(format::read_by_all(coordinator, form).err().filter(|_| leads))
 }
 
 fn known(coordinator: &Coordinator, name: &BucketName) -> Result<Response, CallError> {

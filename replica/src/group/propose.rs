@@ -61,8 +61,8 @@ impl RaftGroup {
     ) -> Result<Proposed, CallError> {
         self.timers.wake().await;
         let now_ms = self.clock.unix_millis();
-        let early = match (&command, request, ack) {
-            (Command::Write(write), Some(request), AckMode::Leader) => self.early_outcome(write, now_ms, request),
+        let early = match (command.write(), request, ack) {
+            (Some(write), Some(request), AckMode::Leader) => self.early_outcome(write, now_ms, request),
             _ => None,
         };
         let envelope = Envelope { request, now_ms, command };
@@ -194,6 +194,7 @@ impl RaftGroup {
     /// quota.
     fn takes_plain_writes(&self, place: &WriteTarget) -> bool {
         self.index.covers(&place.points)
+            && self.index.feed(place.bucket).is_none_or(|feed| !feed.extent.paused)
             && self.index.bucket(place.bucket).is_some_and(|bucket| {
                 bucket.state == BucketState::Active
                     && bucket.versioning() == Versioning::Off

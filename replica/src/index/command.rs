@@ -9,21 +9,25 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::Remote;
+use holdfast_wire::feed::{self, Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
-use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, RequestId};
+use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::moving::MigrationChange;
+use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
 
+use super::feed::ReaderId;
 use crate::format::NEWEST;
 
 /// The format versions that an envelope can have.
@@ -39,8 +43,7 @@ pub struct Envelope {
     pub command: Command,
 }
 
-/// The bytes are the log entry is corrupt or has an unknown format versionat version: the software is older than the
-/// log, or the log is corrupt.
+/// The bytes are not an envelope: the software is older than the log, or the log is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the log entry is corrupt or has an unknown format version")]
 pub struct EnvelopeDecodeError;
@@ -57,7 +60,9 @@ impl Envelope {
     pub fn peek(bytes: &[u8]) -> Option<(Option<RequestId>, bool)> {
         /// The variant index of [`Command::Write`].
         const WRITE: u32 = 0;
-        Self::head(bytes).map(|(request, command)| (request, command == WRITE))
+        /// The variant index of [`Command::AttributedWrite`].
+        const ATTRIBUTED_WRITE: u32 = 14;
+        Self::head(bytes).map(|(request, command)| (request, matches!(command, WRITE | ATTRIBUTED_WRITE)))
     }
 
     /// Whether `bytes` are a command that splits a shard. The rest of the envelope is not decoded.
@@ -144,6 +149,42 @@ pub enum Command {
     /// Removes the state that an ended migration has left in the shard. Each command does a limited amount of work, so
     /// repeat it until done.
     ClearMove { bucket: BucketId },
+    /// A client's write to a bucket that has a feed (shards).
+    AttributedWrite(Write, Arc<Actor>),
+    /// A change to a bucket's feed (shards). Returns [`CommandOutcome::None`] if the feed or the reader does not exist.
+    Feed(BucketId, FeedCommand),
+    /// Aborts a limited number of the open uploads of a bucket that is about to be removed (shards). Returns
+    /// [`CommandOutcome::None`] unless the bucket is frozen and empty.
+    AbortUploads { bucket: BucketId },
+}
+
+/// A change to a feed, other than recording a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedCommand {
+    /// Records a sender's progress.
+    Advance { reader: String, progress: Progress },
+    /// Asks the sender to retry the parked changes.
+    Retry { reader: String },
+    /// Removes a limited number of the oldest changes. Changes below the floor need not be older than `before_ms`.
+    Trim {
+        /// In Unix milliseconds.
+        before_ms: u64,
+        /// Stop once this many bytes are free.
+        bytes: u64,
+        /// Whether to remove changes that readers still need, which is a gap. Strict readers never lose any.
+        overflow: bool,
+    },
+    /// Removes a limited number of parked changes, which is a gap. Returns [`CommandOutcome::Dropped`].
+    DropParked {
+        reader: ReaderId,
+        /// Only those of this key.
+        key: Option<ObjectKey>,
+        /// Stop once this many bytes are free.
+        bytes: u64,
+        cause: GapCause,
+    },
+    /// Suspends or resumes writes and lifecycle expiration.
+    Pause(bool),
 }
 
 /// One step of distributing a quota among shards.
@@ -169,6 +210,12 @@ impl Command {
             Placement::Nested { .. } => 2,
         };
         match self {
+            Self::AbortUploads { .. } => 3,
+            Self::AttributedWrite(..)
+            | Self::Feed(..)
+            | Self::Root(RootCommand::ChangeBucket { change: BucketChange::Feed(_), .. }) => feed::FORMAT,
+            Self::InstallBucket(bucket) if bucket.document(Document::Feed).is_some() => feed::FORMAT,
+            Self::Root(RootCommand::ChangeRemote { remote: Some(remote), .. }) if !remote.is_store() => feed::FORMAT,
             Self::InstallBucket(bucket) if bucket.document(Document::Origin).is_some() => 2,
             Self::Write(Write::Bring(_)) | Self::ClearMove { .. } | Self::Root(RootCommand::ChangeMove(_)) => 2,
             Self::InstallBucket(bucket) => newest(&bucket.placement, bucket.document(Document::Elsewhere).is_some()),
@@ -189,19 +236,19 @@ impl Command {
         }
     }
 
+    /// The client's write, if the command is one.
+    pub fn write(&self) -> Option<&Write> {
+        match self {
+            Self::Write(write) | Self::AttributedWrite(write, _) => Some(write),
+            _ => None,
+        }
+    }
+
     /// The size in bytes of the inline body that the command carries.
     fn body_len(&self) -> usize {
-        use holdfast_wire::object::NewBody;
-        match self {
-            Self::Write(Write::Put(put)) => match &put.body {
-                NewBody::Inline(bytes) => bytes.len(),
-                NewBody::Blob { .. } => 0,
-            },
-            Self::Write(Write::PutPart(part)) => match &part.body {
-                NewBody::Inline(bytes) => bytes.len(),
-                NewBody::Blob { .. } => 0,
-            },
-            _ => 0,
+        match self.write().and_then(Write::new_body) {
+            Some(NewBody::Inline(bytes)) => bytes.len(),
+            Some(NewBody::Blob { .. }) | None => 0,
         }
     }
 }
@@ -335,6 +382,11 @@ pub enum CommandOutcome {
     },
     /// The result of [`RootCommand::BeginRound`].
     Round(u64),
+    /// The number of changes that [`FeedCommand::DropParked`] has removed.
+    Dropped(u64),
+    /// The result of [`Command::InstallBucket`] for a bucket that is being deleted, if it is empty but has events to
+    /// deliver.
+    Undelivered,
 }
 
 impl fmt::Display for CommandOutcome {
@@ -354,6 +406,8 @@ impl fmt::Display for CommandOutcome {
             Self::Done => f.write_str("done"),
             Self::Shared { share, .. } => write!(f, "may hold {} bytes, {} objects", share.bytes, share.objects),
             Self::Round(round) => write!(f, "round {round}"),
+            Self::Dropped(changes) => write!(f, "dropped {changes} parked changes"),
+            Self::Undelivered => f.write_str("the bucket has undelivered events"),
         }
     }
 }

@@ -10,10 +10,11 @@ use holdfast_wire::usage::Usage;
 
 use super::IndexError;
 use super::engine::KeySpace;
+use super::feed::{Amount, Feed};
 use super::key::{self, Table};
 use super::record::{self, BlobRow, UploadPosition};
 use super::rows::{GroupRows, read};
-use super::tally::Tally;
+use super::tally::{FeedCounter, Tally};
 
 /// The maximum number of problems that are reported.
 const REPORTED_MAX: usize = 20;
@@ -23,6 +24,7 @@ const REPORTED_MAX: usize = 20;
 struct CrossReferences {
     usage: BTreeMap<BucketId, Usage>,
     kept: RetainedUsage,
+    feeds: BTreeMap<FeedCounter, Amount>,
     /// The number of references to each blob.
     named: BTreeMap<BlobId, u64>,
     /// The length of each referenced inline body, by its number.
@@ -52,7 +54,11 @@ impl CrossReferences {
 
     /// Adds a row to the totals.
     fn count(&mut self, rows: GroupRows<'_>, suffix: &[u8], value: &Bytes) -> Result<(), IndexError> {
-        let Tally { usage, kept, pieces } = Tally::of(rows, suffix, value)?;
+        let Tally { usage, kept, feed, pieces } = Tally::of(rows, suffix, value)?;
+        if let Some((counter, amount)) = feed {
+            let counted = self.feeds.entry(counter).or_default();
+            *counted = counted.plus(amount);
+        }
         if let Some((bucket, usage)) = usage {
             let counted = self.usage.entry(bucket).or_default();
             *counted = counted.plus(usage);
@@ -67,7 +73,9 @@ impl CrossReferences {
 /// Describes the inconsistencies between the tables.
 pub fn problems(rows: GroupRows<'_>) -> Result<Vec<String>, IndexError> {
     let mut seen = CrossReferences::default();
-    for table in [Table::Objects, Table::Versions, Table::UploadIds, Table::Parts, Table::Deleted] {
+    for table in
+        [Table::Objects, Table::Versions, Table::UploadIds, Table::Parts, Table::Deleted, Table::Changes, Table::Parked]
+    {
         for row in rows.under(&key::table(table)) {
             let (suffix, value) = row?;
             seen.count(rows, &suffix, &value)?;
@@ -78,6 +86,7 @@ pub fn problems(rows: GroupRows<'_>) -> Result<Vec<String>, IndexError> {
     blobs(rows, &mut seen)?;
     bodies(rows, &mut seen)?;
     usage(rows, &mut seen)?;
+    feeds(rows, &mut seen)?;
     Ok(seen.problems)
 }
 
@@ -186,6 +195,22 @@ fn usage(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexErr
     }
     for (bucket, there) in usage {
         seen.report_problem(format!("bucket {bucket}: there are no counters, but the rows add up to {there:?}"));
+    }
+    Ok(())
+}
+
+fn feeds(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexError> {
+    let mut counters = BTreeMap::new();
+    for row in rows.under(&key::table(Table::Feeds)) {
+        let bucket = key::read_bucket(&row?.0).ok_or(IndexError::Corrupt { table: Table::Feeds as u8 })?;
+        let feed = Feed::load(rows, bucket)?.unwrap_or_default();
+        counters.insert((bucket, None), feed.extent.stored);
+        counters.extend(feed.readers.parked.iter().map(|(reader, parked)| ((bucket, Some(*reader)), *parked)));
+    }
+    counters.retain(|_, counted| *counted != Amount::default());
+    if counters != seen.feeds {
+        let problem = format!("the counters of feeds are {counters:?}, but the rows add up to {:?}", seen.feeds);
+        seen.report_problem(problem);
     }
     Ok(())
 }

@@ -40,11 +40,17 @@
 //! 50  Remotes      –                                               remotes (root)
 //! 51  Moves        bucket u64                                      the bucket's latest migration (root)
 //! 52  KeyStates    bucket u64 | key                                ingest progress and client writes of the key
+//! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
+//! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
+//! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes
+//! 63  Parked       bucket u64 | reader u64 | key escaped | index u64 | number u16   change, last error
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,
 //! so byte order is S3's UTF-8 order. If other fields follow, it is escaped (`00` → `00 ff`) and terminated by `00 00`,
 //! which preserves the order even for keys that contain NUL.
+
+pub mod feed;
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 
@@ -117,10 +123,18 @@ pub enum Table {
     Moves = 0x51,
     /// The migration state of each key in a bucket that is being migrated.
     KeyStates = 0x52,
+    /// The changes of buckets that have a feed.
+    Changes = 0x60,
+    /// The extent and size of each feed.
+    Feeds = 0x61,
+    /// The readers of each feed.
+    Cursors = 0x62,
+    /// Changes that a reader's cursor has passed although they are not delivered.
+    Parked = 0x63,
 }
 
 impl Table {
-    const ALL: [Self; 33] = [
+    const ALL: [Self; 37] = [
         Self::Applied,
         Self::Membership,
         Self::Shard,
@@ -154,6 +168,10 @@ impl Table {
         Self::Remotes,
         Self::Moves,
         Self::KeyStates,
+        Self::Changes,
+        Self::Feeds,
+        Self::Cursors,
+        Self::Parked,
     ];
 
     /// The table of a key without group and generation.

@@ -14,10 +14,12 @@ mod decide;
 mod deleted;
 mod due;
 pub mod engine;
+pub mod feed;
 mod key;
 mod leftover;
 mod moving;
 mod names;
+mod open_uploads;
 mod page;
 mod reader;
 mod rebootstrap;
@@ -248,6 +250,12 @@ impl Index {
         }
         if PlantedBug::AppliedApart.is_planted() {
             inner.engine.write(batch.drain(..batch.len() - 1).collect(), Durability::Buffered)?;
+        }
+        if PlantedBug::ChangeApart.is_planted() {
+            let is_change =
+                |row: &mut _| matches!(row, Mutation::Put(_, key, _) if key[PREFIX] == Table::Changes as u8);
+            let changes = batch.extract_if(.., is_change).collect();
+            inner.engine.write(std::mem::replace(&mut batch, changes), Durability::Synced)?;
         }
         inner.engine.write(batch, Durability::Buffered)?;
 

@@ -11,12 +11,14 @@ use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, Table};
 use super::record::{self, ApplyProgress, RootRecord};
 use super::rows::GroupRows;
+use super::transplant::without_secrets;
 use super::{Index, IndexError, chunk};
 use crate::position::Position;
 
 impl Index {
-    /// Moves the group to a later `position` with new `members`. In the root group, it applies `change` and cancels any
-    /// split in progress. Quota shares are dropped, to be distributed again. Atomic, idempotent and durable on return.
+    /// Moves the group to a later `position` with new `members`. In the root group, it applies `change`, cancels any
+    /// split in progress and clears the secrets of remotes. Quota shares are dropped, to be distributed again, and
+    /// feeds get a gap. Atomic, idempotent and durable on return.
     pub fn take_over(
         &self,
         position: Position,
@@ -36,8 +38,15 @@ impl Index {
             batch.push(put(Table::Root, record::encode(&root)));
             batch.push(Mutation::Remove(KeySpace::Records, whole(&key::table(Table::Splits))));
         }
+        let remotes = self.remotes();
+        if !remotes.stores.is_empty() {
+            batch.push(put(Table::Remotes, record::encode(&without_secrets((*remotes).clone()))));
+        }
         for row in GroupRows::new(&*self.0.engine, prefix).under(&key::table(Table::Allowances)) {
             batch.push(Mutation::Remove(KeySpace::Records, whole(&row?.0)));
+        }
+        for (suffix, value) in self.feeds().into_iter().flat_map(|(id, feed)| feed.restored(position.index).rows(id)) {
+            batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), value));
         }
         for mut moving in self.reader().moves(None)? {
             moving.start_over();
@@ -94,7 +103,15 @@ impl Index {
         let mut installer = self.install();
         installer.push(rows.freeze())?;
         installer.finish()?;
-        self.edit(now_ms, |draft| buckets.iter().try_for_each(|bucket| offline::install_bucket(draft, bucket)))?;
+        self.edit(now_ms, |draft| {
+            for bucket in buckets {
+                offline::install_bucket(draft, bucket)?;
+                if let Some(feed) = draft.feed(bucket.id) {
+                    draft.put_feed(bucket.id, feed.restored(position.index));
+                }
+            }
+            Ok(())
+        })?;
         self.persist()
     }
 }

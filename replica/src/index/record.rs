@@ -36,7 +36,7 @@ const VERSION: u8 = 1;
 /// The value of marker rows, whose key carries all of their information.
 pub const MARK: Bytes = Bytes::from_static(&[VERSION]);
 
-/// The bytes are the index record is corrupt or has an unknown version.
+/// The bytes are not a record of a known version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the index record is corrupt or has an unknown version")]
 pub struct RecordDecodeError;

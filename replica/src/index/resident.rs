@@ -10,6 +10,7 @@ use holdfast_wire::identity::Identities;
 use holdfast_wire::split::Split;
 
 use super::IndexError;
+use super::feed::Feed;
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
@@ -38,6 +39,8 @@ pub struct Resident {
     pub splits: Splits,
     /// Empty in shards.
     pub remotes: Arc<Remotes>,
+    /// Empty in the root group.
+    pub feeds: BTreeMap<BucketId, Feed>,
 }
 
 /// An entry's changes to [`Resident`]. A field that is `None` is unchanged.
@@ -57,6 +60,8 @@ pub struct ResidentChanges {
     pub lineage: Option<Lineage>,
     pub splits: Option<Splits>,
     pub remotes: Option<Arc<Remotes>>,
+    /// Changed feeds; `None` removes one.
+    pub feeds: BTreeMap<BucketId, Option<Feed>>,
 }
 
 impl Resident {
@@ -83,6 +88,10 @@ impl Resident {
             let bucket = key::read_number(&suffix).ok_or(IndexError::Corrupt { table: Table::Usage as u8 })?;
             changes.usage.insert(BucketId(bucket), Some(read(&suffix, record::decode(&value))?));
         }
+        for row in rows.under(&key::table(Table::Feeds)) {
+            let bucket = key::read_bucket(&row?.0).ok_or(IndexError::Corrupt { table: Table::Feeds as u8 })?;
+            changes.feeds.insert(bucket, Feed::load(rows, bucket)?);
+        }
         let mut resident = Self::default();
         resident.adopt(changes);
         Ok(resident)
@@ -103,6 +112,12 @@ impl Resident {
             match usage {
                 Some(usage) => self.usage.insert(id, usage),
                 None => self.usage.remove(&id),
+            };
+        }
+        for (id, feed) in changes.feeds {
+            match feed {
+                Some(feed) => self.feeds.insert(id, feed),
+                None => self.feeds.remove(&id),
             };
         }
         self.kept = changes.kept.unwrap_or(self.kept);

@@ -1,4 +1,4 @@
-//! What a row contributes to its bucket's usage, to the counters of retained objects, and to data references.
+//! What a row contributes to its bucket's usage, to the counters of retained objects and feeds, and to data references.
 
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
@@ -7,15 +7,21 @@ use holdfast_wire::object::{Part, Piece};
 use holdfast_wire::usage::Usage;
 
 use super::IndexError;
+use super::feed::{Amount, ReaderId};
 use super::key::{self, Table};
 use super::record::{self, UploadPosition};
 use super::rows::{GroupRows, read};
+
+/// A bucket's stored changes, or the parked changes of one of its readers.
+pub type FeedCounter = (BucketId, Option<ReaderId>);
 
 /// The contribution of one row.
 #[derive(Debug, Default)]
 pub struct Tally {
     pub usage: Option<(BucketId, Usage)>,
     pub kept: RetainedUsage,
+    /// The feed counter that the row belongs to, and the row's size.
+    pub feed: Option<(FeedCounter, Amount)>,
     /// The data that the row references.
     pub pieces: Vec<Piece>,
 }
@@ -46,6 +52,10 @@ impl Tally {
                 let (_, object) = read(suffix, record::decode_deleted(value))?;
                 let bytes = object.detail.pieces.iter().map(|piece| piece.len).sum();
                 Self { kept: RetainedUsage { objects: 1, bytes }, pieces: object.detail.pieces, ..Self::default() }
+            }
+            Some(table @ (Table::Changes | Table::Parked)) => {
+                let reader = key::feed::read_reader(suffix).filter(|_| table == Table::Parked);
+                Self { feed: Some(((bucket()?, reader), Amount::of(suffix, value))), ..Self::default() }
             }
             _ => Self::default(),
         })

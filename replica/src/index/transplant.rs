@@ -1,17 +1,21 @@
 //! Restores a group's rows from a backup into another cluster. Rows of all tables are copied unchanged, except for:
 //!
 //! - the membership, the cluster's identity and the applied position, which are replaced;
+//! - change feeds, which get a gap for the lost time;
 //! - quota shares, which the new cluster distributes itself;
-//! - the credentials of remotes, which are removed so that a test restore cannot write to production stores.
+//! - the credentials of remotes, which are removed so that a test restore cannot reach production stores or targets.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_wire::elsewhere::Remotes;
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::id::{BlobId, BucketId, GroupId};
 use holdfast_wire::moving::Migration;
 use holdfast_wire::placement::HashRange;
 
 use super::chunk::{self, ChunkRow};
 use super::engine::KeySpace;
+use super::feed::Feed;
 use super::key::{self, Table};
 use super::record::{self, ApplyProgress, BlobRow, RootRecord, ShardRecord};
 use super::rows::read;
@@ -72,16 +76,24 @@ pub fn ranges(chunk: &Bytes) -> Result<Option<Ranges>, IndexError> {
     Ok(None)
 }
 
+/// Removes the secrets of all stores and targets, so that none is contacted until the operator adds it again.
+pub(super) fn without_secrets(mut remotes: Remotes) -> Remotes {
+    remotes.stores.values_mut().for_each(|remote| remote.sealed.clear());
+    remotes
+}
+
 /// Installs rows from a backup into an empty index.
 pub struct Transplant {
     installer: Installer,
     progress: Option<ApplyProgress>,
+    /// Held back until the new position is known.
+    feeds: BTreeMap<BucketId, Feed>,
 }
 
 impl Transplant {
     /// Starts a restore into `index`, which must not be in use yet.
     pub fn new(index: &Index) -> Self {
-        Self { installer: index.install(), progress: None }
+        Self { installer: index.install(), progress: None, feeds: BTreeMap::new() }
     }
 
     /// Adds a chunk. If it contains the state of the root group, `change` is applied to that.
@@ -97,13 +109,18 @@ impl Transplant {
                 change(&mut root);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&root));
             } else if is(Table::Remotes) {
-                let mut remotes: Remotes = read(&suffix, record::decode(&value))?;
-                remotes.stores.values_mut().for_each(|remote| remote.sealed.clear());
+                let remotes = without_secrets(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&remotes));
             } else if space == KeySpace::Records && suffix[0] == Table::Moves as u8 {
                 let mut moving: Migration = read(&suffix, record::decode(&value))?;
                 moving.start_over();
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&moving));
+            } else if let Some(table @ (Table::Feeds | Table::Cursors)) = Table::of(&suffix) {
+                let feed = self.feeds.entry(key::read_bucket(&suffix).ok_or(IndexError::BrokenSnapshot)?).or_default();
+                match table {
+                    Table::Feeds => feed.extent = read(&suffix, record::decode(&value))?,
+                    _ => feed.readers = read(&suffix, record::decode(&value))?,
+                }
             } else if !is(Table::Membership) && !(space == KeySpace::Records && suffix[0] == Table::Allowances as u8) {
                 chunk::put_row(&mut kept, space, &suffix, &value);
             }
@@ -133,6 +150,9 @@ impl Transplant {
         let applied = record::encode(&ApplyProgress { position: Some(position), hash });
         let mut last = chunk::begin(applied.len());
         let membership = record::encode_opaque(&members(position));
+        for (suffix, value) in self.feeds.into_iter().flat_map(|(id, feed)| feed.restored(position.index).rows(id)) {
+            chunk::put_row(&mut last, KeySpace::Records, &suffix, &value);
+        }
         chunk::put_row(&mut last, KeySpace::Records, &key::table(Table::Membership), &membership);
         chunk::put_row(&mut last, KeySpace::Records, &key::table(Table::Applied), &applied);
         self.installer.push(last.freeze())?;

@@ -28,6 +28,7 @@ use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_wire::error::CallError;
 use holdfast_wire::fault::{FAULT, FaultResponse};
+use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::handshake;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat};
 use holdfast_wire::id::{ClusterId, GroupId};
@@ -230,6 +231,16 @@ impl Node {
     pub fn meter(&self) -> impl Fn() -> Option<NodeMetrics> + Send + Sync + use<> {
         let inner = self.inner.clone();
         move || inner.host().ok().map(|host| host.metrics())
+    }
+
+    /// A function that returns the feeds of the shards that this node leads. It does not borrow the node.
+    pub fn feed_meter(&self) -> impl Fn() -> Vec<ShardFeeds> + Send + Sync + use<> {
+        let inner = self.inner.clone();
+        move || {
+            let Ok(host) = inner.host() else { return Vec::new() };
+            let feeds = &host.handler.feeds;
+            feeds.led().iter().filter_map(|group| feeds.status(group).ok()).collect()
+        }
     }
 
     /// Why the node is not ready to serve requests; `None` if it is ready.

@@ -89,6 +89,8 @@ pub struct SurvivingData {
     pub running: Vec<String>,
     /// Its groups, root first.
     pub groups: Vec<SurvivingGroup>,
+    /// The names of its remotes, whose secrets a salvage removes.
+    pub remotes: Vec<String>,
 }
 
 /// An object or open upload that is lost because this node lacks its data.
@@ -142,7 +144,9 @@ impl Salvage {
 
     /// Previews what the directory holds.
     pub async fn look(&self) -> Result<SurvivingData, SalvageError> {
-        let root = self.applied(GroupId::ROOT, false)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
+        let index = self.applied(GroupId::ROOT, false)?.ok_or(SalvageError::NoRoot)?;
+        let (root, remotes) = (index.root().ok_or(SalvageError::NoRoot)?, index.remotes());
+        drop(index);
         let mut groups = Vec::new();
         for place in &root.layout.map.groups {
             let index = self.applied(place.group, false)?;
@@ -160,6 +164,7 @@ impl Salvage {
             nodes: root.layout.nodes.iter().map(|node| node.name.clone()).collect(),
             running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
             groups,
+            remotes: remotes.stores.keys().cloned().collect(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! Handles the requests of gateways and of other nodes.
 
 mod backup;
+mod feed;
 mod peer;
 mod read;
 mod snapshot;
@@ -20,6 +21,7 @@ use tokio::time::Instant;
 
 use crate::coordinator::{self, Coordinator};
 use crate::custody::{Custody, handover};
+use crate::feed::Feeds;
 use crate::log::Log;
 use crate::member::marks::PeerMarks;
 use crate::member::{Divergence, Member, NodeHealth};
@@ -50,6 +52,7 @@ pub struct Handler {
     pub reporter: Arc<Reporter>,
     pub divergence: Arc<Divergence>,
     pub marks: Arc<PeerMarks>,
+    pub feeds: Arc<Feeds>,
     pub holds: Arc<BackupHolds>,
     pub lifecycle: Arc<LifecycleStats>,
     pub scrub: Arc<Scrub>,
@@ -62,7 +65,8 @@ pub struct Handler {
 
 /// Handles one request from a gateway.
 pub async fn call(handler: Arc<Handler>, request: Request, body: Body) -> ServiceResponse {
-    let _counted = handler.reporter.load.enter();
+    // Most requests about feeds only wait, which is no load.
+    let _counted = (!matches!(request, Request::Feed(_))).then(|| handler.reporter.load.enter());
     let (kind, node, began) = (request.kind(), handler.member.id().0, Instant::now());
     let work = std::pin::pin!(answer(handler.clone(), request, body));
     let answer = context::traced(SpanSide::Server, kind, node, work).await;
@@ -102,6 +106,7 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
                 Box::pin(handover::test(&handler.custody, request, Instant::now() + DEFAULT_TIMEOUT)).await?;
             done(Response::Handover(Box::new(handover)))
         }
+        Request::Feed(request) => done(Response::Feed(Box::new(Box::pin(feed::handle(&handler, request)).await?))),
         Request::View => done(Response::View(Box::new(handler.reporter.view()))),
         Request::TransferLeader { group, to } => {
             match Box::pin(handler.member.group(group)?.transfer(to, Instant::now() + TRANSFER_TIMEOUT)).await? {

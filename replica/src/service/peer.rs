@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
 use crate::blob::peer as blob_peer;
+use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::fetch::{self, BlobQuery, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, PULL};
@@ -57,6 +58,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         ROUND => round(handler, head).boxed(),
         MARKS => async move { Ok((encode(&handler.marks.of(&handler.member, decode(&head)?)), Body::empty())) }.boxed(),
         SHARD => shard(handler, head).boxed(),
+        ABORT_BATCH => async move {
+            let aborted = abort_batch(&handler.member, decode(&head)?).await?;
+            Ok((encode(&aborted), Body::empty()))
+        }
+        .boxed(),
         AUDIT_PUBLISH => async move {
             let entries: Vec<AuditEntry> = decode(&head)?;
             handler.audit.lock().add(entries);

@@ -149,7 +149,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
 }
 
 /// The error for a read that was routed with a stale map.
-fn moved(group: &RaftGroup) -> CallError {
+pub(super) fn moved(group: &RaftGroup) -> CallError {
     group.index().last_split().map_or(CallError::NotHosted, CallError::Moved)
 }
 

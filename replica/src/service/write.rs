@@ -1,7 +1,10 @@
 //! Turns write requests into log entries on the leader.
 
+use std::sync::Arc;
+
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
@@ -40,6 +43,8 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     {
         return Err(CallError::NoSpace);
     }
+    let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);
+    let actor = request.actor.0.filter(|_| feed.is_some());
     let bounded = bucket.configuration.quota.is_some();
     let mut full = false;
     if bounded {
@@ -50,7 +55,10 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         }
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(request.request);
-    let answer = propose(handler, &group, &bucket, request, write, ack, deadline).await?;
+    let answer = propose(handler, &group, &bucket, request, (write, actor), ack, deadline).await?;
+    if feed.is_some() {
+        handler.feeds.written(&group, bucket.id);
+    }
     match answer {
         Response::Written { outcome: WriteOutcome::Refused(Refusal::ShareUsedUp { need }), ack } => {
             let full = full || !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?;
@@ -66,7 +74,7 @@ async fn propose(
     group: &RaftGroup,
     bucket: &Bucket,
     request: Option<RequestId>,
-    write: Write,
+    (write, actor): (Write, Option<Arc<Actor>>),
     ack: AckMode,
     deadline: Instant,
 ) -> Result<Response, CallError> {
@@ -78,7 +86,11 @@ async fn propose(
         None => (None, Vec::new()),
     };
     let awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
-    let proposed = group.propose_with(permit, request, Command::Write(write), ack, deadline).await?;
+    let command = match actor {
+        Some(actor) => Command::AttributedWrite(write, actor),
+        None => Command::Write(write),
+    };
+    let proposed = group.propose_with(permit, request, command, ack, deadline).await?;
     let CommandOutcome::Written(mut outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });

@@ -5,6 +5,7 @@
 //! | `disk_full` | A node whose disk is full leads no group. |
 //! | `divergence` | A replica does not follow a leader that lacks committed entries. |
 //! | `engine` | A node that cannot read its index leads no group. |
+//! | `feed` | Change feeds stay within their bound, and every reader with a backlog has a sender. |
 //! | `gc` | Unreferenced blobs are deleted after a grace period. |
 //! | `invite` | A node that has lost its disk or its peers finds the cluster. |
 //! | `lifecycle` | Objects expire according to lifecycle rules. |
@@ -25,6 +26,7 @@ pub(crate) mod balancing;
 pub(crate) mod disk_full;
 pub(crate) mod divergence;
 pub(crate) mod engine;
+pub(crate) mod feed;
 pub(crate) mod gc;
 pub(crate) mod hold;
 pub(crate) mod invite;

@@ -1,12 +1,14 @@
 //! The root leader's housekeeping: it commits the first layout, sets the shards' ranges, records changed node
-//! addresses, and completes bucket operations that were interrupted.
+//! addresses, completes bucket operations that were interrupted, and ends the feeds of listeners that have left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::bucket::BucketState;
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, GroupId};
 use tokio::sync::Notify;
@@ -14,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::coordinator::{Coordinator, buckets, propose, push, quota};
 use crate::group::RaftGroup;
-use crate::index::command::{Command, RootCommand};
+use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
 use crate::worker::{Activity, Next, Worker};
 
@@ -41,14 +43,16 @@ pub struct RootWorker {
 struct RootProgress {
     bootstrapped: bool,
     ranges_set: bool,
-    /// Since when each bucket has been `Creating` or `Deleting`.
-    unfinished: BTreeMap<BucketId, Instant>,
+    /// The revision of each bucket that is `Creating`, `Deleting` or not in every shard, and since when.
+    unfinished: BTreeMap<BucketId, (u64, Instant)>,
     /// Whether every bucket has been installed in every shard.
     all_installed: bool,
     /// The buckets that have been installed so far. Thousands of buckets take more than one round.
     installed: BTreeSet<BucketId>,
     /// The applied index at which the last round left nothing to do.
     settled_at: Option<u64>,
+    /// When the first feed for listeners ends, in Unix milliseconds.
+    listening_until_ms: Option<u64>,
 }
 
 impl RootWorker {
@@ -60,6 +64,7 @@ impl RootWorker {
     fn is_due(&self, root: &RaftGroup) -> bool {
         let member = &self.coordinator.member;
         self.state.settled_at != Some(root.applied())
+            || self.state.listening_until_ms.is_some_and(|until_ms| until_ms < member.now_ms())
             || member.layout().nodes.iter().any(|node| changed_info(member, node).is_some())
     }
 
@@ -91,6 +96,7 @@ impl RootWorker {
             }
         }
         self.finish_buckets(root, deadline).await?;
+        self.end_listening(root, deadline).await?;
         self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
         Ok(())
     }
@@ -98,21 +104,21 @@ impl RootWorker {
     /// Completes interrupted bucket operations. After a change of leader, also installs every bucket in every shard.
     async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
         let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().buckets());
-        state
-            .unfinished
-            .retain(|id, _| all.iter().any(|bucket| bucket.id == *id && bucket.state != BucketState::Active));
+        let is_finished = |bucket: &Bucket| bucket.state == BucketState::Active && coordinator.is_installed(bucket);
+        coordinator.retain_installed(|id| root.index().bucket(id).is_some());
+        state.unfinished.retain(|id, (revision, _)| {
+            root.index().bucket(*id).is_some_and(|bucket| bucket.revision == *revision && !is_finished(&bucket))
+        });
         for bucket in all {
-            if bucket.state == BucketState::Active {
-                if !state.all_installed && !state.installed.contains(&bucket.id) {
-                    buckets::install_everywhere(coordinator, &bucket, deadline).await?;
-                    if bucket.configuration.quota.is_some() {
-                        quota::share_out(coordinator, bucket.id, None, deadline).await?;
-                    }
-                    state.installed.insert(bucket.id);
-                }
+            if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {
+                install(coordinator, &bucket, deadline).await?;
+                state.installed.insert(bucket.id);
+            }
+            if is_finished(&bucket) {
                 continue;
             }
-            if state.unfinished.entry(bucket.id).or_insert_with(Instant::now).elapsed() < INTERRUPTED_AFTER {
+            let (_, since) = state.unfinished.entry(bucket.id).or_insert_with(|| (bucket.revision, Instant::now()));
+            if since.elapsed() < INTERRUPTED_AFTER {
                 continue;
             }
             tracing::info!(bucket = %bucket.name, state = ?bucket.state, "finishing an interrupted operation");
@@ -121,12 +127,39 @@ impl RootWorker {
                 // race with a retry of the request.
                 BucketState::Creating => drop(buckets::activate(coordinator, (*bucket).clone(), deadline).await?),
                 BucketState::Deleting => drop(buckets::finish_delete(coordinator, (*bucket).clone(), deadline).await?),
-                BucketState::Active => {}
+                // Clients can already read the new settings, so the shards must follow them.
+                BucketState::Active => install(coordinator, &bucket, deadline).await?,
             }
         }
         state.all_installed = true;
         Ok(())
     }
+
+    /// Ends the claims of listeners that were not renewed in time.
+    async fn end_listening(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
+        let member = &self.coordinator.member;
+        let until_ms = |bucket: &Bucket| FeedSettings::of(bucket)?.listen_until_ms;
+        for bucket in root.index().buckets() {
+            if until_ms(&bucket).is_some_and(|until_ms| until_ms < member.now_ms()) {
+                let change = BucketChange::Feed(FeedChange::EndListening);
+                let command = RootCommand::ChangeBucket { name: bucket.name.clone(), change };
+                if let CommandOutcome::Bucket(bucket) = propose(member, None, command, deadline).await? {
+                    buckets::install_everywhere(&self.coordinator, &bucket, deadline).await?;
+                }
+            }
+        }
+        self.state.listening_until_ms = root.index().buckets().iter().filter_map(|bucket| until_ms(bucket)).min();
+        Ok(())
+    }
+}
+
+/// Gives every shard its copy of an active bucket and its share of the quota.
+async fn install(coordinator: &Coordinator, bucket: &Bucket, deadline: Instant) -> Result<(), CallError> {
+    buckets::install_everywhere(coordinator, bucket, deadline).await?;
+    if bucket.configuration.quota.is_some() {
+        quota::share_out(coordinator, bucket.id, None, deadline).await?;
+    }
+    Ok(())
 }
 
 impl Worker for RootWorker {

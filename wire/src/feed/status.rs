@@ -21,7 +21,7 @@ pub struct Gap {
 /// Why changes were lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GapCause {
-    /// The backlog reached `changes-max`, or the disk was full.
+    /// The backlog reached `changes-max`.
     Overflow,
     /// An operator dropped parked changes.
     Dropped,

@@ -383,7 +383,7 @@ pub enum Refusal {
     /// The version was already ingested, is not the next one of its key, or belongs to a migration that has ended.
     #[error("the migration does not expect this version")]
     NotAwaited,
-    /// The backlog of a strict target has reached its limit. Never stored.
+    /// The backlog of a strict target has reached its limit.
     #[error("the bucket has too many undelivered events for a strict target")]
     BacklogFull,
 }

@@ -2,17 +2,18 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BucketId, Epoch};
-use holdfast_wire::object::Upload;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
 
 use super::draft::Draft;
-use super::{lifecycle, multipart, quota};
+use super::{feed, lifecycle, multipart, quota};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::key::{self, Table};
-use crate::index::record::{self, ShardRecord, UploadPosition};
-use crate::index::rows::read;
+use crate::index::record::ShardRecord;
+
+/// The maximum number of uploads and parts that [`abort_uploads`] removes.
+const ABORT_BATCH_SIZE: usize = 500;
 
 pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, IndexError> {
     let id = bucket.id;
@@ -27,7 +28,12 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, 
         if bucket.configuration.quota.is_none() {
             quota::forget(draft, id)?;
         }
+        feed::configure(draft, &bucket);
         draft.put_bucket(bucket);
+    }
+    let deleting = draft.bucket(id).is_some_and(|bucket| bucket.state == BucketState::Deleting);
+    if deleting && draft.usage(id).is_empty() && feed::has_undelivered(draft, id) {
+        return Ok(CommandOutcome::Undelivered);
     }
     Ok(CommandOutcome::BucketInstalled { empty: draft.usage(id).is_empty() })
 }
@@ -38,19 +44,9 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
     if in_use || !draft.usage(id).is_empty() {
         return Ok(CommandOutcome::BucketInstalled { empty: false });
     }
-    let uploads: Vec<Upload> = draft
-        .before()
-        .under(&key::bucket(Table::Uploads, id))
-        .map(|row| {
-            let (suffix, value) = row?;
-            read(&suffix, record::decode(&value))
-        })
-        .collect::<Result<_, _>>()?;
-    for upload in uploads {
-        let place = UploadPosition { bucket: id, key: upload.key, initiated_ms: upload.initiated_ms };
-        multipart::abandon(draft, upload.id, &place)?;
-    }
+    multipart::abandon_in(draft, id, usize::MAX)?;
     quota::forget(draft, id)?;
+    feed::disable(draft, id);
     let gone = key::bucket(Table::Gone, id);
     match draft.bucket(id) {
         // A shard split needs the placement to assign the deleted objects that are still retained.
@@ -62,6 +58,15 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
         draft.remove_bucket(id);
     }
     Ok(CommandOutcome::BucketInstalled { empty: true })
+}
+
+pub fn abort_uploads(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, IndexError> {
+    let frozen = draft.bucket(id).is_some_and(|bucket| bucket.state == BucketState::Deleting);
+    if !frozen || !draft.usage(id).is_empty() {
+        return Ok(CommandOutcome::None);
+    }
+    multipart::abandon_in(draft, id, ABORT_BATCH_SIZE)?;
+    Ok(CommandOutcome::Done)
 }
 
 /// A range can only shrink, because whatever a shard has given up belongs to another shard.

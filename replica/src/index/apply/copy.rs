@@ -4,6 +4,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, UnmetCondition};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{ChecksumKind, Detail, Object, Part, Piece, PieceSource, Summary};
@@ -12,7 +13,7 @@ use holdfast_wire::request::{CopyObject, CopyPart, Refusal, RenameObject, WriteO
 use super::draft::Draft;
 use super::object::{modified_ms, stored};
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, held, lock, multipart};
+use super::{ApplyError, feed, held, lock, multipart};
 use crate::index::IndexError;
 use crate::index::key;
 
@@ -44,6 +45,7 @@ pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Resul
         },
     };
     let object = version::put(draft, bucket, &copy.key, object, current)?;
+    feed::record(draft, bucket, ChangeKind::Copied, &copy.key, &object.summary);
     Ok(stored(bucket, object))
 }
 
@@ -86,8 +88,10 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
         detail: Detail { pieces, lock, noncurrent_ms: None, ..source.detail.clone() },
     };
     let object = version::put(draft, bucket, &rename.key, object, current)?;
+    feed::record(draft, bucket, ChangeKind::Copied, &rename.key, &object.summary);
     match bucket.versioning() {
         Versioning::Off => {
+            feed::record(draft, bucket, ChangeKind::Removed, &rename.from_key, &source.summary);
             version::remove(draft, bucket.id, &rename.from_key, &LocatedVersion { object: source, current: true })?;
         }
         // The version stays under its old key, with its Object Lock settings, behind a delete marker.

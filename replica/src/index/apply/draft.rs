@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
@@ -17,6 +18,7 @@ use serde::de::DeserializeOwned;
 use super::overlay::Overlay;
 use crate::index::IndexError;
 use crate::index::engine::{KeySpace, behind};
+use crate::index::feed::{Amount, Feed};
 use crate::index::key::{self, Suffix, Table};
 use crate::index::record::{
     self, BlobRow, DeletionRecord, Lineage, MARK, RetainedUsage, RootRecord, ShardRecord, Splits, Usage,
@@ -85,6 +87,10 @@ pub struct EntryChanges {
 /// The changes of an entry that is being applied. Reads see these changes on top of the stored rows.
 pub struct Draft<'a> {
     pub place: EntryContext,
+    /// The client that the entry's changes are attributed to.
+    pub actor: Option<Arc<Actor>>,
+    /// The number of changes that the entry has added to feeds.
+    pub recorded: u16,
     rows: GroupRows<'a>,
     resident: &'a Resident,
     changes: EntryChanges,
@@ -101,6 +107,8 @@ impl<'a> Draft<'a> {
     pub fn new(place: EntryContext, rows: GroupRows<'a>, resident: &'a Resident) -> Self {
         Self {
             place,
+            actor: None,
+            recorded: 0,
             rows,
             resident,
             changes: EntryChanges::default(),
@@ -300,6 +308,34 @@ impl<'a> Draft<'a> {
         self.changes.resident.remotes = Some(Arc::new(remotes));
     }
 
+    pub fn feed(&self, bucket: BucketId) -> Option<Feed> {
+        match self.changes.resident.feeds.get(&bucket) {
+            Some(changed) => changed.clone(),
+            None => self.resident.feeds.get(&bucket).cloned(),
+        }
+    }
+
+    /// Stores a feed. One that is disabled and has no rows left is removed.
+    pub fn put_feed(&mut self, bucket: BucketId, feed: Feed) {
+        let feed = Some(feed).filter(|feed| feed.extent.enabled || feed.bytes() > 0);
+        self.changes.resident.feeds.insert(bucket, feed);
+    }
+
+    /// Like [`put`](Self::put), and returns the size of the row.
+    pub fn put_measured<T: Serialize>(&mut self, suffix: Suffix, record: &T) -> Amount {
+        let value = record::encode(record);
+        let amount = Amount::of(&suffix, &value);
+        self.changes.records.insert(suffix, Some(value));
+        amount
+    }
+
+    /// Removes a row and returns its record and size, if it exists.
+    pub fn take_measured<T: DeserializeOwned>(&mut self, suffix: &[u8]) -> Result<Option<(T, Amount)>, IndexError> {
+        let Some(value) = self.get(suffix)? else { return Ok(None) };
+        self.remove(suffix.to_vec());
+        Ok(Some((read(suffix, record::decode(&value))?, Amount::of(suffix, &value))))
+    }
+
     /// The object in a row of [`Table::Objects`] or [`Table::Versions`].
     pub fn object_at(&self, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
@@ -406,7 +442,7 @@ impl<'a> Draft<'a> {
         Ok(self.blobs.get_mut(&blob).map(|(_, row)| row).expect("inserted above"))
     }
 
-    /// Writes the blob and usage rows, and returns all changes.
+    /// Writes the blob, usage and feed rows, and returns all changes.
     pub fn finish(mut self) -> EntryChanges {
         for (blob, (before, mut row)) in std::mem::take(&mut self.blobs) {
             let referenced = before.is_some_and(|before| before.references > 0);
@@ -433,6 +469,13 @@ impl<'a> Draft<'a> {
         for (bucket, usage) in &self.changes.resident.usage {
             if let Some(usage) = usage {
                 self.changes.records.insert(key::bucket(Table::Usage, *bucket), Some(record::encode(usage)));
+            }
+        }
+        for (bucket, feed) in &self.changes.resident.feeds {
+            let (records, feed) = (&mut self.changes.records, feed.as_ref());
+            records.insert(key::bucket(Table::Feeds, *bucket), feed.map(|feed| record::encode(&feed.extent)));
+            if feed.map(|feed| &feed.readers) != self.resident.feeds.get(bucket).map(|feed| &feed.readers) {
+                records.insert(key::bucket(Table::Cursors, *bucket), feed.map(|feed| record::encode(&*feed.readers)));
             }
         }
         self.changes

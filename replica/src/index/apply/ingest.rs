@@ -9,6 +9,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::moving::{IngestContent, IngestVersion, KeyState, STAGING, ShardBucketState, VersionRank};
 use holdfast_wire::object::{Object, Upload};
@@ -18,7 +19,7 @@ use holdfast_wire::request::{Amendment, Refusal, Write, WriteOutcome};
 use super::draft::Draft;
 use super::object::{modified_ms, stored, take_body};
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, held, multipart, undelete};
+use super::{ApplyError, feed, held, multipart, undelete};
 use crate::index::command::CommandOutcome;
 use crate::index::moving::key_state;
 use crate::index::record::{self, UploadPosition};
@@ -78,7 +79,10 @@ pub fn ingest_version(
                 (draft.place.seq(), modified_ms(draft, current.as_ref()));
             object.detail.noncurrent_ms = None;
             (state.changed, state.writes) = (true, writes + 1);
-            version::put(draft, bucket, &key, object, current)?
+            let object = version::put(draft, bucket, &key, object, current)?;
+            // Unlike the versions that are stored behind, this one is a client's write.
+            feed::record(draft, bucket, ChangeKind::Put, &key, &object.summary);
+            object
         }
     };
     draft.put(row, &KeyState { history: Some(history), ..state });

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
@@ -16,7 +17,7 @@ use holdfast_wire::object::{Object, Upload};
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{lock, multipart};
+use super::{feed, lock, multipart};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, Expired};
 use crate::index::engine::{KeySpace, behind};
@@ -24,7 +25,7 @@ use crate::index::key::{self, ExpiryKey, ExpiryKind, Suffix, Table};
 use crate::index::record::{self, Reindex, UploadPosition};
 use crate::index::rows::read;
 
-/// The delay before a row is checked again while its bucket is being deleted.
+/// The delay before a row is checked again while its bucket is being deleted or its feed is paused.
 const LATER_MS: u64 = 60_000;
 
 /// The tables that hold entries which can expire, in the order in which they are reindexed.
@@ -142,7 +143,7 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
         let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
         let ExpiryKey { bucket, what, .. } = key::read_expiry(&suffix).ok_or(corrupt)?;
         let Some(home) = rules(draft, bucket) else { continue };
-        if home.state == BucketState::Deleting {
+        if home.state == BucketState::Deleting || feed::is_paused(draft, bucket) {
             draft.mark(key::expiry(draft.place.now_ms + LATER_MS, bucket, &what));
             continue;
         }
@@ -174,6 +175,7 @@ fn expire_version(
                 done.objects += 1;
                 if home.versioning() == Versioning::Off {
                     version::delete_and_retain(draft, home.id, &key, object, DeletionCause::Expired);
+                    feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
                 } else {
                     version::cover(draft, home, &key, current, DeletionCause::Expired)?;
                 }
@@ -188,6 +190,7 @@ fn expire_version(
         match due(lifecycle, &key, &object) {
             Some(due_ms) if due_ms > now_ms => schedule(draft, home.id, &key, &object),
             Some(_) if alone => {
+                feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
                 version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
                 done.markers += 1;
             }
@@ -220,6 +223,7 @@ fn expire_version(
         let until_ms = object.detail.lock.retention.map_or(0, |retention| retention.until_ms);
         next_ms = Some(until_ms.max(now_ms + if object.detail.lock.is_held() { DAY_MS } else { 1 }));
     } else if goes {
+        feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
         version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
         done.versions += 1;
         return Ok(());

@@ -6,6 +6,7 @@
 mod bucket;
 mod copy;
 mod draft;
+mod feed;
 mod gc;
 mod ingest;
 mod layout;
@@ -59,8 +60,14 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
                 Err(ApplyError::Failed(error)) => Err(error),
             }
         }
+        Command::AttributedWrite(write, actor) => {
+            draft.actor = Some(actor);
+            apply(draft, Command::Write(write))
+        }
+        Command::Feed(bucket, command) => feed::apply(draft, bucket, command),
         Command::InstallBucket(bucket) => bucket::install(draft, bucket),
         Command::RemoveBucket { bucket } => bucket::remove(draft, bucket),
+        Command::AbortUploads { bucket } => bucket::abort_uploads(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
         Command::Root(command) => root::apply(draft, command),
         Command::ClearMove { bucket } => ingest::clear(draft, bucket),
@@ -77,10 +84,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
 
 /// Registers the blobs that a command carries. Those that end up without a reference go to the trash.
 pub fn name_blobs(draft: &mut Draft<'_>, command: &Command) -> Result<(), IndexError> {
-    match command {
-        Command::Write(write) => brought(write).map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len)),
-        _ => Ok(()),
-    }
+    command.write().and_then(brought).map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))
 }
 
 /// The blob that a write carries, and its length in bytes.
@@ -117,6 +121,9 @@ impl From<IndexError> for ApplyError {
 
 fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError> {
     let bucket = writable(draft, write.bucket())?;
+    if feed::is_paused(draft, bucket.id) && feed::may_record(&write) {
+        return Err(Refusal::BacklogFull.into());
+    }
     let before = draft.usage(bucket.id).weight();
     let touched = ingest::touched(&bucket, &write);
     // Quotas never block a delete, even if it creates a delete marker.

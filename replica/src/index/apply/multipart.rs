@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, ObjectPart, Part, Summary, Upload};
@@ -11,9 +12,10 @@ use holdfast_wire::request::{CompleteUpload, Deleted, PutPart, Refusal, WriteOut
 
 use super::draft::Draft;
 use super::object::{modified_ms, plain_size, stored, take_body};
-use super::{ApplyError, held, lifecycle, lock, version};
+use super::{ApplyError, feed, held, lifecycle, lock, version};
 use crate::index::IndexError;
 use crate::index::key::{self, Table};
+use crate::index::open_uploads::{self, OpenRow};
 use crate::index::record::{self, FinishedUpload, UploadPosition};
 use crate::index::rows::read;
 
@@ -148,6 +150,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
         },
     };
     let object = version::put(draft, bucket, &complete.key, object, current)?;
+    feed::record(draft, bucket, ChangeKind::Completed, &complete.key, &object.summary);
     let finished = FinishedUpload {
         bucket: bucket.id,
         key: complete.key,
@@ -228,11 +231,26 @@ pub fn abort(
 /// Drops an upload and its parts.
 pub fn abandon(draft: &mut Draft<'_>, upload: UploadId, place: &UploadPosition) -> Result<(), IndexError> {
     for part in parts(draft, upload)?.into_values() {
-        draft.remove(key::part(upload, part.number));
-        draft.recount(place.bucket, |usage| usage.part_bytes -= part.size);
-        draft.release(&part.pieces)?;
+        drop_part(draft, place.bucket, upload, &part)?;
     }
     drop_upload(draft, upload, place).map(drop)
+}
+
+/// Drops at most `limit` of a bucket's open uploads and parts.
+pub fn abandon_in(draft: &mut Draft<'_>, bucket: BucketId, limit: usize) -> Result<(), IndexError> {
+    for row in open_uploads::of(draft.before(), bucket).take(limit) {
+        match row? {
+            OpenRow::Part(upload, part) => drop_part(draft, bucket, upload, &part)?,
+            OpenRow::Upload(upload, place) => drop(drop_upload(draft, upload, &place)?),
+        }
+    }
+    Ok(())
+}
+
+fn drop_part(draft: &mut Draft<'_>, bucket: BucketId, upload: UploadId, part: &Part) -> Result<(), IndexError> {
+    draft.remove(key::part(upload, part.number));
+    draft.recount(bucket, |usage| usage.part_bytes -= part.size);
+    draft.release(&part.pieces)
 }
 
 /// Looks up an upload in progress, which must belong to this bucket and key.

@@ -3,13 +3,14 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::object::{Detail, NewBody, Object, Piece, Summary};
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Refusal, WriteOutcome};
 use holdfast_wire::sealed;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, held, lock};
+use super::{ApplyError, feed, held, lock};
 use crate::index::IndexError;
 
 pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, ApplyError> {
@@ -43,6 +44,7 @@ pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<Wri
         },
     };
     let object = version::put(draft, bucket, &put.key, object, current)?;
+    feed::record(draft, bucket, ChangeKind::Put, &put.key, &object.summary);
     Ok(stored(bucket, object))
 }
 
@@ -74,6 +76,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         if let Some(found) = found {
             lock::check_deletable(&found.object, draft.place.now_ms, bypass)?;
             version::remove(draft, bucket.id, key, &found)?;
+            feed::record(draft, bucket, ChangeKind::Removed, key, &found.object.summary);
         }
         return Ok(Deleted { version: Some(id), marker });
     }
@@ -82,6 +85,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     if bucket.versioning() == Versioning::Off {
         if let Some(object) = current {
             version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
+            feed::record(draft, bucket, ChangeKind::Removed, key, &object.summary);
         }
         return Ok(Deleted::default());
     }
@@ -107,6 +111,13 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
         return Err(Refusal::IsMarker.into());
     }
     let (now_ms, protection) = (draft.place.now_ms, object.detail.lock);
+    let kind = match &amend.change {
+        Amendment::Tags(tags) if tags.is_empty() => ChangeKind::Untagged,
+        Amendment::Tags(_) => ChangeKind::Tagged,
+        Amendment::Acl(_) => ChangeKind::AclChanged,
+        Amendment::Retention { .. } => ChangeKind::RetentionChanged,
+        Amendment::LegalHold(_) => ChangeKind::LegalHoldChanged,
+    };
     match amend.change {
         Amendment::Tags(tags) => object.detail.tags = tags,
         Amendment::Acl(acl) => object.detail.acl = acl,
@@ -116,6 +127,7 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
         Amendment::LegalHold(hold) => object.detail.lock = lock::with_hold(bucket, protection, hold)?,
     }
     version::replace(draft, bucket.id, &amend.key, &before, &object, current);
+    feed::record(draft, bucket, kind, &amend.key, &object.summary);
     Ok(stored(bucket, object))
 }
 

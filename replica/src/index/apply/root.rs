@@ -1,9 +1,10 @@
 //! Root group: nodes, the shard map, buckets and identities.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document, Versioning};
+use holdfast_wire::feed::FeedChange;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
@@ -14,7 +15,7 @@ use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
 use super::layout::{change_layout, moved};
-use super::{migration, remote, split};
+use super::{feed, migration, remote, split};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::key::{self, Table};
@@ -152,7 +153,15 @@ fn change_bucket(
         BucketState::Active => {}
         BucketState::Creating | BucketState::Deleting => return Err(RootRefusal::BucketBusy),
     }
-    make(&mut bucket, change).map_err(RootRefusal::BucketState)?;
+    match change {
+        BucketChange::Feed(change) => feed::settings::change(draft, &mut bucket, change).map_err(RootRefusal::Feed)?,
+        // Rules that are stored without their targets must not leave the readers of the previous rules behind.
+        BucketChange::Document(Document::Notification, document) => {
+            let change = FeedChange::Notify { document, targets: BTreeSet::new() };
+            feed::settings::change(draft, &mut bucket, change).map_err(RootRefusal::Feed)?;
+        }
+        change => make(&mut bucket, change).map_err(RootRefusal::BucketState)?,
+    }
     if bucket != *before {
         bucket.revision += 1;
         draft.put_bucket(bucket.clone());
@@ -175,6 +184,8 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Moving),
         // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Elsewhere | Document::Origin, _) => return Err(StateConflict::Elsewhere),
+        // Feed settings are derived, never stored as they are given.
+        BucketChange::Document(Document::Feed, _) | BucketChange::Feed(_) => {}
         BucketChange::Versioning(Versioning::Off) if configuration.versioning != Versioning::Off => {
             return Err(StateConflict::VersioningOff);
         }

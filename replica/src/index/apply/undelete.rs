@@ -6,6 +6,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{DeletionCause, Undelete};
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Summary};
@@ -13,7 +14,7 @@ use holdfast_wire::request::{Refusal, WriteOutcome};
 
 use super::draft::Draft;
 use super::object::{modified_ms, stored};
-use super::{ApplyError, held, lock, version};
+use super::{ApplyError, feed, held, lock, version};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::engine::KeySpace;
@@ -61,6 +62,7 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
         detail: Detail { lock, noncurrent_ms: None, ..object.detail },
     };
     let object = version::put(draft, bucket, &key, object, current)?;
+    feed::record(draft, bucket, ChangeKind::Put, &key, &object.summary);
     Ok(stored(bucket, object))
 }
 

@@ -8,11 +8,12 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
 
 use super::draft::Draft;
-use super::{lifecycle, undelete};
+use super::{feed, lifecycle, undelete};
 use crate::index::IndexError;
 use crate::index::key;
 
@@ -76,7 +77,7 @@ pub fn put_behind(
     Ok(object)
 }
 
-/// Adds a delete marker as the newest version.
+/// Adds a delete marker as the newest version, and records the change.
 pub fn cover(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
@@ -95,6 +96,8 @@ pub fn cover(
     };
     let marker = Object { summary, ..Object::default() };
     insert(draft, bucket.id, key, &marker, false);
+    let kind = if why == DeletionCause::Expired { ChangeKind::ExpiredCovered } else { ChangeKind::Covered };
+    feed::record(draft, bucket, kind, key, &marker.summary);
     Ok(marker.summary)
 }
 

@@ -7,15 +7,17 @@ use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::usage::Usage;
 
 use super::owner::RowOwner;
 use crate::index::IndexError;
 use crate::index::engine::{Durability, Engine, KeySpace, Mutation};
+use crate::index::feed::{Amount, Feed};
 use crate::index::key::{self, PREFIX, Suffix, Table};
 use crate::index::record::{self, BlobRow};
 use crate::index::rows::GroupRows;
-use crate::index::tally::Tally;
+use crate::index::tally::{FeedCounter, Tally};
 
 pub struct Half {
     /// The prefix of its row keys.
@@ -30,6 +32,8 @@ pub struct Half {
     pub usage: BTreeMap<BucketId, Usage>,
     /// The number and size of its retained deleted objects.
     pub kept: RetainedUsage,
+    /// The number and size of its stored and parked changes.
+    pub feeds: BTreeMap<FeedCounter, Amount>,
     /// The inline bodies of the rows added since the half last matched a single view. A body can pass from one row to
     /// another, as from a part to its object, and the row that gave it up may be processed some steps later.
     pub arrived: BTreeSet<u64>,
@@ -61,6 +65,7 @@ impl Half {
             known,
             usage: BTreeMap::new(),
             kept: RetainedUsage::default(),
+            feeds: BTreeMap::new(),
             arrived: BTreeSet::new(),
         }
     }
@@ -82,6 +87,10 @@ impl Half {
             let counted = self.usage.entry(bucket).or_default();
             *counted = counted.plus(usage);
         }
+        if let Some((counter, amount)) = tally.feed {
+            let counted = self.feeds.entry(counter).or_default();
+            *counted = counted.plus(amount);
+        }
         self.kept.objects += tally.kept.objects;
         self.kept.bytes += tally.kept.bytes;
         for piece in &tally.pieces {
@@ -101,6 +110,10 @@ impl Half {
         if let Some((bucket, usage)) = tally.usage {
             let counted = self.usage.entry(bucket).or_default();
             *counted = counted.less(usage);
+        }
+        if let Some((counter, amount)) = tally.feed {
+            let counted = self.feeds.entry(counter).or_default();
+            *counted = counted.less(amount);
         }
         self.kept.objects -= tally.kept.objects;
         self.kept.bytes -= tally.kept.bytes;
@@ -158,6 +171,24 @@ impl Half {
         }
         engine.write(batch, Durability::Buffered)?;
         Ok(named)
+    }
+
+    /// This half's part of a feed of the unsplit shard. Both halves continue from the same cursors.
+    pub fn share_of(&self, bucket: BucketId, mut feed: Feed) -> Feed {
+        let counted = |reader| self.feeds.get(&(bucket, reader)).copied().unwrap_or_default();
+        feed.extent.stored = counted(None);
+        let (last, readers) = (feed.extent.last, feed.readers_mut());
+        for reader in std::mem::take(&mut readers.parked).into_keys() {
+            readers.set_parked(reader, counted(Some(reader)));
+        }
+        // Earlier losses stay with the parent, so that they are not counted twice.
+        for cursor in readers.cursors.values_mut().filter(|_| !self.parent) {
+            (cursor.lost, cursor.gap) = (0, None);
+            if PlantedBug::ChildCursorAhead.is_planted() {
+                cursor.index = last;
+            }
+        }
+        feed
     }
 
     /// Builds the mutation that sets or removes one of its rows.

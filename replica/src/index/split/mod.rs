@@ -417,6 +417,10 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         put(&key::table(Table::Kept), record::encode(&half.kept));
     }
     let mut resident = state.resident;
+    for (bucket, feed) in &mut resident.feeds {
+        *feed = half.share_of(*bucket, feed.clone());
+        feed.rows(*bucket).into_iter().for_each(|(suffix, value)| put(&suffix, value));
+    }
     (resident.usage, resident.kept) = (usage, half.kept);
     IndexState { generation, resident, ..state }
 }

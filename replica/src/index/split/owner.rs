@@ -4,10 +4,12 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::feed::ParkedChange;
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::placement::{self, Placement};
 
 use crate::index::IndexError;
+use crate::index::feed::StoredChange;
 use crate::index::key::{self, ExpiryKind, Table};
 use crate::index::record::{self, FinishedUpload, UploadPosition};
 use crate::index::rows::{GroupRows, read};
@@ -45,6 +47,8 @@ impl Placements {
             | Table::Kept
             | Table::Split
             | Table::Lineage
+            | Table::Feeds
+            | Table::Cursors
             | Table::Blobs => Ok(RowOwner::Each),
             // These rows are added and removed as a whole, or are harmless in the wrong half.
             Table::Buckets
@@ -76,6 +80,14 @@ impl Placements {
             Table::Finished => {
                 let finished: FinishedUpload = read(suffix, record::decode(value))?;
                 self.point_of(rows, finished.bucket, &finished.key)
+            }
+            Table::Changes => {
+                let stored: StoredChange = read(suffix, record::decode(value))?;
+                self.point_of(rows, bucket()?, &stored.change.key)
+            }
+            Table::Parked => {
+                let parked: ParkedChange = read(suffix, record::decode(value))?;
+                self.point_of(rows, bucket()?, &parked.change.key)
             }
             Table::DeletedAt | Table::Expiry => {
                 let expiry = key::read_expiry(suffix).ok_or_else(corrupt)?;

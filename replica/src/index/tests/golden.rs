@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::file::RealFiles;
-use crate::format::FORMAT;
+use crate::format::NEWEST;
 use crate::index::engine::{Lsm, LsmOptions, behind};
 use crate::index::key::PREFIX;
 use crate::index::record::*;
@@ -62,7 +62,7 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
 
 #[tokio::test]
 async fn rows_and_entries_of_released_directories_keep_their_bytes() {
-    for format in 1..=FORMAT {
+    for format in 1..=NEWEST {
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/golden/{format}/data.tar.gz"));
         assert!(golden.exists(), "format {format} has no directory in tests/golden: `make golden`");
         let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,6 @@
 //! The result of each kind of write in a shard, and each reason for rejecting it.
 
-use holdfast_wire::bucket::BucketState;
+use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::condition::{ETags, UnmetCondition, WriteCondition};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
@@ -400,6 +400,39 @@ fn buckets_are_installed_by_revision_and_removed_for_good() {
     late.revision = 9;
     log.apply(&index, 4, Command::InstallBucket(late));
     assert_eq!(log.apply(&index, 5, put("a", inline("x"))), refused(Refusal::NoSuchBucket));
+}
+
+#[test]
+fn uploads_of_a_frozen_and_empty_bucket_are_aborted_in_batches() {
+    let (index, mut log) = ready();
+    let id = BucketId(1);
+    let install = |revision, state| Command::InstallBucket(Bucket { revision, state, ..bucket(1) });
+    log.apply(&index, 2, create_upload("a", 1));
+    for number in 1..=700 {
+        log.apply(&index, 2, put_part("a", 1, number, blob(number.into(), 1)));
+    }
+    for upload in 2..=300 {
+        log.apply(&index, 2, create_upload("b", upload));
+    }
+    assert!(!index.has_many_uploads(id).unwrap());
+    log.apply(&index, 2, put_part("b", 300, 1, inline("x")));
+    assert!(index.has_many_uploads(id).unwrap());
+
+    let abort = Command::AbortUploads { bucket: id };
+    assert_eq!(log.apply(&index, 3, abort.clone()), CommandOutcome::None, "the bucket is in use");
+    log.apply(&index, 3, put("object", inline("x")));
+    log.apply(&index, 3, install(2, BucketState::Deleting));
+    assert_eq!(log.apply(&index, 3, abort.clone()), CommandOutcome::None, "the bucket is not empty");
+    log.apply(&index, 3, install(3, BucketState::Active));
+    log.apply(&index, 3, delete(&["object"]));
+    log.apply(&index, 3, install(4, BucketState::Deleting));
+
+    // The first batch ends in the middle of an upload.
+    for (uploads, part_bytes, released) in [(300, 201, 500), (1, 0, 200), (0, 0, 0)] {
+        assert_eq!(log.apply(&index, 4, abort.clone()), CommandOutcome::Done);
+        assert_eq!(index.usage(id), Usage { uploads, part_bytes, ..Usage::default() });
+        assert_eq!(log.effects.released.len(), released);
+    }
 }
 
 #[test]

@@ -26,6 +26,7 @@ use super::{Bootstrap, NodeConfig, NodeIdentity};
 use crate::blob::BlobStore;
 use crate::coordinator::Coordinator;
 use crate::custody::Custody;
+use crate::feed::Feeds;
 use crate::file::{Files, Lane};
 use crate::format::Format;
 use crate::group::RaftGroup;
@@ -121,6 +122,7 @@ impl Host {
         let handler = Arc::new(Handler {
             divergence: reporter.divergence.clone(),
             marks: Arc::default(),
+            feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, files.clone(), config.data.clone())),
             lifecycle: Arc::default(),
             scrub: Arc::new(Scrub::new(seams.clock.clone())),
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),

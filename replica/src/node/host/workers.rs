@@ -6,6 +6,7 @@ use super::rollback_check::RollbackCheck;
 use crate::task::disk_full::DiskFullMonitor;
 use crate::task::divergence::DivergenceCheck;
 use crate::task::engine::EngineMonitor;
+use crate::task::feed::{FeedDispatcher, FeedTrimmer};
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
 use crate::task::lifecycle::LifecycleWorker;
@@ -59,6 +60,8 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), IndexSweeper));
         workers.spawn(RepairWorker(custody()));
         workers.spawn(LifecycleWorker::new(member(), handler.lifecycle.clone()));
+        workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
+        workers.spawn(FeedDispatcher(handler.feeds.clone()));
         workers.spawn(GarbageCollector {
             custody: custody(),
             health: health(),

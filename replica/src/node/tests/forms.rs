@@ -1,17 +1,73 @@
 //! A new form of stored data, while some processes do not read it yet.
 
 use futures::StreamExt;
+use futures::future::join_all;
+use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::feed::{FeedChange, FeedRefusal, KEEP_MIN_MS};
 use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::id::UploadId;
+use holdfast_wire::object::Upload;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::request::{PutPart, RootRefusal};
 use holdfast_wire::service::Service;
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
+use tokio::task::JoinSet;
 
 use super::*;
 use crate::file;
 
+impl Cluster {
+    /// A gateway of the given protocol version, which follows every node's heartbeats until it is dropped.
+    async fn gateway_speaking(&self, version: u8) -> JoinSet<()> {
+        let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
+        let client = Client::new(seams, self.config.secret.clone().speaking(version));
+        let mut gateway = JoinSet::new();
+        for at in 0..self.nodes.len() {
+            let target = PeerTarget { address: format!("{}:1", name(at)), cluster: None, node: None };
+            let mut heartbeats = RemoteReplica::new(client.clone(), target).heartbeats();
+            heartbeats.next().await.expect("neighbouring versions understand each other");
+            gateway.spawn(async move { while heartbeats.next().await.is_some() {} });
+        }
+        gateway
+    }
+
+    async fn until_all_have_format(&self, form: u8) {
+        let stored = |disk: &SimulatedFiles| file::read(&disk.process(), "/data/format".as_ref()).unwrap();
+        let all = || self.disks.iter().all(|disk| stored(disk).as_deref() == Some(format!("{form}\n").as_bytes()));
+        self.until(&format!("every directory has format {form}"), all).await;
+    }
+
+    /// Creates a bucket with one open upload of so many parts, and deletes it.
+    async fn delete_with_parts(&self, name: &str, parts: u16) {
+        let (bucket, key, id) = (self.create_bucket(name).await.id, "k".parse::<ObjectKey>().unwrap(), UploadId(1));
+        let group = self.shard_of(bucket, &key);
+        let write = async |write| {
+            let request = RequestId(OsRandom.next_u128());
+            let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+            let response = self.ask(Request::Write(write)).await;
+            assert!(matches!(response, Response::Written { outcome: WriteOutcome::Stored { .. }, .. }), "{response:?}");
+        };
+        let (owner, attributes) = ("owner".to_owned(), Attributes::default());
+        let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum: None };
+        write(Write::CreateUpload { bucket, upload }).await;
+        let part = |&number: &u16| {
+            let (key, etag, body) = (key.clone(), "etag".to_owned(), NewBody::Inline(Bytes::from_static(b"x")));
+            write(Write::PutPart(PutPart { bucket, key, upload: id, number, etag, checksum: None, body, salt: None }))
+        };
+        for numbers in Vec::from_iter(1..=parts).chunks(100) {
+            join_all(numbers.iter().map(part)).await;
+        }
+        let delete =
+            RootRequest::DeleteBucket { request: RequestId(OsRandom.next_u128()), name: name.parse().unwrap() };
+        assert_eq!(self.ask(Request::Root(delete)).await, Response::Done);
+        let gone = |at| self.host(at).group(group).unwrap().index().bucket(bucket).is_none();
+        self.until("every replica has removed the bucket", || (0..self.nodes.len()).all(gone)).await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
-    let secret = ClusterSecret::new("secret");
+    let secret = ClusterSecret::new("secret").speaking(2);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
     let form = |at: usize| file::read(&cluster.disks[at].process(), "/data/format".as_ref()).unwrap();
     let older = Client::new(
@@ -31,7 +87,7 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     assert_eq!([0, 1, 2].map(form), [None, None, None]);
 
     drop(listening);
-    cluster.until("the gateway has left", || secret.versions().older() == 0).await;
+    cluster.until("the gateway has left", || secret.versions().all_support(2)).await;
     let bucket = cluster.create_bucket("behind").await;
     assert_eq!(bucket.placement, Placement::Nested { arc: 0 });
     let all = || [0, 1, 2].map(form).iter().all(|form| form.as_deref() == Some(b"2\n"));
@@ -40,4 +96,47 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     assert!(refused.contains("upgrade by one version at a time"), "{refused}");
     cluster.put(bucket.id, "a/b", b"x").await;
     assert_eq!(cluster.get(0, bucket.id, "a/b", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"x"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_of_protocol_2_holds_up_feeds_but_not_splits() {
+    let secret = ClusterSecret::new("secret");
+    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
+    let gateway = cluster.gateway_speaking(2).await;
+    let bucket = cluster.create_bucket("photos").await;
+    assert_eq!(bucket.placement, Placement::Nested { arc: 0 });
+    for number in 0..24 {
+        cluster.put(bucket.id, &format!("d{number}/k"), b"x").await;
+    }
+    cluster.order_split(GroupId(1)).await.unwrap();
+    let split = |at| cluster.host(at).member().layout().map.shards().count() == 3;
+    cluster.until("the split has ended", || (0..3).all(split)).await;
+    let keep = || {
+        let (request, change) = (RequestId(OsRandom.next_u128()), FeedChange::Keep(Some(KEEP_MIN_MS)));
+        let change = BucketChange::Feed(change);
+        cluster.ask(Request::Root(RootRequest::ChangeBucket { request, name: bucket.name.clone(), change }))
+    };
+    let refused = keep().await;
+    assert!(matches!(refused, Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(_)))), "{refused:?}");
+    cluster.until_all_have_format(2).await;
+
+    drop(gateway);
+    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
+    assert!(matches!(keep().await, Response::Bucket(_)));
+    cluster.until_all_have_format(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn uploads_are_aborted_in_batches_only_if_they_are_many_and_every_process_can_read_that() {
+    let secret = ClusterSecret::new("secret");
+    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
+    let gateway = cluster.gateway_speaking(2).await;
+    cluster.delete_with_parts("too-early", 1000).await;
+    cluster.until_all_have_format(2).await;
+    drop(gateway);
+    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
+    cluster.delete_with_parts("few", 3).await;
+    cluster.until_all_have_format(2).await;
+    cluster.delete_with_parts("many", 1600).await;
+    cluster.until_all_have_format(3).await;
 }

@@ -1,5 +1,7 @@
 //! Tests salvaging a cluster from one node after a permanent loss of quorum.
 
+use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+
 use super::*;
 use crate::blob::BlobStore;
 use crate::file::Files;
@@ -187,5 +189,34 @@ impl Cluster {
         let engine = self.engines[at].clone();
         let started = Node::start(config, seams, Arc::new(self.disks[at].process()), engine).await;
         started.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stores_and_targets_keep_their_settings_and_lose_their_secrets() {
+    let mut cluster = Cluster::start(1, NodeConfig::default()).await;
+    let remote = |settings: &[(RemoteSetting, &str)], sealed: &[u8]| Remote {
+        endpoint: "http://remote".to_owned(),
+        region: String::new(),
+        access_key: String::new(),
+        sealed: sealed.to_vec(),
+        settings: settings.iter().map(|(name, value)| (*name, (*value).to_owned())).collect(),
+    };
+    let stored = |cluster: &Cluster| cluster.host(0).group(GroupId::ROOT).unwrap().index().remotes();
+    let target = [(RemoteSetting::Kind, "webhook"), (RemoteSetting::Buckets, "*")];
+    let remotes = [("store", &[][..]), ("target", &target[..])];
+    for (name, settings) in remotes {
+        let (request, expect) = (RequestId(OsRandom.next_u128()), stored(&cluster).version);
+        let remote = Some(remote(settings, b"secret"));
+        let change = RootRequest::ChangeRemote { request, expect, name: name.to_owned(), remote };
+        assert_eq!(cluster.ask(Request::Root(change)).await, Response::Done);
+    }
+    cluster.stop_node(0).await;
+    let (remains, _) = cluster.salvage(0).await;
+    assert_eq!(remains.remotes, ["store", "target"]);
+    cluster.start_node(0).await;
+    cluster.whole_again(1).await;
+    for (name, settings) in remotes {
+        assert_eq!(stored(&cluster).stores[name], remote(settings, b""));
     }
 }

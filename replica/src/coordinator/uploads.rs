@@ -1,0 +1,71 @@
+//! Aborts the open uploads of a bucket in batches before the bucket is removed.
+//!
+//! The removal itself aborts all remaining uploads of a shard in one command. Batches need a newer format version, so
+//! they are used only where that command would delay the shard's other writes.
+
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use holdfast_cluster::membership::NodeLink;
+use holdfast_wire::bucket::AckMode;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketId, GroupId};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::{ATTEMPT_TIMEOUT, Coordinator, format};
+use crate::index::command::{Command, CommandOutcome};
+use crate::member::Member;
+
+/// The path that takes an [`AbortBatch`] and returns the result of [`abort_batch`].
+pub const ABORT_BATCH: &str = "/shard/abort-uploads";
+
+/// A request to a shard's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbortBatch {
+    group: GroupId,
+    bucket: BucketId,
+}
+
+/// Aborts uploads until no shard has many left. The bucket must be frozen and empty in every shard, because otherwise
+/// its deletion could still be cancelled. Does nothing while a process may be too old for batches.
+pub(super) async fn abort_most(
+    coordinator: &Coordinator,
+    bucket: BucketId,
+    deadline: Instant,
+) -> Result<(), CallError> {
+    let member = &*coordinator.member;
+    while format::read_by_all(coordinator, Command::AbortUploads { bucket }.form()).is_ok() {
+        let _all = coordinator.all_shards_mapped(deadline).await?;
+        let shards: Vec<GroupId> = member.layout().map.shards().map(|place| place.group).collect();
+        let batches = shards.into_iter().map(|group| ask_leader(member, AbortBatch { group, bucket }, deadline));
+        if !try_join_all(batches).await?.contains(&true) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+async fn ask_leader(member: &Member, batch: AbortBatch, deadline: Instant) -> Result<bool, CallError> {
+    let ask = |leader: Arc<NodeLink>, within| async move {
+        match leader.local {
+            true => abort_batch(member, batch).await,
+            false => member.ask_peer(leader.node, ABORT_BATCH, &batch, within).await,
+        }
+    };
+    let aborted = member.router().at_leader(batch.group, ATTEMPT_TIMEOUT, deadline, ask).await;
+    // The bucket stays frozen, and the `root` worker resumes its deletion.
+    aborted.map_err(|error| CallError::Unknown { reason: format!("group {}: {error}", batch.group) })
+}
+
+/// Aborts one batch of the bucket's uploads if the shard has many, and returns whether it did.
+pub async fn abort_batch(member: &Member, AbortBatch { group, bucket }: AbortBatch) -> Result<bool, CallError> {
+    let group = member.group(group)?;
+    group.leadership()?;
+    if !group.index().has_many_uploads(bucket).map_err(CallError::unavailable)? {
+        return Ok(false);
+    }
+    let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+    let proposed = group.propose(None, Command::AbortUploads { bucket }, AckMode::Majority, deadline).await?;
+    Ok(proposed.outcome == CommandOutcome::Done)
+}

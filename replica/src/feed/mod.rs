@@ -1,0 +1,95 @@
+//! What a shard's leader does for change feeds, beyond the [index](crate::index::feed): it gives [`leases`] to senders,
+//! and keeps the feeds within their [`bound`]. `service/feed.rs` handles the requests and `task/feed.rs` runs the
+//! background work.
+
+pub mod bound;
+pub mod leases;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::feed::{Assignment, ReaderRef, ShardFeeds};
+use holdfast_wire::id::{BucketId, GroupId};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use self::leases::Leases;
+use crate::file::Files;
+use crate::group::RaftGroup;
+use crate::index::feed::Feed;
+use crate::member::Member;
+
+/// Without a setting, feeds may take one part in this many of the disk.
+const DISK_FRACTION: u64 = 10;
+
+/// The feeds of the shards that this node leads.
+pub struct Feeds {
+    pub member: Arc<Member>,
+    pub leases: Mutex<Leases>,
+    /// Wakes the gateways' claims when a reader may need a sender.
+    pub unclaimed: Notify,
+    /// `changes-max` in bytes, if it is set.
+    changes_max: Option<u64>,
+    files: Arc<dyn Files>,
+    data: PathBuf,
+}
+
+impl Feeds {
+    pub fn new(member: Arc<Member>, changes_max: Option<u64>, files: Arc<dyn Files>, data: PathBuf) -> Self {
+        Self { member, leases: Mutex::default(), unclaimed: Notify::new(), changes_max, files, data }
+    }
+
+    /// The shards that this node leads and that have a feed.
+    pub fn led(&self) -> Vec<Arc<RaftGroup>> {
+        self.member.groups().into_iter().filter(|group| group.index().has_feeds() && group.leads()).collect()
+    }
+
+    /// The space for the feeds of one shard, in bytes. Nothing is dropped because the disk's size is unknown.
+    pub fn limit(&self) -> u64 {
+        let of_disk = || self.files.space(&self.data).map_or(u64::MAX, |space| space.total / DISK_FRACTION);
+        let shards = self.member.groups().iter().filter(|group| group.id() != GroupId::ROOT).count();
+        self.changes_max.unwrap_or_else(of_disk) / shards.max(1) as u64
+    }
+
+    /// The readers that have work, whether or not they have a sender.
+    pub fn with_work(&self) -> Vec<Assignment> {
+        let mut assignments = Vec::new();
+        for group in self.led() {
+            for (id, feed) in group.index().feeds() {
+                let Some(bucket) = group.index().bucket(id) else { continue };
+                let readers = readers_with_work(group.id(), id, &feed);
+                assignments.extend(readers.map(|reader| Assignment { reader, bucket_name: bucket.name.clone() }));
+            }
+        }
+        assignments
+    }
+
+    /// Finds senders for a bucket's readers without waiting for the next round of the worker.
+    pub fn written(&self, group: &RaftGroup, bucket: BucketId) {
+        let Some(feed) = group.index().feed(bucket).filter(|feed| !feed.readers.cursors.is_empty()) else { return };
+        let (leases, now) = (self.leases.lock(), Instant::now());
+        if readers_with_work(group.id(), bucket, &feed).any(|reader| !leases.is_held(&reader, now)) {
+            self.unclaimed.notify_waiters();
+        }
+    }
+
+    /// The state of a shard's feeds.
+    pub fn status(&self, group: &RaftGroup) -> Result<ShardFeeds, CallError> {
+        let mut feeds = group.index().feed_statuses(self.member.now_ms()).map_err(CallError::unavailable)?;
+        for feed in &mut feeds {
+            for status in &mut feed.readers {
+                let reader = ReaderRef { group: group.id(), bucket: feed.bucket, name: status.name.clone() };
+                let waiting = status.backlog + status.parked > 0 || status.gap.is_some_and(|gap| !gap.announced);
+                status.error = self.leases.lock().error(&reader).filter(|_| waiting);
+            }
+        }
+        Ok(ShardFeeds { group: group.id(), limit: self.limit(), feeds })
+    }
+}
+
+fn readers_with_work(group: GroupId, bucket: BucketId, feed: &Feed) -> impl Iterator<Item = ReaderRef> {
+    let cursors = feed.readers.cursors.iter().filter(|(_, cursor)| feed.has_work_for(cursor));
+    cursors.map(move |(name, _)| ReaderRef { group, bucket, name: name.clone() })
+}
