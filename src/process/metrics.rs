@@ -3,6 +3,7 @@
 pub mod cluster;
 #[cfg(test)]
 mod documented;
+pub mod feed;
 pub mod node;
 pub mod process;
 pub mod remote;

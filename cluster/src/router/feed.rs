@@ -65,11 +65,15 @@ impl Router {
         }
     }
 
-    /// Reads the state of the feeds from every shard's leader, with one result for each shard.
+    /// Reads the state of the feeds from every shard's leader, with one result for each shard. A shard that has lost
+    /// quorum fails at once.
     pub async fn feed_statuses(&self, within: Duration) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
         let deadline = Instant::now() + within;
         let shards: Vec<GroupId> = self.core.view().map().shards().map(|place| place.group).collect();
         let ask = |group| async move {
+            if !self.core.view().can_lead(group, Instant::now()) {
+                return (group, Err(CallError::NotLeader { leader: None }));
+            }
             let call = |link: Arc<NodeLink>, within| async move {
                 match call(&link, FeedRequest::Status { group }, within).await? {
                     FeedResponse::Status(feeds) => Ok(feeds),

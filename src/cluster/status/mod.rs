@@ -4,6 +4,7 @@ mod clocks;
 mod diagnosis;
 pub mod drain;
 mod facts;
+pub mod feeds;
 pub mod history;
 mod identity;
 pub mod load;
@@ -15,6 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use facts::leader;
+use feeds::FeedView;
 use history::StatusHistory;
 use load::ClusterLoad;
 
@@ -66,6 +68,9 @@ pub struct ClusterStatus {
     /// The load of this cluster and its remotes, if requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterLoad>,
+    /// The change feeds of the buckets that have one, if requested and if the root group responds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub feeds: Vec<FeedView>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -188,6 +193,7 @@ impl ClusterStatus {
             nodes: facts::nodes(view),
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
             clusters: Vec::new(),
+            feeds: Vec::new(),
         };
         since.update(&mut status, now_ms);
         status.diagnose();

@@ -27,6 +27,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         process::ProcessStats::default().collect(page)?;
         cluster::collect(page, &ClusterStatus::of(&healthy()))?;
         node::collect(page, &[])?;
+        feed::collect(page, &[])?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
         remote::remotes(page, &[], &[])?;

@@ -35,7 +35,7 @@ pub struct ClusterCommand {
 
 #[derive(Debug, Subcommand)]
 enum ClusterAction {
-    /// Show the health of nodes and groups; exits with 0 if ok, 3 if degraded, and 4 if unavailable
+    /// Show the health of nodes, groups and events; exits with 0 if ok, 3 if degraded, and 4 if unavailable
     Status,
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
@@ -78,7 +78,7 @@ impl Run for ClusterCommand {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |api| match self.action {
             ClusterAction::Status => {
-                let status: ClusterStatus = api.client.get("/v1/cluster?clusters=true").await?;
+                let status: ClusterStatus = api.client.get("/v1/cluster?clusters=true&feeds=true").await?;
                 api.output.print(&status, report::text)?;
                 Ok(report::exit_code(status.health))
             }

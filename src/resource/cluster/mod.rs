@@ -1,6 +1,7 @@
 //! The cluster as a whole: its status, rebalancing, shard splits, leadership and background workers.
 
 pub mod command;
+mod feeds;
 mod leader;
 pub mod load;
 pub mod plan;

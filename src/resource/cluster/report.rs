@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::load;
+use super::{feeds, load};
 use crate::cluster::status::{ClusterStatus, Health, MemberView};
 use crate::command::table::table;
 
@@ -19,7 +19,7 @@ pub fn exit_code(health: Health) -> ExitCode {
     }
 }
 
-/// Formats the health, the problems with their remedies, and tables of nodes, groups and remotes.
+/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes and feeds.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
     for (prefix, lines) in [("!", &status.problems), ("in progress:", &status.doing), ("to do:", &status.todo)] {
@@ -31,6 +31,9 @@ pub fn text(status: &ClusterStatus) -> String {
     text += &format!("\n{}\n{}", nodes(status), groups(status));
     if !status.clusters.is_empty() {
         text += &format!("\n{}", load::text(&status.clusters));
+    }
+    if !status.feeds.is_empty() {
+        text += &format!("\n{}", feeds::text(&status.feeds));
     }
     text
 }

@@ -1,4 +1,4 @@
-//! `/v1/cluster`, apart from the routes that drain and remove nodes.
+//! `/v1/cluster`, apart from the routes that drain and remove nodes, and one bucket's part of the status.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,18 +6,18 @@ use std::time::Duration;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::split::SplitRequest;
 use http::Method;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
-use super::{leader, load, plan, workers};
-use crate::admin::route::{Route, RouteRequest, RouteSpec};
+use super::{feeds, leader, load, plan, workers};
+use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::cluster::status::ClusterStatus;
 use crate::resource::policy::review;
 
-/// The timeout for the load of remotes and the policy findings.
+/// The timeout for the load of remotes, the list of buckets and the policy findings.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn routes() -> Vec<Route> {
@@ -28,8 +28,19 @@ pub fn routes() -> Vec<Route> {
             "cluster status",
             "Get the health of the cluster, its nodes and groups",
         )
-        .query(&[("clusters", "With `true`, also compare the load of this cluster and its remotes")])
+        .query(&[
+            ("clusters", "With `true`, also compare the load of this cluster and its remotes"),
+            ("feeds", "With `true`, also report the change feeds of buckets, and count their problems in the health"),
+        ])
         .json(status),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/buckets/{name}/delivery",
+            "cluster status",
+            "Get the backlog and lag of a bucket's event targets, without their errors",
+        )
+        .right(Right::Bucket(&["s3:GetBucketNotification"]))
+        .json(|admin, request| async move { feeds::targets_of(&admin, request.parameter(0)).await }),
         RouteSpec::new(
             Method::GET,
             "/v1/cluster/plan",
@@ -82,14 +93,23 @@ pub fn routes() -> Vec<Route> {
 
 pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterStatus, AdminError> {
     let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
-    if request.query("clusters").as_deref() == Some("true") {
-        // These need a working cluster, and must not delay the diagnosis of a broken one.
-        let (clusters, reminder) = tokio::join!(
-            timeout(DETAILS_TIMEOUT, load::clusters(&admin)),
-            timeout(DETAILS_TIMEOUT, review::reminder(&admin))
-        );
-        status.todo.extend(reminder.ok().flatten());
-        status.clusters = clusters.ok().and_then(Result::ok).filter(|all| all.len() > 1).unwrap_or_default();
+    let [with_clusters, with_feeds] = ["clusters", "feeds"].map(|name| request.query(name).as_deref() == Some("true"));
+    if !with_clusters && !with_feeds {
+        return Ok(status);
     }
+    // The details need a working cluster, and must not delay the diagnosis of a broken one.
+    let deadline = Instant::now() + DETAILS_TIMEOUT;
+    let clusters =
+        async { if with_clusters { timeout_at(deadline, load::clusters(&admin)).await.ok()?.ok() } else { None } };
+    let reminder = async {
+        let buckets = timeout_at(deadline, admin.buckets()).await.ok()?.ok()?;
+        if with_feeds {
+            feeds::add_to(&mut status, &admin, &buckets).await;
+        }
+        if with_clusters { timeout_at(deadline, review::reminder(&admin, &buckets)).await.ok()? } else { None }
+    };
+    let (clusters, reminder) = tokio::join!(clusters, reminder);
+    status.todo.extend(reminder);
+    status.clusters = clusters.filter(|all| all.len() > 1).unwrap_or_default();
     Ok(status)
 }

@@ -117,7 +117,8 @@ pub fn text(all: &ClusterWorkers) -> String {
     if notes.is_empty() { table } else { format!("{table}\n{notes}") }
 }
 
-fn duration(ms: u64) -> String {
+/// Formats milliseconds in a unit that suits their size.
+pub fn duration(ms: u64) -> String {
     match ms {
         0..1000 => format!("{ms} ms"),
         1000..120_000 => format!("{} s", ms / 1000),

@@ -92,8 +92,9 @@ pub async fn accept(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
 }
 
 /// What `cluster status` says while findings are neither fixed nor accepted.
-pub async fn reminder(admin: &Admin) -> Option<String> {
-    let mut open: Vec<_> = check(admin).await.ok()?.into_iter().filter(|it| !it.accepted).collect();
+pub async fn reminder(admin: &Admin, buckets: &[Bucket]) -> Option<String> {
+    let mut open = findings(&admin.identities().await.ok()?, buckets);
+    open.retain(|it| !it.accepted);
     open.dedup_by(|one, other| one.policy == other.policy);
     let count = match open.len() {
         0 => return None,
