@@ -1,4 +1,4 @@
-// Bucket settings: versioning, quota, lifecycle rules and bucket policy.
+// Bucket settings: versioning, quota, lifecycle rules, event notifications and bucket policy.
 
 import { Failure, call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -7,6 +7,7 @@ import { icon } from "../lib/icons.js";
 import { preview } from "../lib/preview.js";
 import { escaped, put } from "../lib/s3.js";
 import { attempt, confirm, note, trouble } from "../parts/dialog.js";
+import { events } from "../parts/events.js";
 import { page, to, trail } from "../parts/frame.js";
 import { grant } from "../parts/policy.js";
 
@@ -15,7 +16,7 @@ import { grant } from "../parts/policy.js";
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));

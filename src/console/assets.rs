@@ -34,6 +34,7 @@ files! {
     "lib/upload.js"
     "parts/actions.js"
     "parts/dialog.js"
+    "parts/events.js"
     "parts/files.js"
     "parts/frame.js"
     "parts/policy.js"

@@ -19,7 +19,7 @@ import zipfile
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
-from stand_ins import Proxy
+from stand_ins import Proxy, serve
 from world import KEYS, arguments, call, named, opened, pick, policy, run, settle, until
 
 ODD = ["a/../b", "<img src=x onerror=document.title='run'>", "cod\u202efdp.exe", "100 % & more?.txt", "ünï cödé+plus", "x" * 200]
@@ -253,6 +253,27 @@ def settings_show_what_they_will_do(world):
     assert "arn:aws:s3:::settings/old/*" in world.s3.get_bucket_policy(Bucket=bucket)["Policy"]
 
 
+def settings_show_a_failing_target(world):
+    bucket, root = world.bucket("events"), world.root()
+    port = serve(lambda *_: (500, [("content-length", "0")], b""))
+    call(root, "PUT", "v1/remotes/thumbs/target", {"webhook": f"http://127.0.0.1:{port}/", "for": bucket})
+    only = {"Key": {"FilterRules": [{"Name": "prefix", "Value": "<b>"}]}}
+    rule = {"QueueArn": "arn:aws:sqs:us-east-1:000000000000:thumbs", "Events": ["s3:ObjectCreated:*"], "Filter": only}
+    world.s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration={"QueueConfigurations": [rule]}, SkipDestinationValidation=True)
+    world.s3.put_object(Bucket=bucket, Key="<b>", Body=b"1")
+    until("the error is reported", lambda: call(root, "GET", "v1/cluster?feeds=true")["feeds"][0]["readers"][0]["error"])
+    owner = world.page(world.user(root, "olga", {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}))
+    for page, errors in [(root, 1), (owner, 0)]:
+        world.open(page, "settings", bucket)
+        target = named(page, "region", "Target thumbs")
+        expect(target).to_contain_text("s3:ObjectCreated:* for keys with prefix <b>")
+        expect(target).to_contain_text("Backlog: 1 ·")
+        expect(target.get_by_text(re.compile("Last error: .*500"))).to_have_count(errors)
+    assert call(owner, "GET", f"v1/buckets/{bucket}/delivery")[0]["error"] is None
+    call(owner, "GET", "v1/cluster?feeds=true", status=403)
+    world.s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration={})
+
+
 def live_requests_end_with_their_page(world):
     page = world.root()
     world.open(page, "live")
@@ -344,6 +365,7 @@ CHECKS = [
     who_may_see_one_bucket_sees_that_one,
     a_denial_shows_its_statement,
     settings_show_what_they_will_do,
+    settings_show_a_failing_target,
     live_requests_end_with_their_page,
     everything_works_below_a_path,
     pages_can_be_used_by_everybody,
