@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_gateway::store::remote::TlsClient;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net};
 use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
@@ -121,28 +122,38 @@ pub struct TlsNet {
 
 impl Net for TlsNet {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        async move {
-            let name = server_name(address)?;
-            let stream = self.inner.connect(address).await?;
-            match self.dialer.handshake(name, stream).await {
-                Ok(stream) => {
-                    self.dialer.complaints.settle(address);
-                    Ok(stream)
-                }
-                Err(error) => {
-                    let Some(reason) = explain(&error) else { return Err(error) };
-                    if self.dialer.complaints.is_news(address, &reason) {
-                        tracing::warn!(address, reason, "failed to establish a TLS connection");
-                    }
-                    Err(io::Error::new(error.kind(), reason))
-                }
-            }
-        }
-        .boxed()
+        async move { self.upgrade(address, self.inner.connect(address).await?).await }.boxed()
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         self.inner.listen(address)
+    }
+}
+
+#[async_trait::async_trait]
+impl TlsClient for TlsNet {
+    fn transport(&self) -> Arc<dyn Net> {
+        self.inner.clone()
+    }
+
+    async fn upgrade(&self, address: &str, stream: Box<dyn Connection>) -> io::Result<Box<dyn Connection>> {
+        match self.dialer.handshake(server_name(address)?, stream).await {
+            Ok(stream) => {
+                self.dialer.complaints.settle(address);
+                Ok(stream)
+            }
+            Err(error) => {
+                let Some(reason) = explain(&error) else { return Err(error) };
+                if self.dialer.complaints.is_news(address, &reason) {
+                    tracing::warn!(address, reason, "failed to establish a TLS connection");
+                }
+                Err(io::Error::new(error.kind(), reason))
+            }
+        }
+    }
+
+    fn config(&self) -> Arc<ClientConfig> {
+        self.dialer.current.read().clone()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::store::remote::RemoteNets;
+use holdfast_gateway::store::remote::{RemoteNets, TlsClient};
 use holdfast_wire::seam::Net;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
@@ -11,7 +11,7 @@ use rustls::pki_types::pem::PemObject;
 
 use super::{Dialer, Sources, TlsNet, system_authorities};
 
-/// Connects to remote stores, with or without TLS.
+/// Connects to remotes, with or without TLS.
 pub struct ExternalNets {
     pub net: Arc<dyn Net>,
     /// Used to load the system's trust store.
@@ -25,6 +25,16 @@ impl RemoteNets for ExternalNets {
     }
 
     fn secure(&self, ca: Option<&str>) -> Result<Arc<dyn Net>, String> {
+        Ok(Arc::new(self.tls_net(ca)?))
+    }
+
+    fn tls(&self, ca: Option<&str>) -> Result<Arc<dyn TlsClient>, String> {
+        Ok(Arc::new(self.tls_net(ca)?))
+    }
+}
+
+impl ExternalNets {
+    fn tls_net(&self, ca: Option<&str>) -> Result<TlsNet, String> {
         let roots = match ca {
             None => {
                 system_authorities(&self.sources).ok_or("no system CA bundle was found; specify a CA certificate")?
@@ -42,6 +52,6 @@ impl RemoteNets for ExternalNets {
             }
         };
         let dialer = Arc::new(Dialer::new(&self.sources.clock, roots, None));
-        Ok(Arc::new(TlsNet { inner: self.proxy.tunnel(self.net.clone()), dialer }))
+        Ok(TlsNet { inner: self.proxy.tunnel(self.net.clone()), dialer })
     }
 }

@@ -26,6 +26,6 @@ mod walk;
 pub use self::exchange::{RemoteResponse, RequestPayload};
 pub use self::objects::{RemoteObjects, parse_tags};
 pub use self::registry::RemoteRegistry;
-pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared};
+pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared, TlsClient};
 pub use self::sign::RemoteSecret;
 pub use self::store::{Product, RemoteStore};

@@ -1,15 +1,18 @@
 //! The gateway's copy of the root group's list of remotes. It is refreshed only while remotes are in use.
+//!
+//! Stores and the targets of events are kept apart, so that neither can be used as the other.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::elsewhere::{self, Remote};
 use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::seal::Seal;
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::shared::RemoteShared;
 use super::sign::RemoteSecret;
@@ -28,12 +31,23 @@ const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
 pub trait RemotesSource: Send + Sync + 'static {
     /// Returns the list if its version is newer than `known`.
     async fn newer(&self, known: u64) -> Result<Option<elsewhere::Remotes>, RouteError>;
+
+    /// A number that is known without a request, and that changes soon after the list does; `None` if there is none.
+    fn progress(&self) -> Option<u64> {
+        None
+    }
 }
 
 #[async_trait::async_trait]
 impl RemotesSource for Router {
     async fn newer(&self, known: u64) -> Result<Option<elsewhere::Remotes>, RouteError> {
         self.remotes(known).await
+    }
+
+    /// The highest index of the root group that a heartbeat has reported as applied.
+    fn progress(&self) -> Option<u64> {
+        let view = self.membership().view();
+        view.nodes().filter_map(|node| Some(node.status(GroupId::ROOT)?.applied)).max()
     }
 }
 
@@ -49,7 +63,10 @@ pub struct RemoteRegistry {
 struct RegistrySnapshot {
     version: u64,
     confirmed: Option<Instant>,
+    /// The [progress](RemotesSource::progress) of the source before the copy was last confirmed.
+    progress: Option<u64>,
     stores: HashMap<String, (Remote, Result<Arc<RemoteStore>, RemoteError>)>,
+    targets: Arc<BTreeMap<String, Remote>>,
 }
 
 impl RemoteRegistry {
@@ -65,19 +82,36 @@ impl RemoteRegistry {
     }
 
     pub async fn store(&self, name: &str) -> Result<Arc<RemoteStore>, RemoteError> {
-        let arrived = Instant::now();
-        match self.age() {
-            Some(age) if age <= CACHE_TTL => {}
-            // If a refresh is already running or is slow, continue with the copy.
-            Some(age) if age <= STALE_AFTER => drop(timeout(REFRESH_TIMEOUT, self.refresh(arrived, false)).await),
-            _ => self.refresh(arrived, true).await,
+        let store = |known: &RegistrySnapshot| known.stores.get(name).map(|(_, store)| store.clone());
+        self.find(store).await?.unwrap_or(Err(RemoteError::Unknown))
+    }
+
+    /// Returns all targets of events, or `None` if `name` is not among them. The pointer changes only with the list.
+    pub async fn targets_including(&self, name: &str) -> Result<Option<Arc<BTreeMap<String, Remote>>>, RemoteError> {
+        self.find(|known| known.targets.contains_key(name).then(|| known.targets.clone())).await
+    }
+
+    /// Waits until there is a target of events. It queries the root group only after that has applied an entry.
+    pub async fn until_any_target(&self) {
+        loop {
+            let progress = self.source.progress();
+            if progress.is_none() || progress != self.known.lock().progress {
+                self.refresh(Instant::now(), true).await;
+            }
+            if !self.known.lock().targets.is_empty() {
+                return;
+            }
+            sleep(CACHE_TTL).await;
         }
-        if let Some(store) = self.look(name)? {
-            return store;
-        }
-        // The remote may have been added a moment ago.
-        self.refresh(arrived, true).await;
-        self.look(name)?.unwrap_or(Err(RemoteError::Unknown))
+    }
+
+    /// The key that decrypts the secrets of remotes.
+    pub(crate) fn seal(&self) -> &Seal {
+        &self.seal
+    }
+
+    pub(crate) fn shared(&self) -> &RemoteShared {
+        &self.shared
     }
 
     /// The current errors of the remotes that this gateway has used, sorted by name.
@@ -103,12 +137,27 @@ impl RemoteRegistry {
         self.known.lock().confirmed.map(|confirmed| confirmed.elapsed())
     }
 
-    fn look(&self, name: &str) -> Result<Option<Result<Arc<RemoteStore>, RemoteError>>, RemoteError> {
+    /// Looks something up in a copy that is recent enough.
+    async fn find<T>(&self, select: impl Fn(&RegistrySnapshot) -> Option<T>) -> Result<Option<T>, RemoteError> {
+        let arrived = Instant::now();
+        match self.age() {
+            Some(age) if age <= CACHE_TTL => {}
+            // If a refresh is already running or is slow, continue with the copy.
+            Some(age) if age <= STALE_AFTER => drop(timeout(REFRESH_TIMEOUT, self.refresh(arrived, false)).await),
+            _ => self.refresh(arrived, true).await,
+        }
+        if let Some(found) = self.look(&select)? {
+            return Ok(Some(found));
+        }
+        // The remote may have been added a moment ago.
+        self.refresh(arrived, true).await;
+        self.look(&select)
+    }
+
+    fn look<T>(&self, select: impl Fn(&RegistrySnapshot) -> Option<T>) -> Result<Option<T>, RemoteError> {
         let known = self.known.lock();
         match known.confirmed {
-            Some(confirmed) if confirmed.elapsed() <= STALE_AFTER => {
-                Ok(known.stores.get(name).map(|(_, store)| store.clone()))
-            }
+            Some(confirmed) if confirmed.elapsed() <= STALE_AFTER => Ok(select(&known)),
             _ => Err(RemoteError::Unconfirmed),
         }
     }
@@ -127,14 +176,14 @@ impl RemoteRegistry {
         if confirmed.is_some_and(|confirmed| confirmed > moment) {
             return;
         }
-        let asked = Instant::now();
+        let (asked, progress) = (Instant::now(), self.source.progress());
         match self.source.newer(version).await {
             Ok(newer) => {
                 let mut known = self.known.lock();
                 if let Some(newer) = newer {
                     self.adopt(&mut known, newer);
                 }
-                known.confirmed = Some(asked);
+                (known.confirmed, known.progress) = (Some(asked), progress);
             }
             Err(error) => tracing::debug!(%error, "failed to refresh the remotes; will retry"),
         }
@@ -143,14 +192,15 @@ impl RemoteRegistry {
     /// Installs a newer list. Unchanged remotes keep their connections and state.
     fn adopt(&self, known: &mut RegistrySnapshot, newer: elsewhere::Remotes) {
         let mut before = std::mem::take(&mut known.stores);
-        let stores = newer.stores.into_iter().map(|(name, remote)| {
+        let (stores, targets): (BTreeMap<_, _>, _) = newer.stores.into_iter().partition(|(_, it)| it.is_store());
+        let stores = stores.into_iter().map(|(name, remote)| {
             let store = match before.remove(&name) {
                 Some((same, store)) if same == remote => store,
                 _ => self.open(&name, &remote).map(Arc::new),
             };
             (name, (remote, store))
         });
-        (known.stores, known.version) = (stores.collect(), newer.version);
+        (known.stores, known.targets, known.version) = (stores.collect(), Arc::new(targets), newer.version);
     }
 
     fn open(&self, name: &str, remote: &Remote) -> Result<RemoteStore, RemoteError> {

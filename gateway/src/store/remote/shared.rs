@@ -1,9 +1,11 @@
 //! The networks, limits and timeouts that all remotes of a process share.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::seam::{Clock, Net, Scheduler};
+use holdfast_wire::seam::{Clock, Connection, Net, Scheduler};
+use rustls::ClientConfig;
 
 use crate::limits::{AdmissionGate, Limits};
 
@@ -22,6 +24,24 @@ pub trait RemoteNets: Send + Sync + 'static {
     /// # Errors
     /// Returns a message if there is no usable CA.
     fn secure(&self, ca: Option<&str>) -> Result<Arc<dyn Net>, String>;
+
+    /// Like [`secure`](Self::secure), for clients that cannot leave the handshake to the network.
+    fn tls(&self, _ca: Option<&str>) -> Result<Arc<dyn TlsClient>, String> {
+        Err("this network has no TLS".to_owned())
+    }
+}
+
+/// The parts of a network with TLS.
+#[async_trait::async_trait]
+pub trait TlsClient: Send + Sync + 'static {
+    /// The network beneath TLS, which includes the proxy.
+    fn transport(&self) -> Arc<dyn Net>;
+
+    /// Starts TLS on a connection to `address`, for a protocol that begins in plain text.
+    async fn upgrade(&self, address: &str, stream: Box<dyn Connection>) -> io::Result<Box<dyn Connection>>;
+
+    /// The configuration for a library that opens its own sockets.
+    fn config(&self) -> Arc<ClientConfig>;
 }
 
 pub struct RemoteShared {
