@@ -9,6 +9,7 @@ use super::*;
 
 mod cost;
 mod durability;
+mod feed;
 mod formats;
 mod golden;
 mod hostile;

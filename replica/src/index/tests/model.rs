@@ -1,8 +1,9 @@
-//! Random operations against plain maps: objects, counters, blob references, listings, snapshots, reopening.
+//! Random operations against plain maps: objects, counters, blob references, listings, changes, snapshots, reopening.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::deleted::{ListDeleted, RetainedUsage};
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::Seq;
 use holdfast_wire::request::{ListFrom, ListObjects, Write, WriteOutcome};
 use proptest::prelude::*;
@@ -236,7 +237,22 @@ impl Model {
         listed.into_iter().collect()
     }
 
+    /// The *changes fit* invariant: replaying the feed yields the objects.
+    fn check_feed(&self, index: &Index) {
+        let mut replayed = BTreeMap::new();
+        for change in pull_all(index, BucketId(1), 1) {
+            let name = change.key.as_str().to_owned();
+            match change.kind {
+                ChangeKind::Removed => assert!(replayed.remove(&name).is_some(), "{change:?}"),
+                _ => drop(replayed.insert(name, (change.id.index, change.size))),
+            }
+        }
+        let objects = self.objects.iter().map(|(name, (at, bodies))| (name.clone(), (*at, Self::bytes(bodies))));
+        assert_eq!(replayed, objects.collect());
+    }
+
     fn check(&self, index: &Index) {
+        self.check_feed(index);
         for (name, (at, bodies)) in &self.objects {
             let object = index.object(BucketId(1), &key(name)).unwrap().unwrap_or_else(|| panic!("{name:?} is there"));
             assert_eq!(object.summary.seq.index, *at);
@@ -336,7 +352,7 @@ fn run(steps: Vec<Step>, engine: &dyn Fn(Option<Arc<dyn Engine>>) -> Arc<dyn Eng
     let mut twin_log = Log::default();
     let mut last: Option<(u128, Command, CommandOutcome)> = None;
     for (indexes, logs) in [(&index, &mut log), (&twin, &mut twin_log)] {
-        logs.apply(indexes, 1, Command::InstallBucket(bucket(1)));
+        logs.apply(indexes, 1, Command::InstallBucket(with_feed(bucket(1), "thumbs")));
     }
     for (number, step) in steps.into_iter().enumerate() {
         let now_ms = 10 + number as u64;

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::feed::{Change, ChangeId, Parking, Progress};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::placement::{self, HashRange, Placement};
 use holdfast_wire::request::{PutObject, Refusal, Write, WriteOutcome};
@@ -14,12 +15,13 @@ use proptest::prelude::*;
 
 use super::support::*;
 use super::*;
-use crate::index::command::QuotaStep;
+use crate::index::command::{FeedCommand, QuotaStep};
 use crate::index::engine::EngineView;
 
 const CHILD: GroupId = GroupId(9);
 const AT: u64 = 1 << 63;
 const PLAN: Split = Split { parent: SHARD, child: CHILD, at: AT };
+const READER: &str = "thumbs";
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -34,6 +36,12 @@ enum Step {
     Collect,
     /// The bucket is emptied and removed, leaving only its retained objects.
     Remove,
+    /// The bucket gets a feed.
+    Feed(u64),
+    /// The bucket's reader parks its next change.
+    Park(u64),
+    /// The bucket's oldest change is removed, even if the reader needs it.
+    Trim(u64),
     /// The preparing member performs one step.
     Prepare,
 }
@@ -52,6 +60,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(Step::Forget),
         1 => Just(Step::Collect),
         1 => Just(Step::Remove),
+        3 => (1..3u64).prop_map(Step::Feed),
+        3 => (1..3u64).prop_map(Step::Park),
+        1 => (1..3u64).prop_map(Step::Trim),
         9 => Just(Step::Prepare),
     ];
     proptest::collection::vec(step, 0..50)
@@ -96,12 +107,23 @@ impl Step {
             Self::Remove => {
                 let objects = index.list(&list("", None, 1000)).unwrap().objects;
                 let names: Vec<&str> = objects.iter().map(|(name, _)| name.as_str()).collect();
-                let frozen = Bucket { state: BucketState::Deleting, revision: 2, ..home(1) };
+                let frozen = Bucket { state: BucketState::Deleting, revision: 3, ..home(1) };
                 return vec![
                     delete(&names),
                     Command::InstallBucket(frozen),
                     Command::RemoveBucket { bucket: BucketId(1) },
                 ];
+            }
+            Self::Feed(id) => Command::InstallBucket(with_feed(Bucket { revision: 2, ..home(*id) }, READER)),
+            Self::Park(id) => {
+                let page = index.reader().backlog(BucketId(*id), READER, 0, 1).unwrap();
+                let (to, changes) = page.map(|page| (page.upto, page.changes)).unwrap_or_default();
+                let park = |(Change { key, id, .. }, _)| Parking { key, id, error: String::new() };
+                let progress = Progress { to, park: changes.into_iter().map(park).collect(), ..Progress::default() };
+                Command::Feed(BucketId(*id), FeedCommand::Advance { reader: READER.to_owned(), progress })
+            }
+            Self::Trim(id) => {
+                Command::Feed(BucketId(*id), FeedCommand::Trim { before_ms: at, bytes: 1, overflow: true })
             }
             Self::Prepare => return Vec::new(),
         }]
@@ -163,6 +185,17 @@ fn keys(index: &Index) -> BTreeSet<(BucketId, String, Seq)> {
     all.collect()
 }
 
+/// The stored changes and the parked ones, each with its bucket and whether it is parked.
+fn changes(index: &Index) -> BTreeSet<(BucketId, ChangeId, bool)> {
+    let mut all = BTreeSet::new();
+    for (bucket, feed) in index.feeds().into_iter().filter(|(_, feed)| feed.extent.enabled) {
+        all.extend(pull_all(index, bucket, feed.extent.floor).iter().map(|change| (bucket, change.id, false)));
+        let parked = index.reader().parked(bucket, READER, None, 1000).unwrap().unwrap().changes;
+        all.extend(parked.iter().map(|parked| (bucket, parked.change.id, true)));
+    }
+    all
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
@@ -173,7 +206,7 @@ proptest! {
             prop_assert_eq!(member.apply(Command::PlanSplit(PLAN)), CommandOutcome::Done);
         }
         follow(&mut ready, &mut late, &after);
-        let all = keys(&ready.index);
+        let (all, all_changes) = (keys(&ready.index), changes(&ready.index));
         let halves = [ready.split(), late.split()];
         prop_assert_eq!(rows(&halves[0]), rows(&halves[1]));
         prop_assert_eq!(rows(&ready.index), rows(&late.index));
@@ -189,6 +222,7 @@ proptest! {
         prop_assert!(lower.iter().all(|(bucket, name, _)| point(*bucket, name) < AT));
         prop_assert!(upper.iter().all(|(bucket, name, _)| point(*bucket, name) >= AT));
         prop_assert_eq!(lower.union(&upper).cloned().collect::<BTreeSet<_>>(), all);
+        prop_assert_eq!(&changes(&ready.index) ^ &changes(&halves[0]), all_changes);
         // Remove what the previous run left behind.
         while ready.index.sweep().unwrap() {}
         prop_assert_eq!(ready.index.reader().unsound().unwrap(), Vec::<String>::new());

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::deleted::Undelete;
+use holdfast_wire::feed::{Change, FeedResponse, FeedSettings, PAGE_MAX, Pull};
 use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, ObjectKey, RequestId, Seq, UploadId};
 use holdfast_wire::object::{Attributes, NewBody, Object, PieceSource, Upload};
-use holdfast_wire::placement::Placement;
+use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::request::{
     CompleteUpload, CopyObject, DeleteKey, ListFrom, ListObjects, ListUploads, ListVersions, PutObject, PutPart, Write,
 };
@@ -71,6 +72,27 @@ pub fn bucket(id: u64) -> Bucket {
         placement: Placement::RootDirectory,
         tags: vec![],
         configuration: Default::default(),
+    }
+}
+
+/// Gives the bucket a feed with one reader.
+pub fn with_feed(mut bucket: Bucket, reader: &str) -> Bucket {
+    FeedSettings { readers: [(reader.to_owned(), Default::default())].into(), ..Default::default() }
+        .store_in(&mut bucket);
+    bucket
+}
+
+/// A pull of all keys.
+pub fn pull_after(bucket: BucketId, after: Option<u64>) -> Pull {
+    Pull { bucket, range: HashRange::ALL, prefix: String::new(), after, limit: PAGE_MAX, wait_ms: 0 }
+}
+
+/// The shard's changes after a log index. They must fit in one page.
+pub fn pull_all(index: &Index, bucket: BucketId, after: u64) -> Vec<Change> {
+    let pull = Pull { range: index.range().unwrap_or(HashRange::ALL), ..pull_after(bucket, Some(after)) };
+    match index.reader().pull(&pull).unwrap() {
+        Some(FeedResponse::Pulled(page)) if !page.more => page.changes,
+        other => panic!("{other:?}"),
     }
 }
 
