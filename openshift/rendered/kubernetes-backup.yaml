@@ -488,6 +488,7 @@ spec:
           initContainers:
           - args:
             - gateway
+            - --background=false
             env:
             - name: HOLDFAST_PEER_CA
               value: /etc/holdfast/peer-tls/ca.crt

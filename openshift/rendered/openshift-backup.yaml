@@ -364,6 +364,7 @@ spec:
           initContainers:
           - args:
             - gateway
+            - --background=false
             env:
             - name: POD_NAMESPACE
               valueFrom:

@@ -89,8 +89,7 @@ impl MemoryBudget {
         let body_cache: u64 =
             cache.iter().map(|tier| if let CacheTier::Memory(bytes) = tier { *bytes } else { 0 }).sum();
         let (name, found) = from.set("memory").unwrap_or_default();
-        // Also accept Kubernetes quantities such as `2Gi`.
-        let bytes = size::bytes(found).or_else(|| size::bytes(&format!("{found}B")));
+        let bytes = size::quantity(found);
         let budget = match is_default(from.layer, "memory") {
             true => {
                 Self::default_budget(MemoryLimit::read(from.read), body_cache.saturating_add(index_cache.unwrap_or(0)))

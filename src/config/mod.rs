@@ -53,6 +53,8 @@ use crate::text::{self, Markup, ReadFile};
 use crate::tls::TlsConfig;
 
 const SECRET_MIN: usize = 16;
+/// The default of `changes-max` with a Redis index, which keeps the changes in memory.
+const CHANGES_MAX_IN_REDIS: u64 = 256 << 20;
 
 /// Raft timeouts, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,6 +149,10 @@ pub struct Config {
     pub limits: Limits,
     /// Minutes for which deleted or overwritten objects can be restored.
     pub undelete_minutes: u64,
+    /// Space for change feeds on each node, in bytes; `None` for a share of the disk.
+    pub changes_max: Option<u64>,
+    /// Whether the gateway runs migrations and delivers events.
+    pub background: bool,
     /// Hours between scrubs.
     pub scrub_hours: u64,
     /// Read rate of a scrub, in bytes per second.
@@ -263,6 +269,7 @@ impl Config {
         let index = from.index()?;
         let cache = if role.has_gateway() { from.cache(index.as_ref())? } else { Vec::new() };
         let memory = MemoryBudget::read(&from, &cache)?;
+        let changes_max = from.size("changes-max")?.or(index.as_ref().map(|_| CHANGES_MAX_IN_REDIS));
         let threads = from.set("threads").is_some();
         let balanced = role != CommandRole::Dev && role.has_gateway();
         let linger = if balanced { from.number("linger-seconds", 0, 3600)? } else { 0 };
@@ -310,6 +317,8 @@ impl Config {
             cache,
             raft,
             undelete_minutes: from.number("undelete-minutes", 0, 60 * 24 * 365)?,
+            changes_max,
+            background: from.switch("background")?,
             scrub_hours: from.number("scrub-hours", 1, 24 * 365)?,
             scrub_bytes: from.number("scrub-bytes", 1 << 16, 1 << 40)?,
             enable_faults: from.switch("enable-faults")?,

@@ -17,7 +17,7 @@ use super::peers::ParsePeersError;
 use super::{
     CacheTier, ConfigError, ConfiguredPeer, RootCredentials, SECRET_MIN, Secret, cache, peers, required, text,
 };
-use crate::text::{self as texts, ReadFile, secret};
+use crate::text::{self as texts, ReadFile, secret, size};
 
 pub(super) struct ConfigReader<'a> {
     pub(super) layer: &'a Layer,
@@ -43,6 +43,15 @@ impl ConfigReader<'_> {
         match text.parse() {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
             _ => Err(ConfigError::Number { name, min, max, found: text.to_owned() }),
+        }
+    }
+
+    /// A size in bytes, which must not be zero.
+    pub(super) fn size(&self, key: &str) -> Result<Option<u64>, ConfigError> {
+        let Some((name, found)) = self.set(key) else { return Ok(None) };
+        match size::quantity(found) {
+            Some(bytes @ 1..) => Ok(Some(bytes)),
+            _ => Err(ConfigError::Choice { name, expected: "a size above 0, like 10GiB", found: found.to_owned() }),
         }
     }
 

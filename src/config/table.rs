@@ -364,6 +364,22 @@ pub const KEYS: &[ConfigKey] = &[
          freed 5 minutes later, or immediately if a disk is nearly full. Use the same value on every node."
     ),
     key!(
+        "changes-max",
+        "SIZE",
+        "",
+        REPLICA,
+        "Space for change feeds and undelivered events on each node (docs/events.md). Default: 10 % of the disk, or \
+         256MiB with a Redis index."
+    ),
+    key!(
+        "background",
+        "BOOL",
+        "true",
+        GATEWAY,
+        "Run background work on this gateway: migrations and event delivery. Set `false` on short-lived gateways and \
+         on those that cannot reach remotes."
+    ),
+    key!(
         "scrub-hours",
         "HOURS",
         "168",

@@ -48,6 +48,27 @@ fn a_server_on_loopback_needs_only_its_name_and_peers() {
 }
 
 #[test]
+fn the_space_for_changes_is_a_size_with_a_smaller_default_in_redis() {
+    let limit = |variables: &[(&str, &str)]| configure(CommandRole::Replica, &[], variables).unwrap().changes_max;
+    let redis = ("HOLDFAST_INDEX", "redis://127.0.0.1");
+    assert_eq!(limit(&[]), None);
+    assert_eq!(limit(&[redis]), Some(256 << 20));
+    assert_eq!(limit(&[redis, ("HOLDFAST_CHANGES_MAX", "2GiB")]), Some(2 << 30));
+    assert_eq!(limit(&[("HOLDFAST_CHANGES_MAX", "64Ki")]), Some(64 << 10));
+    for invalid in ["0", "10%", "-1", "lots"] {
+        let refusal = refusal(CommandRole::Replica, &[], &[("HOLDFAST_CHANGES_MAX", invalid)]);
+        assert!(refusal.starts_with("HOLDFAST_CHANGES_MAX: expected a size"), "{refusal}");
+    }
+}
+
+#[test]
+fn background_work_is_on_unless_it_is_turned_off() {
+    assert!(configure(CommandRole::Server, &[], &[]).unwrap().background);
+    assert!(!configure(CommandRole::Server, &[("background", "false")], &[]).unwrap().background);
+    assert!(refusal(CommandRole::Server, &[("background", "no")], &[]).contains("true or false"));
+}
+
+#[test]
 fn a_server_without_peers_is_a_cluster_of_one() {
     let config = configure(CommandRole::Server, &[], &[]).unwrap();
     assert_eq!(config.name, "n1");

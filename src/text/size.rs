@@ -17,3 +17,8 @@ pub fn bytes(text: &str) -> Option<u64> {
     };
     text[..digits].parse::<u64>().ok()?.checked_mul(factor)
 }
+
+/// Like [`bytes`], but also accepts Kubernetes quantities such as `2Gi`.
+pub fn quantity(text: &str) -> Option<u64> {
+    bytes(text).or_else(|| bytes(&format!("{text}B")))
+}

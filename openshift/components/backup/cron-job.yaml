@@ -34,7 +34,7 @@ spec:
               imagePullPolicy: IfNotPresent
               # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
-              args: [gateway]
+              args: [gateway, --background=false]
               env:
                 - name: POD_NAMESPACE
                   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}

@@ -32,7 +32,7 @@ spec:
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           restartPolicy: Always
-          args: [gateway, --s3-listen, "127.0.0.1:9000", --default-buckets, helm-test, --linger-seconds, "0"
+          args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --default-buckets, helm-test, --linger-seconds, "0"
             {{- if ne .Values.tls.mode "none" }}, --tls-plain, "s3,admin,ops"{{ end }}]
           {{- include "holdfast.gatewayEnv" $parts | nindent 10 }}
           ports:
