@@ -49,6 +49,8 @@ struct SalvageReport {
     /// The old nodes that are still running. They prevent the salvage.
     running: Vec<String>,
     groups: Vec<SalvagedGroup>,
+    /// The remotes, which lose their secrets and must be added again.
+    remotes: Vec<String>,
     /// Whether the new cluster was bootstrapped.
     founded: bool,
     /// The objects that are lost although this directory has their metadata.
@@ -57,7 +59,7 @@ struct SalvageReport {
 
 impl From<SurvivingData> for SalvageReport {
     fn from(remains: SurvivingData) -> Self {
-        let SurvivingData { cluster, nodes, running, groups } = remains;
+        let SurvivingData { cluster, nodes, running, groups, remotes } = remains;
         let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
             range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
@@ -66,7 +68,7 @@ impl From<SurvivingData> for SalvageReport {
             missing_blobs,
         };
         let groups = groups.into_iter().map(group).collect();
-        Self { cluster: cluster.to_string(), nodes, running, groups, founded: false, lost: Vec::new() }
+        Self { cluster: cluster.to_string(), nodes, running, groups, remotes, founded: false, lost: Vec::new() }
     }
 }
 
@@ -114,6 +116,9 @@ impl SalvageReport {
         if !self.lost.is_empty() || self.groups.iter().any(|group| !group.here) {
             text += "Keep the old directories of the other nodes: they may have the only copies of the lost \
                  objects.\n";
+        }
+        for remote in &self.remotes {
+            text += &format!("remote {remote} is not contacted until you add it again with `holdfast remote add`\n");
         }
         text + &format!(
             "{} is now node {} ({}) of a new cluster: start it first, and then the other nodes on empty \
