@@ -5,6 +5,7 @@
 //! when it was made. `make golden` writes those of the newest format, unless they exist.
 
 mod second;
+mod third;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,8 @@ type Test = Result<(), Failure>;
 /// The encryption keys of the directories.
 const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 const BUCKETS: [&str; 3] = ["golden-plain", "golden-versions", "golden-locked"];
+/// The buckets that later formats have added.
+const LATER_BUCKETS: [&str; 4] = [second::REMOTE, second::MIGRATING, third::NOTIFYING, third::KEEPING];
 const OPEN_UPLOAD: &str = "open/upload";
 
 fn golden() -> PathBuf {
@@ -262,13 +265,22 @@ async fn opens(format: u32, program: &Path) -> Test {
     let (code, said) = cluster.holdfast(0, &["verify", "--data", &data]).await?;
     assert_eq!(code, Some(0), "format {format}: {said}");
     cluster.node(0).becomes(program);
+    if format >= 3 {
+        third::hold_delivery(&mut cluster);
+    }
     start(&mut cluster).await?;
-    let (_remote, more_buckets) = match format {
-        1 => (None, &[][..]),
-        _ => (Some(second::reconnect(&mut cluster, &dir).await?), &[second::REMOTE, second::MIGRATING][..]),
+    let _remote = if format >= 2 { Some(second::reconnect(&mut cluster, &dir).await?) } else { None };
+    let webhook = if format >= 3 { Some(third::reconnect(&mut cluster, &dir).await?) } else { None };
+    let more_buckets = match format {
+        1 => &[][..],
+        2 => &LATER_BUCKETS[..2],
+        _ => &LATER_BUCKETS[..],
     };
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
+    if let Some(webhook) = &webhook {
+        third::deliver(&mut cluster, webhook).await?;
+    }
     // The directory is writable, and new data coexists with the old.
     let more = Call::object(Method::PUT, BUCKETS[1], "more").body("more");
     done(&mut client(&cluster), more).await?;
@@ -351,17 +363,19 @@ async fn write(dir: &Path) -> Test {
     start(&mut remote).await?;
     fill(&cluster).await?;
     let _front = second::begin_migration(&mut cluster, &remote).await?;
+    let (_webhook, cursor) = third::begin_feeds(&mut cluster).await?;
     second::split(&cluster).await?;
     // As it comes back from the disk.
     stop(&mut cluster).await?;
     start(&mut cluster).await?;
-    let expected = read(&cluster, &[second::REMOTE, second::MIGRATING]).await?;
+    let expected = read(&cluster, &LATER_BUCKETS).await?;
     second::disconnect(&mut cluster, &remote).await?;
     stop(&mut cluster).await?;
     stop(&mut remote).await?;
     second::check_files(&mut cluster)?;
     std::fs::create_dir(dir)?;
     std::fs::write(dir.join("expected.json"), serde_json::to_string_pretty(&expected)? + "\n")?;
+    std::fs::write(dir.join(third::CURSOR), cursor)?;
     pack(&cluster, &dir.join("data.tar.gz"))?;
     pack(&remote, &dir.join("remote.tar.gz"))
 }
