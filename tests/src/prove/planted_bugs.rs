@@ -99,6 +99,13 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::DropForgotten | PlantedBug::BroughtNewest => {
             Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
         }
+        PlantedBug::ChangeApart
+        | PlantedBug::AdvanceEarly
+        | PlantedBug::ChildCursorAhead
+        | PlantedBug::ParkedOvertaken
+        | PlantedBug::StaleRules
+        | PlantedBug::GapUntold
+        | PlantedBug::TargetUnchecked => Finder::Seeds(Scenario::Feed),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast::{Admin, RemoteAccess};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
@@ -23,7 +24,8 @@ use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
 use super::disk::Device;
-use super::gateway::{FaultyTier, GatewayPlan};
+use super::feed::FeedLimit;
+use super::gateway::{FaultyTier, GatewayPlan, remote_shared};
 use super::host::Host;
 use super::net::SimNet;
 use super::scenario::Scenario;
@@ -34,7 +36,7 @@ use crate::rng::Rng;
 
 /// Length of a tick.
 pub const TICK: Duration = Duration::from_millis(1);
-pub(super) const SECRET: &str = "a-secret-of-the-simulation";
+const SECRET: &str = "a-secret-of-the-simulation";
 /// Unix milliseconds at the start of every run.
 const EPOCH_MS: u64 = 1_800_000_000_000;
 
@@ -126,6 +128,8 @@ pub struct Cluster {
     /// The remote and the cache tier, if the scenario has them.
     source: Option<SourceStore>,
     pub tier: Option<Arc<FaultyTier>>,
+    /// Whether the gateways deliver events.
+    delivers: bool,
     /// Whether blobs take time to be written.
     slow: bool,
     /// The clients' host.
@@ -158,6 +162,13 @@ fn peer(at: usize) -> (String, String) {
 /// The keys of the root user.
 pub fn keys() -> Keys {
     Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() }
+}
+
+/// An admin handle that can add remotes.
+pub fn admin_with_remotes(cluster: holdfast::cluster::Cluster, seams: Seams) -> Admin {
+    let secret = ClusterSecret::new(SECRET);
+    let remote_access = Some(RemoteAccess::new(remote_shared(&seams), &secret));
+    Admin { root: Some(keys().access.into()), remote_access, ..Admin::new(cluster, &secret, seams) }
 }
 
 impl Cluster {
@@ -196,6 +207,7 @@ impl Cluster {
             gc_grace: Duration::from_secs(2),
             upload_max: scenario.upload_max(),
             gc_every: scenario.collects_every(),
+            changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
             ..NodeConfig::default()
         };
         let mut cluster = Self {
@@ -210,6 +222,7 @@ impl Cluster {
             gateway_lives: 0,
             source: (scenario == Scenario::Migrate).then(|| SourceStore::new(seed)),
             tier: (scenario == Scenario::Migrate).then(|| Arc::new(FaultyTier::new(seed))),
+            delivers: scenario == Scenario::Feed,
             slow: false,
             clients: Host::default(),
             seed,
@@ -240,7 +253,8 @@ impl Cluster {
     fn start_gateway(&mut self, at: usize, life: u64) {
         let name = format!("g{}", at + 1);
         let seams = self.seams(&name, HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() }, life);
-        let plan = GatewayPlan { name, secret: SECRET, seeds: self.seeds.clone(), tier: self.tier.clone() };
+        let (seeds, tier) = (self.seeds.clone(), self.tier.clone());
+        let plan = GatewayPlan { name, secret: SECRET, seeds, tier, delivers: self.delivers };
         self.gateways[at].start(plan.run(seams));
     }
 

@@ -8,6 +8,7 @@ use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::auth::{BucketSource, RootKey, SigningSecret};
 use holdfast_gateway::cache::BodyCache;
 use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
+use holdfast_gateway::feed::delivery::Delivery;
 use holdfast_gateway::http::{Gateway, GatewayConfig};
 use holdfast_gateway::limits::Limits;
 use holdfast_gateway::metrics::GatewayMetrics;
@@ -29,6 +30,8 @@ pub struct GatewayPlan {
     pub seeds: Vec<String>,
     /// With a cache tier, the gateway also serves remote buckets and works on migrations.
     pub tier: Option<Arc<FaultyTier>>,
+    /// Whether the gateway delivers events to targets.
+    pub delivers: bool,
 }
 
 impl GatewayPlan {
@@ -48,17 +51,23 @@ impl GatewayPlan {
         let day_ms = s3.lifecycle_day_ms;
         let mut service = S3Service::new(router.clone(), seams.random.clone(), s3);
         let mut buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
+        if self.tier.is_some() || self.delivers {
+            let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
+            service = service.with_remotes(Arc::new(remotes), &seams);
+        }
         if let Some(tier) = self.tier {
-            let remotes = RemoteRegistry::new(Arc::new(router), &secret, remote_shared(&seams));
             // Only one gateway also caches in memory, so that many reads reach the tier.
             let cache =
                 BodyCache::new((self.name == "g1").then_some(8 << 20), vec![tier], Some(&secret), seams.random.clone());
-            service = service.with_remotes(Arc::new(remotes)).with_cache(Some(Arc::new(cache)));
+            service = service.with_cache(Some(Arc::new(cache)));
             buckets = Arc::new(service.clone());
             tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).run(seams.clone()));
         }
         let config = GatewayConfig::new(format!("{}:9000", self.name), root);
         let metrics = Arc::new(GatewayMetrics::default());
+        if let Some(targets) = service.targets().filter(|_| self.delivers).cloned() {
+            tokio::spawn(Delivery::new(router, targets, config.region.clone(), metrics.clone(), seams.clone()).run());
+        }
         let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
             .await
             .expect("the simulated port is free");

@@ -5,20 +5,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast::Admin;
 use holdfast::migration::{self, AbortMigrationRequest, FinishMigrationRequest, MigrationView};
 use holdfast::remote::{self, RemoteSpec};
-use holdfast::{Admin, RemoteAccess};
-use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::Seams;
 use http::Method;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::cluster::{SECRET, keys};
-use super::gateway::remote_shared;
+use super::cluster::keys;
+use super::retry::{RETRY_DELAY, call, persist};
 use super::source::SOURCE_ADDRESS;
 use crate::body;
-use crate::client::raw::{Call, Raw, Reply};
+use crate::client::raw::{Call, Raw};
 use crate::client::xml;
 use crate::history::workload::Plan;
 use crate::rng::Rng;
@@ -26,7 +24,6 @@ use crate::rng::Rng;
 const REMOTE: &str = "source";
 /// The bucket with version histories.
 const HISTORIES: &str = "histories";
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// What the operator has seen.
 #[derive(Default)]
@@ -44,30 +41,8 @@ pub struct MigrationOperator {
     pub log: Arc<Mutex<MigrationLog>>,
 }
 
-/// Repeats an idempotent request until no fault interferes. The run's deadline catches one that never succeeds.
-async fn persist<T, E, F: Future<Output = Result<T, E>>>(request: impl Fn() -> F) -> T {
-    loop {
-        if let Ok(value) = request().await {
-            return value;
-        }
-        sleep(RETRY_DELAY).await;
-    }
-}
-
-async fn call(raw: &mut Raw, call: Call) -> Reply {
-    loop {
-        match raw.call(call.clone()).await {
-            Ok(reply) if reply.status.is_success() => return reply,
-            Ok(_) | Err(_) => sleep(RETRY_DELAY).await,
-        }
-    }
-}
-
 impl MigrationOperator {
-    pub fn new(cluster: holdfast::cluster::Cluster, seams: Seams, plan: Plan) -> Self {
-        let secret = ClusterSecret::new(SECRET);
-        let remote_access = Some(RemoteAccess::new(remote_shared(&seams), &secret));
-        let admin = Admin { root: Some(keys().access.into()), remote_access, ..Admin::new(cluster, &secret, seams) };
+    pub fn new(admin: Admin, plan: Plan) -> Self {
         Self { admin, plan, log: Arc::default() }
     }
 

@@ -12,10 +12,11 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
-use super::cluster::{Cluster, keys, name};
+use super::cluster::{Cluster, admin_with_remotes, keys, name};
 use super::custody::{CopyRequirement, Custody};
 use super::durable::Durable;
 use super::faults::{Adversary, GROWN};
+use super::feed::{FeedLimit, FeedLog, FeedOperator, Phase, WEBHOOK};
 use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
@@ -55,6 +56,9 @@ const WHOLE_WITHIN: u64 = 40_000;
 const MOVED_WITHIN: u64 = 60_000;
 /// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
 const MIGRATED_WITHIN: u64 = 90_000;
+/// After the last fault the feed's backlog must be delivered within this long. Probes of a target that was down are up to
+/// 30 s apart.
+const DELIVERED_WITHIN: u64 = 150_000;
 /// The number of operations that must succeed after healing.
 const SERVED: u64 = 60;
 /// The final scan may take this long.
@@ -241,13 +245,14 @@ impl Simulation {
         let made: Slot<()> = Slot::default();
         // With an operator the CPU time goes to more nodes and longer runs instead.
         let (operated, migrates) = (options.scenario.has_operator(), options.scenario == Scenario::Migrate);
+        let feeds = options.scenario == Scenario::Feed;
         let plan = Plan {
-            clients: if operated { 2 } else { 5 },
+            clients: if operated || feeds { 2 } else { 5 },
             directories: if options.scenario == Scenario::Directory { 1 } else { 8 },
             generation: if migrates { 200 } else { 600 },
-            think: Duration::from_millis(if operated || migrates { 120 } else { 30 }),
+            think: Duration::from_millis(if operated || migrates || feeds { 120 } else { 30 }),
             early: options.scenario == Scenario::Early,
-            large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4) && !operated,
+            large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4) && !operated && !feeds,
             seed: options.seed,
             net: wire.clone(),
             ..Plan::new(gateways.clone(), keys(), "simulated")
@@ -280,7 +285,19 @@ impl Simulation {
         })?;
         self.cluster.slow_down();
         if migrates {
-            self.begin_migration(MigrationOperator::new(admin.clone(), seams, plan.clone()), options.seed)?;
+            let admin = admin_with_remotes(admin.clone(), seams.clone());
+            self.begin_migration(MigrationOperator::new(admin, plan.clone()), options.seed)?;
+        }
+        let feed: Arc<Mutex<FeedLog>> = Arc::default();
+        if feeds {
+            let (admin, limit) = (admin_with_remotes(admin.clone(), seams), FeedLimit::of(options.seed));
+            self.begin_feed(FeedOperator {
+                admin,
+                router: router.clone(),
+                plan: plan.clone(),
+                limit,
+                log: feed.clone(),
+            })?;
         }
 
         let workload: Arc<Mutex<Option<Workload>>> = Arc::default();
@@ -324,8 +341,11 @@ impl Simulation {
         let settled = |cluster: &Cluster| cluster.is_ready() && cluster.split_step().is_none();
         self.until("every replica is ready, and no split is under way", WHOLE_WITHIN, settled)?;
         let operations = |workload: &Mutex<Option<Workload>>| workload.lock().as_ref().map_or(0, Workload::operations);
-        let wanted = operations(&workload) + if operated { SERVED / 6 } else { SERVED };
+        let wanted = operations(&workload) + if operated || feeds { SERVED / 6 } else { SERVED };
         self.until("operations resume", WHOLE_WITHIN, |_| operations(&workload) >= wanted)?;
+        if feeds {
+            self.finish_feed(&feed)?;
+        }
         if options.scenario == Scenario::Undelete {
             let wanted = undelete_state.lock().back + 3;
             self.until("objects are undeleted", WHOLE_WITHIN, |_| {
@@ -356,6 +376,25 @@ impl Simulation {
         self.until("the remote buckets are attached", FORMED_WITHIN, |_| attached.lock().is_some())?;
         // With a distant source, clients meet more keys that have not been copied yet.
         self.cluster.net.set_distance(SOURCE, *Rng::new(seed).pick(&[0, 30_000, 150_000]));
+        Ok(())
+    }
+
+    fn begin_feed(&mut self, operator: FeedOperator) -> Result<(), String> {
+        let log = operator.log.clone();
+        self.cluster.clients.spawn(operator.run(self.cluster.net.host(WEBHOOK)));
+        self.until("the bucket has a target", FORMED_WITHIN, |_| {
+            let log = log.lock();
+            log.phase == Phase::Faults || log.result.is_some()
+        })?;
+        log.lock().result.clone().transpose().map(drop)
+    }
+
+    fn finish_feed(&mut self, log: &Mutex<FeedLog>) -> Result<(), String> {
+        log.lock().phase = Phase::Provoking;
+        let ended = self.until("the feed is drained", DELIVERED_WITHIN, |_| log.lock().result.is_some());
+        let mut log = log.lock();
+        ended.map_err(|violation| format!("{violation}; the feed is {:?}: {}", log.phase, log.status))?;
+        self.note(log.result.take().ok_or("the feed has no result")??);
         Ok(())
     }
 

@@ -66,6 +66,8 @@ pub enum Scenario {
     Absence,
     /// The buckets are on a remote, behind a faulty cache, and are migrated while gateways and the remote fail.
     Migrate,
+    /// Events go to a webhook that fails, and clients pull changes, while shards are split and nodes are drained.
+    Feed,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -83,7 +85,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -113,6 +115,7 @@ impl Scenario {
         Self::Volumes,
         Self::Absence,
         Self::Migrate,
+        Self::Feed,
     ];
 
     /// Parses a scenario's name.
@@ -146,13 +149,24 @@ impl Scenario {
             Self::Migrate => {
                 vec![Self::Migrate, Self::Migrate, Self::Kill, Self::Power, Self::Partition, Self::Weather]
             }
+            Self::Feed => vec![
+                Self::Feed,
+                Self::Feed,
+                Self::Kill,
+                Self::Power,
+                Self::Power,
+                Self::Partition,
+                Self::Pause,
+                Self::Transfer,
+                Self::Members,
+            ],
             one => vec![one],
         }
     }
 
     /// Returns the requested node count, adjusted to what the scenario needs.
     pub fn nodes(self, asked: usize) -> usize {
-        if matches!(self, Self::Members | Self::Spread) { asked.max(4) } else { asked }
+        if matches!(self, Self::Members | Self::Spread | Self::Feed) { asked.max(4) } else { asked }
     }
 
     /// The garbage collection interval.
@@ -171,11 +185,12 @@ impl Scenario {
         Duration::from_secs(if self == Self::Collect || self.has_operator() { 15 } else { 24 * 3600 })
     }
 
-    /// The multiplier for the length of the fault phase. Moves and migrations take seconds, and must overlap with
-    /// faults.
+    /// The multiplier for the length of the fault phase. Moves, migrations and the webhook's outages take seconds, and
+    /// must overlap with faults.
     pub fn length(self) -> u64 {
         match self {
             Self::Migrate => 3,
+            Self::Feed => 2,
             _ if self.has_operator() => 2,
             _ => 1,
         }
@@ -193,7 +208,13 @@ impl Scenario {
 
     /// Whether shards are split all the time.
     pub fn splits(self) -> bool {
-        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread)
+        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed)
+    }
+
+    /// The shortest time between two requests for a split, in milliseconds.
+    pub fn split_pause_ms(self) -> u64 {
+        // Backlogs need time to grow, and every new shard takes a share of `changes-max`.
+        if self == Self::Feed { 3000 } else { 50 }
     }
 
     /// Whether clocks drift.

@@ -46,6 +46,19 @@ fn a_migration_under_faults_loses_nothing_and_reads_through_the_cache() {
     assert!(trace.contains("the cache tier had ") && !trace.contains("the cache tier had 0 hits"));
 }
 
+/// A run only passes if it has had a parked change, a gap or a refused write, depending on its seed.
+#[test]
+fn events_arrive_in_order_under_faults_or_a_gap_is_announced() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    for (seed, limit) in [("1", "Ample"), ("2", "Overflows"), ("4", "Strict")] {
+        let path = dir.path().join(seed);
+        let (sound, text) = sim(&["feed", "--seed", seed, "--safety", "3", "--trace", &path.display().to_string()]);
+        assert!(sound, "{text}");
+        let trace = std::fs::read_to_string(path).expect("a trace was written");
+        assert!(trace.contains(&format!("the feed ({limit}) had ")), "seed {seed} has no summary of its feed");
+    }
+}
+
 #[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);

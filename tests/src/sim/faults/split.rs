@@ -26,7 +26,7 @@ impl Adversary {
         if now < self.split_ms || cluster.split_step().is_some() {
             return None;
         }
-        self.split_ms = now + 50 + self.rng.below(200);
+        self.split_ms = now + self.scenario.split_pause_ms() + self.rng.below(200);
         let (root, shards) = (leader_of(cluster, GroupId::ROOT)?, cluster.shards());
         let shard = *match self.scenario {
             Scenario::Cascade => shards.keys().last(),

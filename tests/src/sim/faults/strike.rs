@@ -10,6 +10,7 @@ use holdfast_wire::service::Body;
 
 use super::{Adversary, Event, GROWN, leader};
 use crate::sim::cluster::{Cluster, RunState, name};
+use crate::sim::feed::WEBHOOK;
 use crate::sim::scenario::Scenario;
 use crate::sim::source::SOURCE;
 
@@ -27,6 +28,7 @@ impl Adversary {
         match scenario {
             Scenario::Mixed | Scenario::Collect | Scenario::Election | Scenario::Calm | Scenario::Undelete => None,
             Scenario::Migrate => self.disturb_migration(cluster, now),
+            Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
             Scenario::Kill if self.rng.percent(15) => Some(self.kill_gateway(cluster)),
             Scenario::Kill => {
                 cluster.kill(one);
@@ -213,9 +215,22 @@ impl Adversary {
             4 => (gateway, SOURCE),
             _ => (SOURCE, gateway),
         };
+        Some(self.hold_back(cluster, from, to, now))
+    }
+
+    fn disturb_delivery(&mut self, cluster: &mut Cluster, now: u64) -> Event {
+        let gateway = *self.rng.pick(&["g1", "g2"]);
+        match self.rng.below(4) {
+            0 => self.hold_back(cluster, gateway, WEBHOOK, now),
+            1 => self.hold_back(cluster, WEBHOOK, gateway, now),
+            _ => self.kill_gateway(cluster),
+        }
+    }
+
+    fn hold_back(&mut self, cluster: &Cluster, from: &str, to: &str, now: u64) -> Event {
         cluster.net.cut(from, to);
         self.heal_ms = Some(now + 200 + self.rng.below(4000));
-        Some(format!("messages from {from} to {to} are held back"))
+        format!("messages from {from} to {to} are held back")
     }
 
     fn partition(&mut self, cluster: &mut Cluster, one: usize, now: u64) -> Event {

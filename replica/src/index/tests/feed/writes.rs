@@ -12,7 +12,7 @@ use holdfast_wire::feed::{Actor, Change, ChangeId, ChangeKind, FeedResponse, Gap
 use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, LockMode, Retention};
-use holdfast_wire::request::{Amend, Amendment, DeleteKey, PutObject, RenameObject, Write, WriteOutcome};
+use holdfast_wire::request::{Amend, Amendment, DeleteKey, PutObject, Refusal, RenameObject, Write, WriteOutcome};
 use holdfast_wire::usage::Quota;
 
 use super::{BUCKET, LEDGER, Shard, THUMBS};
@@ -199,11 +199,14 @@ fn lifecycle_changes_have_kinds_of_their_own() {
 }
 
 #[test]
-fn a_pause_suspends_lifecycle_and_ends_with_the_last_strict_reader() {
+fn a_pause_suspends_writes_and_lifecycle_and_ends_with_the_last_strict_reader() {
     let mut shard = Shard::with_readers(&[LEDGER, THUMBS]);
     shard.set_lifecycle(Versioning::Off);
     shard.put("a");
     shard.command(FeedCommand::Pause(true));
+    for write in [put("b", inline("body")), delete(&["a"])] {
+        assert_eq!(shard.apply(write), CommandOutcome::Written(WriteOutcome::Refused(Refusal::BacklogFull)));
+    }
     assert_eq!(shard.expire(1000, 1), []);
     shard.set_readers(&[THUMBS]);
     assert!(!shard.feed().extent.paused);

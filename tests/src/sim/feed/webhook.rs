@@ -1,0 +1,146 @@
+//! The simulated webhook. It has outages and slow periods, loses responses, and refuses single events.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_wire::seam::Net;
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Empty};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::check::Event;
+use super::{FeedLimit, FeedLog, Phase, records};
+use crate::rng::Rng;
+
+/// The name of its host.
+pub const WEBHOOK: &str = "w1";
+pub const WEBHOOK_ADDRESS: &str = "w1:8080";
+/// The webhook refuses every fourth version of the keys with this suffix. It accepts their other events, so that a
+/// sender that ignores parked changes gets out of order.
+pub const POISONED: &str = ".bad";
+/// Some refused events are accepted after this many attempts, which is enough for them to be parked first.
+const REFUSALS: u32 = 7;
+
+pub struct Webhook {
+    log: Arc<Mutex<FeedLog>>,
+    limit: FeedLimit,
+    behaviour: Mutex<Behaviour>,
+}
+
+struct Behaviour {
+    rng: Rng,
+    health: Health,
+    /// When the health changes next.
+    until: Instant,
+    /// How many more times each poisoned event is refused.
+    refusals: BTreeMap<Event, u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Health {
+    Up,
+    Slow,
+    Down,
+}
+
+enum Reaction {
+    /// Accepts the events after a delay.
+    Confirm(Duration),
+    /// Accepts the events, and closes the connection without a response.
+    Disconnect,
+    Refuse(StatusCode),
+}
+
+impl Webhook {
+    pub fn new(log: Arc<Mutex<FeedLog>>, limit: FeedLimit, rng: Rng) -> Arc<Self> {
+        let behaviour = Behaviour { rng, health: Health::Down, until: Instant::now(), refusals: BTreeMap::new() };
+        Arc::new(Self { log, limit, behaviour: Mutex::new(behaviour) })
+    }
+
+    pub async fn serve(self: Arc<Self>, net: Arc<dyn Net>) {
+        let listener = net.listen(WEBHOOK_ADDRESS).await.expect("the simulated port is free");
+        let mut connections = JoinSet::new();
+        while let Ok((stream, _)) = listener.accept().await {
+            while connections.try_join_next().is_some() {}
+            let webhook = self.clone();
+            let service = service_fn(move |request| webhook.clone().respond(request));
+            connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
+        }
+    }
+
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Empty<Bytes>>> {
+        let body = request.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+        let records = records(&serde_json::from_slice(&body)?);
+        let events: Vec<Event> = records.iter().filter(|record| !record.is_gap()).map(Event::from).collect();
+        let gaps = (records.len() - events.len()) as u64;
+        let phase = self.log.lock().phase;
+        let reaction = self.behaviour.lock().react(phase, self.limit, &events);
+        let mut response = Response::new(Empty::new());
+        match reaction {
+            Reaction::Confirm(delay) => sleep(delay).await,
+            Reaction::Disconnect => {}
+            Reaction::Refuse(status) => {
+                *response.status_mut() = status;
+                return Ok(response);
+            }
+        }
+        let mut log = self.log.lock();
+        log.arrivals.extend(events);
+        log.gaps += gaps;
+        match reaction {
+            Reaction::Disconnect => Err(io::ErrorKind::ConnectionAborted.into()),
+            Reaction::Confirm(_) | Reaction::Refuse(_) => Ok(response),
+        }
+    }
+}
+
+impl Behaviour {
+    fn react(&mut self, phase: Phase, limit: FeedLimit, events: &[Event]) -> Reaction {
+        let health = match phase {
+            Phase::Preparing | Phase::Draining | Phase::Drained => return Reaction::Confirm(Duration::ZERO),
+            Phase::Faults => self.current_health(),
+            Phase::Provoking if limit == FeedLimit::Ample => Health::Up,
+            Phase::Provoking => Health::Down,
+        };
+        match health {
+            Health::Down => Reaction::Refuse(StatusCode::SERVICE_UNAVAILABLE),
+            _ if events.iter().any(|event| self.refuses(event)) => Reaction::Refuse(StatusCode::BAD_REQUEST),
+            // This is longer than a sender waits.
+            Health::Slow if self.rng.percent(3) => Reaction::Confirm(Duration::from_secs(12)),
+            Health::Slow => Reaction::Confirm(Duration::from_millis(self.rng.below(2000))),
+            Health::Up if self.rng.percent(1) => Reaction::Disconnect,
+            Health::Up => Reaction::Confirm(Duration::from_millis(self.rng.below(10))),
+        }
+    }
+
+    fn current_health(&mut self) -> Health {
+        if Instant::now() >= self.until {
+            self.health = match self.health {
+                Health::Up => *self.rng.pick(&[Health::Down, Health::Down, Health::Slow]),
+                Health::Slow | Health::Down => Health::Up,
+            };
+            let longest_ms = if self.health == Health::Up { 5000 } else { 2500 };
+            self.until = Instant::now() + Duration::from_millis(500 + self.rng.below(longest_ms));
+        }
+        self.health
+    }
+
+    fn refuses(&mut self, event: &Event) -> bool {
+        if !event.key.ends_with(POISONED) || event.size.is_none_or(|size| size % 4 != 1) {
+            return false;
+        }
+        let left = self.refusals.entry(event.clone()).or_insert_with(|| *self.rng.pick(&[2, REFUSALS, u32::MAX]));
+        let refused = *left > 0;
+        *left = left.saturating_sub(1);
+        refused
+    }
+}
