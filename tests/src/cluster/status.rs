@@ -33,6 +33,9 @@ pub struct GroupStatus {
     pub term: u64,
     /// Voters by node id.
     pub voters: Vec<u64>,
+    /// The nodes that are receiving a copy.
+    #[serde(default)]
+    pub arriving: Vec<u64>,
     /// Members as they last reported.
     pub members: Vec<MemberStatus>,
 }

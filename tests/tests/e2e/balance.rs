@@ -8,6 +8,7 @@ use holdfast_tests::check::replicas::{agreement, sound};
 use holdfast_tests::client::meanwhile::{RequestTimings, meanwhile};
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::disk::{Disk, Kind};
+use holdfast_tests::cluster::status::GroupStatus;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::history::gap::percentile;
@@ -96,8 +97,6 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
         );
         assert_eq!(after.failed, Vec::<String>::new());
         cluster.ready().await?;
-        let replicas = cluster.verified(true).await?;
-        assert!(agreement(&replicas).passed() && sound(&replicas).passed(), "{replicas:?}");
         if !disks.is_empty() {
             let close = || async {
                 let used: Vec<f64> = disks.iter().map(used).collect();
@@ -109,12 +108,37 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
             let used = wait::until("disks to be used alike", EVEN_WITHIN, close).await?;
             println!("FIGURE three nodes become six: disks are used to {used:.0?} %");
         }
+        finish_moves(cluster).await?;
+        let replicas = cluster.verified(true).await?;
+        assert!(agreement(&replicas).passed() && sound(&replicas).passed(), "{replicas:?}");
         if let Some(path) = std::env::var_os("PLOT") {
             std::fs::write(path, draw(&seen.into_inner().expect("nobody panics"), began, &[before, after]))?;
         }
         Ok(())
     })
     .await;
+}
+
+/// Pauses rebalancing and waits for the moves in progress. The planner may go on after the counts are even, and a node
+/// that is stopped while it receives a copy lacks blobs.
+async fn finish_moves(cluster: &Cluster) -> Test {
+    let (code, said) = cluster.holdfast(0, &["cluster", "rebalance", "pause"]).await?;
+    assert_eq!(code, Some(0), "{said}");
+    let probe = || async {
+        for at in 0..NODES {
+            let status = cluster.status(at).await.map_err(|error| error.to_string())?;
+            let moving = |group: &&GroupStatus| {
+                !group.arriving.is_empty()
+                    || group.members.len() != 3
+                    || group.members.iter().any(|member| member.missing_blobs > 0)
+            };
+            if let Some(group) = status.groups.iter().find(moving) {
+                return Err(format!("{group:?}"));
+            }
+        }
+        Ok(())
+    };
+    Ok(wait::until("the moves in progress to end", EVEN_WITHIN, probe).await?)
 }
 
 /// Percent of a disk.
