@@ -11,6 +11,7 @@ use holdfast_wire::histogram::Histogram;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use http::StatusCode;
 
+use crate::feed::delivery::DeliveryCounters;
 use crate::guard::refusal::RefusalCause;
 use crate::operation::Operation;
 use crate::trace::RequestTap;
@@ -18,8 +19,8 @@ use crate::trace::RequestTap;
 const OPERATIONS: usize = Operation::ALL.len();
 const CAUSES: usize = RefusalCause::ALL.len();
 /// The status codes that have their own counter. All others share one.
-const CODES: [u16; 22] =
-    [200, 204, 206, 301, 304, 307, 400, 401, 403, 404, 405, 408, 409, 411, 412, 413, 416, 429, 500, 501, 503, 507];
+const CODES: [u16; 23] =
+    [200, 204, 206, 301, 304, 307, 400, 401, 403, 404, 405, 408, 409, 410, 411, 412, 413, 416, 429, 500, 501, 503, 507];
 
 /// The metrics of one operation.
 #[derive(Debug, Default)]
@@ -41,6 +42,7 @@ pub struct GatewayMetrics {
     accepted: AtomicU64,
     in_flight: AtomicU64,
     tap: RequestTap,
+    deliveries: DeliveryCounters,
 }
 
 impl Default for GatewayMetrics {
@@ -55,6 +57,7 @@ impl Default for GatewayMetrics {
             accepted: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             tap: RequestTap::default(),
+            deliveries: DeliveryCounters::default(),
         }
     }
 }
@@ -85,6 +88,11 @@ impl GatewayMetrics {
     /// The tap to which completed requests are published.
     pub fn tap(&self) -> &RequestTap {
         &self.tap
+    }
+
+    /// The counters of event deliveries.
+    pub(crate) fn deliveries(&self) -> &DeliveryCounters {
+        &self.deliveries
     }
 
     /// Counts a rejection.
@@ -165,6 +173,7 @@ pub fn collect(page: &mut MetricsPage<'_>, metrics: &GatewayMetrics) -> fmt::Res
     ] {
         page.counter(name, help, unlabeled(read(counter)))?;
     }
+    metrics.deliveries.collect(page)?;
     page.gauge("holdfast_gateway_connections", "Connections currently open.", unlabeled(metrics.connections()))?;
     page.gauge("holdfast_gateway_requests_in_flight", "Requests currently in progress.", unlabeled(metrics.in_flight()))
 }
