@@ -379,10 +379,10 @@ impl Index {
         self.0.state.read().resident.kept
     }
 
-    /// Whether many remembered requests are old enough to be forgotten. Only a new request makes the state machine
-    /// forget any.
-    pub fn has_stale_requests(&self, now_ms: u64) -> bool {
-        self.0.writer.lock().requests.leaving(now_ms).count() == requests::EVICT_BATCH_SIZE
+    /// From when a new request would evict a full batch of remembered ones, in Unix milliseconds. Returns `None` if too
+    /// few are remembered, or an entry is being applied.
+    pub fn requests_stale_at(&self) -> Option<u64> {
+        self.0.writer.try_lock()?.requests.stale_at()
     }
 
     /// See [`IndexReader::object`].

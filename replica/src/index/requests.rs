@@ -78,6 +78,12 @@ impl Requests {
             .map(|(_, (index, _))| *index)
     }
 
+    /// The time from which a new request evicts a full batch; `None` if too few are kept for that.
+    pub fn stale_at(&self) -> Option<u64> {
+        let batch = self.pages.iter().flat_map(|page| &page.order).skip(self.forgotten).take(EVICT_BATCH_SIZE);
+        (self.len >= KEEP + EVICT_BATCH_SIZE).then(|| batch.map(|(_, entered_ms)| entered_ms + KEEP_MS).max())?
+    }
+
     /// Evicts the oldest `count` requests.
     pub fn forget(&mut self, count: usize) {
         self.len -= count;
@@ -116,6 +122,14 @@ mod tests {
         assert_eq!(filled(KEEP + 9, 0).leaving(KEEP_MS).count(), 10);
         assert_eq!(filled(KEEP + 1000, 0).leaving(KEEP_MS).count(), EVICT_BATCH_SIZE);
         assert_eq!(filled(KEEP + 9, 1000).leaving(0).count(), 0, "a clock that went back forgets nothing");
+    }
+
+    #[test]
+    fn a_full_batch_is_evicted_from_the_time_at_which_it_is_stale() {
+        assert_eq!(filled(KEEP + EVICT_BATCH_SIZE - 1, 7).stale_at(), None);
+        let requests = filled(KEEP + EVICT_BATCH_SIZE, 7);
+        assert_eq!(requests.stale_at(), Some(7 + KEEP_MS));
+        assert_eq!(requests.leaving(7 + KEEP_MS).count(), EVICT_BATCH_SIZE);
     }
 
     #[test]

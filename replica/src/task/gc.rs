@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::try_join_all;
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::id::{BlobId, GroupId, RequestId};
+use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Seams;
 use tokio::time::{Instant, sleep_until};
 
@@ -39,8 +38,6 @@ const FULL_STATE_TTL: Duration = Duration::from_secs(30);
 const ROUNDS_PER_RESCAN: u64 = 240;
 /// The number of trash rows per batch.
 const PAGE: usize = 1000;
-/// Commands that are proposed together to displace stale requests, 64 each.
-const DISPLACING_COMMANDS: usize = 32;
 /// Deleted objects may take the disk's size divided by this. Beyond that, the oldest are purged early.
 const UNDELETE_DISK_DIVISOR: u64 = 20;
 const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));
@@ -189,8 +186,7 @@ impl GarbageCollector {
             || group.leads()
                 && (index.kept().bytes > self.undelete_limit()
                     || index.reader().forget_batch(before(self.settings.undelete))?.is_some()
-                    || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
-                    || index.has_stale_requests(at_ms)))
+                    || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
     async fn collect(&mut self, group: &RaftGroup, full: bool, activity: &Activity) {
@@ -279,23 +275,17 @@ impl GarbageCollector {
         }
     }
 
-    /// Removes the records of old trash, completed uploads and requests. An idle group proposes nothing, so that it
-    /// stays quiescent.
+    /// Removes the records of old trash and completed uploads. An idle group proposes nothing, so that it stays
+    /// quiescent.
     async fn remove_old_records(&self, group: &RaftGroup) -> Result<(), String> {
-        let member = &self.custody.member;
-        let (until, before_ms) = (Instant::now() + PURGE_TIME_BUDGET, member.now_ms().saturating_sub(TRASH_MS));
-        // The command has a request id, because only a new request displaces stale ones.
-        let collect = |_| {
-            let request = RequestId(self.seams.random.next_u128());
-            group.propose(Some(request), Command::Collect { before_ms }, AckMode::Majority, until + PROPOSAL_TIMEOUT)
-        };
-        while Instant::now() < until {
-            let commands = match group.index().reader().is_collectable(before_ms).map_err(|error| error.to_string())? {
-                true => 1,
-                false if group.index().has_stale_requests(member.now_ms()) => DISPLACING_COMMANDS,
-                false => break,
-            };
-            try_join_all((0..commands).map(collect)).await.map_err(|error| error.to_string())?;
+        let (until, now_ms) = (Instant::now() + PURGE_TIME_BUDGET, self.custody.member.now_ms());
+        let before_ms = now_ms.saturating_sub(TRASH_MS);
+        while Instant::now() < until
+            && group.index().reader().is_collectable(before_ms).map_err(|error| error.to_string())?
+        {
+            let collect =
+                group.propose(None, Command::Collect { before_ms }, AckMode::Majority, until + PROPOSAL_TIMEOUT);
+            collect.await.map_err(|error| error.to_string())?;
             THROTTLE.pause().await;
         }
         Ok(())

@@ -13,6 +13,7 @@
 //! | `peers` | The layout, addresses, durable marks and Raft timers follow the peers' heartbeats. |
 //! | `plan` | Every node has its share of replicas and leaderships. |
 //! | `repair` | This node has an intact copy of every blob that its indexes reference. |
+//! | `requests` | An idle group remembers no expired request IDs. |
 //! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
 //! | `scrub` | All stored data is verified periodically. |
 //! | [`slow_disk`] | A node whose disk is slow leads no group. |
@@ -37,6 +38,7 @@ mod orphans;
 pub(crate) mod peers;
 pub(crate) mod plan;
 pub(crate) mod repair;
+pub(crate) mod requests;
 pub(crate) mod root;
 pub(crate) mod scrub;
 pub mod slow_disk;

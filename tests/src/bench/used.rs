@@ -49,7 +49,7 @@ pub const HISTORIES: [(&str, History); 4] = [
 ];
 
 pub const HEAD: &str = "µs of CPU an operation, a minute after the deletions: fresh → used (ratio)\n\n\
-    | | index, KiB (peak) | idle, per second | list one key | list one version | list uploads | get | put | delete | commands over 50 ms |\n\
+    | | index, KiB: before, after a minute, later | idle, per second | list one key | list one version | list uploads | get | put | delete | commands over 50 ms |\n\
     |---|---|---|---|---|---|---|---|---|---|";
 
 /// Prints the row of a history of `rows` rows.
@@ -63,7 +63,7 @@ pub async fn print((name, history): (&str, History), rows: u64, turns: usize, op
     }
     let peak = create_and_delete(&clusters[1], history, rows).await?;
     tokio::time::sleep(SETTLE).await;
-    let mut cells = vec![format!("{:.0} ({peak:.0})", index_kib(&clusters[1]).await?)];
+    let (settled, settled_kib, mut cells) = (Instant::now(), index_kib(&clusters[1]).await?, Vec::new());
 
     let cell = |[fresh, used]: [f64; 2]| format!("{fresh:.0} → {used:.0} ({:.1})", used / fresh);
     let idle = async |at: usize| {
@@ -74,6 +74,10 @@ pub async fn print((name, history): (&str, History), rows: u64, turns: usize, op
         cpu_us(&clusters[at], seconds).await
     };
     cells.push(cell(medians(turns, idle).await?));
+    // Request IDs are kept for a minute, so their space can only be reclaimed after it.
+    tokio::time::sleep((SETTLE / 2).saturating_sub(settled.elapsed())).await;
+    let (seconds, later_kib) = ((SETTLE + settled.elapsed()).as_secs(), index_kib(&clusters[1]).await?);
+    cells.insert(0, format!("{peak:.0}, {settled_kib:.0}, {later_kib:.0} after {seconds} s"));
     let list = |name: &str, value: &str| Call::bucket(Method::GET, BUCKET).query(name, value).query("prefix", "d/");
     let live = |method: Method, number: u64| Call::object(method, BUCKET, &key(LIVE, number % LIVE_OBJECTS));
     let operations: [&dyn Fn(u64) -> Call; 6] = [

@@ -14,6 +14,7 @@ use crate::task::members::MembershipWorker;
 use crate::task::peers::{LayoutSync, MarkCollector, TimerReview};
 use crate::task::plan::Planner;
 use crate::task::repair::RepairWorker;
+use crate::task::requests::RequestEvictor;
 use crate::task::root::RootWorker;
 use crate::task::scrub::ScrubWorker;
 use crate::task::slow_disk::SlowDiskMonitor;
@@ -77,6 +78,8 @@ impl Host {
             },
             state: GcState::default(),
         });
+        let evictor = RequestEvictor { member: member(), random: self.seams.random.clone() };
+        workers.spawn(PerGroup::new(groups(), evictor));
         workers.spawn(ScrubWorker {
             scrub: handler.scrub.clone(),
             groups: groups(),
