@@ -11,6 +11,9 @@ pub const DELETE_MARKER: &str = "ObjectRemoved:DeleteMarkerCreated";
 /// The size of each current object, by key.
 pub type Listing = BTreeMap<String, u64>;
 
+/// The events of each key in the order of arrival, each with the position of its write.
+type EventsByKey<'a> = BTreeMap<&'a str, Vec<(usize, &'a Event)>>;
+
 /// A write that changes its key.
 #[derive(Clone, Debug)]
 pub struct Write {
@@ -148,12 +151,12 @@ impl History {
         Ok(())
     }
 
-    /// Groups events by key, each with the position of its write.
+    /// Finds the write of each event. `invariant` is violated if there is none.
     fn match_up<'a>(
         &self,
         invariant: &str,
         events: impl Iterator<Item = &'a Event>,
-    ) -> Result<BTreeMap<&'a str, Vec<(usize, &'a Event)>>, String> {
+    ) -> Result<EventsByKey<'a>, String> {
         let mut by_key: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for event in events {
             let position = self.0.get(&event.key).and_then(|history| history.position(event));
