@@ -6,6 +6,7 @@
 # make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remote buckets, migration and mc against real MinIO, SeaweedFS and Garage (requires micromamba)
+#                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
@@ -22,7 +23,7 @@
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
-# make bench             benchmark a local cluster; ARGS=peers, scale or cache (docs/performance.md)
+# make bench             benchmark a local cluster; ARGS=peers, scale, cache or events (docs/performance.md)
 # make console-pictures  take the screenshots for docs/console.md
 # make growth            scale from three nodes to six under load; draws docs/growth.svg
 
@@ -43,6 +44,8 @@ S3CMD := 2.4.0
 PLAYWRIGHT := 1.66.1
 AXE := 0.1.8
 MOTO := 5.2.7
+STANDARDWEBHOOKS := 1.4.2
+CONFLUENT_KAFKA := 2.16.2
 # Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
 build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
@@ -169,7 +172,8 @@ toolchain:
 	  || rustup toolchain install $(TOOLCHAIN) --profile minimal --component clippy --component rustfmt
 
 tools:
-	@AWSCLI="$(AWSCLI)" BOTO3="$(BOTO3)" S3CMD="$(S3CMD)" PLAYWRIGHT="$(PLAYWRIGHT)" AXE="$(AXE)" MOTO="$(MOTO)" .ci/tools
+	@AWSCLI="$(AWSCLI)" BOTO3="$(BOTO3)" S3CMD="$(S3CMD)" PLAYWRIGHT="$(PLAYWRIGHT)" AXE="$(AXE)" MOTO="$(MOTO)" \
+	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" .ci/tools
 
 fmt:
 	cargo fmt --all --check

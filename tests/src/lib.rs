@@ -16,6 +16,7 @@ pub mod cluster;
 pub mod failure;
 pub mod fault;
 pub mod history;
+pub mod nats;
 pub mod plot;
 pub mod prove;
 pub mod proxy;
