@@ -23,6 +23,7 @@ mod resource;
 mod sdk;
 mod text;
 mod tls;
+mod watch;
 
 use std::process::ExitCode;
 

@@ -2,6 +2,7 @@
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
+use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal};
 use http::header::{ALLOW, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderName, LAST_MODIFIED, RETRY_AFTER};
@@ -11,6 +12,7 @@ use s3s::{S3Error, S3ErrorCode, s3_error};
 use crate::body::IntakeError;
 use crate::call::BadArgument;
 use crate::checksum::claim::{ChecksumClaimError, ChecksumMismatch};
+use crate::feed::rules::RuleError;
 use crate::header::{SEQ, http_date};
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
@@ -29,7 +31,13 @@ impl From<BadArgument> for S3Error {
 
 /// 503 `SlowDown` with `Retry-After`, which asks the client to retry shortly.
 pub fn slow_down() -> S3Error {
-    with_headers(s3_error!(SlowDown, "Please try again."), [(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_S))])
+    retry_later("Please try again.")
+}
+
+/// Like [`slow_down`], with a message that names the cause.
+pub fn retry_later(message: &'static str) -> S3Error {
+    let error = S3Error::with_message(S3ErrorCode::SlowDown, message);
+    with_headers(error, [(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_S))])
 }
 
 /// An error whose code s3s does not know.
@@ -78,11 +86,35 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::BucketNotEmpty => s3_error!(BucketNotEmpty),
         RootRefusal::BucketState(conflict) => custom("InvalidBucketState", StatusCode::CONFLICT, conflict.to_string()),
         RootRefusal::QuotaExceeded => quota_exceeded(),
+        RootRefusal::Feed(refusal) => of_feed(&refusal),
         RootRefusal::NoSuchNode
         | RootRefusal::TooFewNodes
         | RootRefusal::Identity(_)
         | RootRefusal::Remote(_)
         | RootRefusal::Split(_) => S3Error::with_message(S3ErrorCode::InvalidRequest, refusal.to_string()),
+    }
+}
+
+/// The S3 error for a refused change to a bucket's feed.
+pub fn of_feed(refusal: &FeedRefusal) -> S3Error {
+    let code = match refusal {
+        FeedRefusal::NoSuchTarget(_) | FeedRefusal::TooManyTargets => S3ErrorCode::InvalidArgument,
+        FeedRefusal::Undelivered => {
+            return custom("BucketHasUndeliveredEvents", StatusCode::CONFLICT, refusal.to_string());
+        }
+        // The reason names nodes, which only operators may learn.
+        FeedRefusal::TooEarly(reason) => {
+            tracing::warn!(reason, "refused to enable a change feed before the rolling upgrade has finished");
+            return s3_error!(InvalidRequest, "Events are not available until every node has been upgraded.");
+        }
+    };
+    S3Error::with_message(code, refusal.to_string())
+}
+
+impl From<RuleError> for S3Error {
+    fn from(error: RuleError) -> Self {
+        let code = if error.is_unsupported() { S3ErrorCode::NotImplemented } else { S3ErrorCode::InvalidArgument };
+        Self::with_message(code, error.to_string())
     }
 }
 
@@ -106,6 +138,10 @@ fn of_shard(refusal: Refusal) -> S3Error {
         Refusal::InvalidPartOrder => s3_error!(InvalidPartOrder),
         Refusal::PartTooSmall { .. } => s3_error!(EntityTooSmall),
         Refusal::QuotaExceeded => quota_exceeded(),
+        Refusal::BacklogFull => retry_later(
+            "The bucket has too many undelivered events for a strict notification target. Writes resume when the \
+             target has caught up.",
+        ),
         Refusal::SourceChanged
         | Refusal::WrongShard
         | Refusal::Moved(_)
@@ -220,6 +256,7 @@ mod tests {
             RouteError::Unknown(String::new()),
             RouteError::Refused(Refusal::SourceChanged),
             RouteError::Refused(Refusal::WrongShard),
+            RouteError::Refused(Refusal::BacklogFull),
         ] {
             let error = of_route(error);
             assert_eq!(error.code(), &S3ErrorCode::SlowDown);

@@ -78,6 +78,11 @@ impl Limits {
         Self { max_connections: connections as usize, max_in_flight, ..self }
     }
 
+    /// How many requests may pull changes or listen for them at a time. They do not count as requests in flight.
+    pub fn max_watchers(&self) -> u64 {
+        self.max_connections.div_ceil(16) as u64
+    }
+
     /// How many slow or paused downloads are kept. Each holds about a window of memory.
     pub fn max_paused(&self) -> usize {
         (self.max_in_flight_bytes / self.body_window).min(self.max_in_flight / 2) as usize

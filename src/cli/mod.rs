@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::command::{CommandResult, Program, Run, examples};
-use crate::{backup, import, process, resource};
+use crate::{backup, import, process, resource, watch};
 
 pub use self::help::in_one_line;
 
@@ -48,6 +48,8 @@ commands! {
         Bucket(resource::bucket::command::BucketCommand),
         Lifecycle(resource::lifecycle::command::LifecycleCommand),
         Undelete(resource::undelete::command::UndeleteCommand),
+        Watch(watch::WatchCommand),
+        Parked(resource::parked::command::ParkedCommand),
     }
     "Control access" {
         User(resource::user::command::UserCommand),
@@ -63,7 +65,7 @@ commands! {
         Health(resource::health::command::HealthCommand),
         Scrub(resource::scrub::command::ScrubArgs),
     }
-    "Migrate from other S3 stores" {
+    "Connect to other S3 stores and to notification targets" {
         Import(import::command::ImportCommand),
         Remote(resource::remote::command::RemoteCommand),
         Migrate(resource::migration::command::MigrateCommand),

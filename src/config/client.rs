@@ -45,7 +45,7 @@ pub struct ImportConfig {
 }
 
 impl ImportConfig {
-    /// The part of the settings that `holdfast import` needs.
+    /// The part of the settings that `holdfast import` and `holdfast watch` need.
     pub fn new(layer: &Layer, read: ReadFile<'_>) -> Result<Self, ConfigError> {
         let from = ConfigReader { layer, read };
         let key = from.root(CommandRole::Gateway)?.expect("a gateway without a root key is refused");

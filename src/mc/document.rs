@@ -16,12 +16,11 @@ use crate::resource::provision::minio::{ELEMENTS, translate};
 pub const PREDEFINED: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
 
 /// S3 actions of MinIO that AWS does not have, or spells differently.
-const MINIO_ACTIONS: [&str; 9] = [
+const MINIO_ACTIONS: [&str; 8] = [
     "DeleteBucketCors",
     "ForceDeleteBucket",
     "GetBucketCors",
     "HeadBucket",
-    "ListenBucketNotification",
     "ListenNotification",
     "PutBucketCors",
     "PutObjectFanOut",
@@ -72,9 +71,26 @@ pub fn predefined(name: &str) -> Option<Value> {
 /// The original of a stored policy. If it has none, or was changed by other means since, the policy itself.
 pub fn shown(now: &Identities, name: &str) -> Option<Value> {
     let stored = now.policies.get(name)?;
-    let is_current = |original: &Value| MinioPolicy::new(original).is_ok_and(|policy| policy.translated == *stored);
+    let is_current = |original: &Value| {
+        let is_stored = |text: &str| text == stored || without_listening(text) == from_text(stored);
+        MinioPolicy::new(original).is_ok_and(|policy| policy.translated.as_str().is_some_and(is_stored))
+    };
     let original = records::original(now, name).map(|text| from_text(&text)).filter(is_current);
     Some(original.unwrap_or_else(|| merged([from_text(stored)].into_iter())))
+}
+
+/// A translation as releases without `s3:ListenBucketNotification` stored it.
+fn without_listening(text: &str) -> Value {
+    let mut policy = from_text(text);
+    if let Some(statements) = policy.get_mut("Statement").and_then(Value::as_array_mut) {
+        statements.retain_mut(|statement| {
+            statement.get_mut("Action").and_then(Value::as_array_mut).is_none_or(|actions| {
+                actions.retain(|action| action != "s3:ListenBucketNotification");
+                !actions.is_empty()
+            })
+        });
+    }
+    policy
 }
 
 /// One policy with the statements of all `documents`.
@@ -137,6 +153,17 @@ mod tests {
 
     fn read(statement: Value) -> Result<Value, String> {
         MinioPolicy::new(&json!({ "statement": [statement] })).map(|policy| policy.translated)
+    }
+
+    #[test]
+    fn a_translation_from_before_listening_is_still_recognized() {
+        let allow = |actions: &[&str]| {
+            let policy = read(json!({ "Effect": "Allow", "Action": actions, "Resource": "arn:aws:s3:::b" })).unwrap();
+            policy.as_str().unwrap().to_owned()
+        };
+        let (now, earlier) = (allow(&["s3:ListBucket", "s3:ListenBucketNotification"]), allow(&["s3:ListBucket"]));
+        assert_ne!(now, earlier);
+        assert_eq!(without_listening(&now), from_text(&earlier));
     }
 
     #[test]

@@ -100,6 +100,7 @@ pub async fn start(
     let keyring = Arc::new(keyring);
     gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
+    gateway.background = config.background;
     gateway.sampling = config.sampling;
     gateway.minio.clone_from(&minio);
     let mut s3 = S3Config::new(root.access.clone());
@@ -111,7 +112,7 @@ pub async fn start(
     s3.keys = config.encryption_keys.clone().map(|keys| keys as _);
     s3.customer_keys_over_http = config.customer_keys_over_http;
     let service = S3Service::new(router.clone(), seams.random.clone(), s3);
-    let service = service.with_remotes(remotes).with_cache(cache);
+    let service = service.with_remotes(remotes, seams).with_cache(cache);
     let view = router.clone();
     let readiness: Readiness = Arc::new(move || {
         let reasons = ops::not_ready(view.view().as_deref(), &[], false);

@@ -200,6 +200,10 @@ pub fn run(data: &[u8]) {
         let Ok(InspectedRequest { operation, .. }) = guard::inspect(&parts, domains, &Limits::default()) else {
             return;
         };
+        // The gateway's route takes these requests before s3s selects an operation.
+        if operation.watches() {
+            return;
+        }
         let bucket = guard::bucket(&parts, domains);
         let shown = format!("{} {} {:?}", parts.method, parts.uri, parts.headers);
         let host = parts.headers["host"].to_str().expect("it was made so").to_owned();

@@ -6,6 +6,8 @@
 //! ```
 //! Only [`AccessChecker::authorize`] creates an [`AccessPermit`], and no operation runs without one.
 
+mod standing;
+
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
@@ -13,6 +15,7 @@ use holdfast_wire::elsewhere::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+pub use self::standing::{FeedGrant, StandingAccess};
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
 use super::facts::CallerContext;
 use super::keyring::Keyring;

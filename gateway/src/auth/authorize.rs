@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use super::facts::{CallerContext, RequestFacts};
 use super::required::{RequiredAction, RequirementReason, ResourceRef};
 use crate::call::{DecisionSubject, ObjectFingerprint, Params, Tags, named};
+use crate::feed::FeedSource;
 use crate::ownership::{self, Ownership};
 use crate::policy::acl::{self, AclVerdict, Acls, OwnedAcl};
 use crate::policy::evaluate::{SHOW_BUCKET, SHOW_BY_PREFIX};
@@ -56,6 +57,11 @@ pub trait BucketSource: Send + Sync + 'static {
 
     /// An open multipart upload that is stored in this cluster.
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable>;
+
+    /// The change feeds of these buckets. Without them, pulling and listening return 501.
+    fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
+        None
+    }
 }
 
 /// The attributes of an object that authorization depends on.
@@ -133,6 +139,10 @@ impl BucketSource for Router {
             Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchUpload)) => Ok(None),
             Err(_) => Err(RecordUnavailable),
         }
+    }
+
+    fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
+        Some(Arc::new(self.clone()))
     }
 }
 

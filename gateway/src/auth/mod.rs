@@ -18,7 +18,7 @@ pub mod sign;
 pub(crate) mod slashes;
 mod upload;
 
-pub use self::access::{AccessChecker, AccessPermit};
+pub use self::access::{AccessChecker, AccessPermit, FeedGrant, StandingAccess};
 pub use self::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 pub use self::keyring::{IdentitySource, Keyring, SecretProvider};
 pub use self::keys::{KeyError, RootKey, SigningSecret};

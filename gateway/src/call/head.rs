@@ -5,6 +5,8 @@
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Uri, Version, header};
 use s3s_sigv4::{AmzDate, AuthorizationV4, CredentialV4, Payload};
+use time::PrimitiveDateTime;
+use time::macros::format_description;
 
 use crate::guard::{query, version_2};
 
@@ -47,6 +49,16 @@ impl SignedHead {
     pub fn time(&self) -> Option<String> {
         let in_query = || self.query().into_iter().find(|(name, _)| name == "X-Amz-Date").map(|(_, value)| value);
         self.header("x-amz-date").map(str::to_owned).or_else(in_query)
+    }
+
+    /// When a presigned URL expires, in Unix milliseconds.
+    pub fn expires_ms(&self) -> Option<u64> {
+        let query = self.query();
+        let value = |name: &str| query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
+        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+        let signed = PrimitiveDateTime::parse(value("X-Amz-Date")?, format).ok()?.assume_utc().unix_timestamp();
+        let lifetime: u64 = value("X-Amz-Expires")?.parse().ok()?;
+        Some(u64::try_from(signed).ok()?.saturating_add(lifetime).saturating_mul(1000))
     }
 
     /// The same request without its signature, to be given different content. That content is unsigned, so it may only

@@ -7,6 +7,7 @@
 //! Each fact is set once, by the stage that determines it, and is read by later stages. The record is carried in the
 //! request's extensions. Nothing on the wire can become an extension, so only the server can supply it.
 
+mod actor;
 mod caller;
 mod form;
 mod head;
@@ -23,6 +24,7 @@ use http::Extensions;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
+pub use self::actor::attributed;
 pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Policies, Provenance, named};
 pub use self::form::FormFields;
 pub use self::head::SignedHead;

@@ -13,7 +13,7 @@ const PREFIX: &str = "x-amz-";
 const CHECKSUM: &str = "x-amz-checksum-";
 
 /// The headers that operations read. Sorted.
-const READ: [&str; 71] = [
+const READ: [&str; 72] = [
     "x-amz-acl",
     "x-amz-bucket-namespace",
     "x-amz-bucket-object-lock-enabled",
@@ -77,6 +77,7 @@ const READ: [&str; 71] = [
     "x-amz-server-side-encryption-customer-algorithm",
     "x-amz-server-side-encryption-customer-key",
     "x-amz-server-side-encryption-customer-key-md5",
+    "x-amz-skip-destination-validation",
     "x-amz-source-expected-bucket-owner",
     "x-amz-storage-class",
     "x-amz-tagging",
@@ -88,7 +89,7 @@ const READ: [&str; 71] = [
 ];
 
 /// The headers that are safely ignored, each with the reason.
-const IDLE: [(&str, &str); 15] = [
+const IDLE: [(&str, &str); 14] = [
     ("x-amz-api-version", "the C++ and .NET SDKs send the S3 API version, and there is only one"),
     ("x-amz-bucket-object-lock-token", "enabling Object Lock needs no token from AWS Support"),
     ("x-amz-cf-id", "the request ID that a content delivery network adds"),
@@ -100,7 +101,6 @@ const IDLE: [(&str, &str); 15] = [
     ("x-amz-request-id", "a response header that a proxy copied from another response"),
     ("x-amz-request-payer", "the bucket owner always pays"),
     ("x-amz-request-token", "belongs to an operation that is not implemented"),
-    ("x-amz-skip-destination-validation", "there are no event destinations"),
     ("x-amz-te", "SDKs use it to accept an MD5 appended to the body"),
     ("x-amz-user-agent", "identifies the SDK in a browser"),
     ("x-amz-version-id", "a response header that a proxy copied from another response"),

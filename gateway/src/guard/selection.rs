@@ -20,15 +20,16 @@ use Operation as Op;
 /// Whether a parameter that the method does not support is, or may be, an S3 subresource.
 fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {
     // Subresources that select no operation here.
-    const ELSEWHERE: [&str; 5] = ["append", "events", "list-type", "partNumber", "select-type"];
+    const ELSEWHERE: [&str; 4] = ["append", "list-type", "partNumber", "select-type"];
     let name = pair.name.as_ref();
     if is_extension(name) {
         return false;
     }
-    // MinIO has several subresources for replication, and they have values.
+    // MinIO has several subresources for replication, and they have values. `changes` is not one of S3's, so URLs may
+    // use that name for their own purposes.
     if ELSEWHERE.contains(&name)
         || name.starts_with("replication-")
-        || Op::ALL.iter().any(|operation| operation.row().selector == Some(name))
+        || Op::ALL.iter().any(|operation| operation.row().selector == Some(name) && *operation != Op::PullChanges)
     {
         return true;
     }
@@ -73,7 +74,8 @@ pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderM
     for pair in query::pairs(query) {
         let name = pair.name.as_ref();
         if let Some((at, selector)) = group.selected(name) {
-            if let Some((_, other)) = selected {
+            // A listener repeats `events` for each type.
+            if let Some((_, other)) = selected.filter(|(_, other)| (*other, selector) != ("events", "events")) {
                 return Err(conflict(other, selector));
             }
             selected = Some((at, selector));

@@ -21,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin};
+use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin, watch};
 use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
@@ -106,7 +106,7 @@ pub async fn answer(
                 let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
                 call.lifted = lifted;
                 let call = completion.call.insert(Arc::new(call)).clone();
-                dispatch(&shared, &call, parts, upload, &completion, report.as_ref()).await
+                dispatch(&shared, &call, parts, upload, &mut completion, report.as_ref()).await
             }
             Err(refusal) => {
                 shared.metrics.refused(refusal.cause);
@@ -215,7 +215,7 @@ async fn dispatch(
     call: &Arc<Call>,
     mut parts: Parts,
     upload: Option<RequestBody>,
-    completion: &Completion,
+    completion: &mut Completion,
     report: Option<&BodyReport>,
 ) -> Response<ResponseContent> {
     let (held, body) = match upload {
@@ -245,6 +245,10 @@ async fn dispatch(
         let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
         context::within(whose, rules::within(exceptions, called)).await
     };
+    if call.operation.watches() && call.permit().is_ok() {
+        let responded = Box::pin(watch::respond(shared, call, held.zip(report), completion)).await;
+        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
+    }
     // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.
     let legible = match called.as_mut().ok().and_then(|response| route::second_pass(call, response)) {
         Some(request) => Ok(Some(request)),

@@ -28,6 +28,7 @@ mod minio;
 mod minio_admin;
 mod overload;
 mod registry;
+mod watch;
 
 use std::io;
 use std::net::SocketAddr;
@@ -51,6 +52,7 @@ use self::registry::{ConnectionRegistry, Shortage};
 use crate::access_log::AccessLog;
 use crate::audit::Auditor;
 use crate::auth::{AccessChecker, BucketSource, Keyring, RootKey};
+use crate::feed::watch::WatchService;
 use crate::form;
 use crate::guard::host::{DomainError, Domains};
 use crate::guard::refusal::RefusalCause;
@@ -110,6 +112,8 @@ pub struct GatewayConfig {
     pub closed: Arc<AtomicBool>,
     /// Set only if the program was started under the name `minio`.
     pub minio: Option<MinioDefaults>,
+    /// Whether this gateway runs migrations and delivers events.
+    pub background: bool,
 }
 
 impl GatewayConfig {
@@ -131,6 +135,7 @@ impl GatewayConfig {
             sampling: Sampling::default(),
             closed: Arc::default(),
             minio: None,
+            background: true,
         }
     }
 }
@@ -165,6 +170,9 @@ struct GatewayShared {
     access_log: AccessLog,
     sampling: Sampling,
     gate: Arc<AdmissionGate>,
+    /// Limits the requests that pull changes or listen for them.
+    watchers: Arc<AdmissionGate>,
+    watches: Option<Arc<WatchService>>,
     crowd: ConnectionRegistry,
     /// One permit for each connection that may be open, across all listeners.
     places: Arc<Semaphore>,
@@ -270,6 +278,16 @@ impl Gateway {
         let (stop, kill, tasks) = (CancellationToken::new(), CancellationToken::new(), TaskTracker::new());
         let leaving = CancellationToken::new();
         let executor = TrackedExecutor { tasks: tasks.clone(), turns: seams.turns.clone() };
+        let watches = buckets.as_ref().and_then(|buckets| buckets.feeds()).map(|source| {
+            Arc::new(WatchService::new(
+                source,
+                access.clone(),
+                config.region.clone(),
+                seams.clock.clone(),
+                stop.clone(),
+            ))
+        });
+        let watchers = Limits { max_in_flight: config.limits.max_watchers(), ..config.limits.clone() };
         let shared = Arc::new(GatewayShared {
             protocol,
             access,
@@ -278,6 +296,8 @@ impl Gateway {
             domains,
             buckets,
             gate: Arc::new(AdmissionGate::new(&config.limits)),
+            watchers: Arc::new(AdmissionGate::new(&watchers)),
+            watches,
             crowd: ConnectionRegistry::new(config.limits.shed_after),
             places: Arc::new(Semaphore::new(config.limits.max_connections)),
             ids: RequestIds::new(seams.random.as_ref()),

@@ -44,6 +44,11 @@ impl Operation {
         !self.streams() && self != Self::SecurityToken
     }
 
+    /// Whether the operation reads the [change feed](crate::feed). The gateway serves it without a handler of s3s.
+    pub fn watches(self) -> bool {
+        matches!(self, Self::ListenBucketNotification | Self::PullChanges)
+    }
+
     /// The operation under which metrics and logs report this one. Configurations of one kind share an operation.
     pub fn counted(self) -> Self {
         self.row().counted

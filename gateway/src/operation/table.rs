@@ -18,6 +18,7 @@ const OF_LISTINGS: &[&str] = &[
     "max-uploads",
     "prefix",
     "start-after",
+    "suffix",
     "upload-id-marker",
     "version-id-marker",
 ];
@@ -36,6 +37,7 @@ const OF_READS: &[&str] = &[
 ];
 const OF_WRITES: &[&str] = &["annotationName", "partNumber", "versionId"];
 const OF_POSTS: &[&str] = &["select-type", "versionId"];
+const OF_PULLS: &[&str] = &["prefix", "wait"];
 const OF_DELETIONS: &[&str] = &["annotationName", "versionId"];
 const ID: &[&str] = &["id"];
 const NONE: &[&str] = &[];
@@ -57,6 +59,7 @@ operations! {
         GetBucketLocation { "location" Served: GetBucketLocation Bucket }
         GetBucketTagging { "tagging" Served: GetBucketTagging Bucket }
         GetBucketVersioning { "versioning" Served: GetBucketVersioning Bucket }
+        ListenBucketNotification { "events" Served: ListenBucketNotification Bucket, ListBucket Bucket }
     } as GetBucketConfiguration {
         CreateSession { "session" Refused }
         GetBucketAbac { "abac" Refused: GetBucketAbac Bucket }
@@ -80,7 +83,7 @@ operations! {
         GetBucketMetadataTableConfiguration { "metadataTable" Refused: GetBucketMetadataTableConfiguration Bucket }
         ListBucketMetricsConfigurations { "metrics" Stub: GetMetricsConfiguration Bucket }
         GetBucketMetricsConfiguration { "metrics" + "id" Stub: GetMetricsConfiguration Bucket }
-        GetBucketNotificationConfiguration { "notification" Stub: GetBucketNotification Bucket }
+        GetBucketNotificationConfiguration { "notification" Served: GetBucketNotification Bucket }
         GetBucketOwnershipControls { "ownershipControls" Served: GetBucketOwnershipControls Bucket }
         GetBucketPolicy { "policy" Served: GetBucketPolicy Bucket }
         GetBucketPolicyStatus { "policyStatus" Served: GetBucketPolicyStatus Bucket }
@@ -114,7 +117,7 @@ operations! {
         PutBucketLifecycleConfiguration { "lifecycle" Served: PutLifecycleConfiguration Bucket }
         PutBucketLogging { "logging" Stub: PutBucketLogging Bucket }
         PutBucketMetricsConfiguration { "metrics" Refused: PutMetricsConfiguration Bucket }
-        PutBucketNotificationConfiguration { "notification" Stub: PutBucketNotification Bucket }
+        PutBucketNotificationConfiguration { "notification" Served: PutBucketNotification Bucket }
         PutBucketOwnershipControls { "ownershipControls" Served: PutBucketOwnershipControls Bucket }
         PutBucketPolicy { "policy" Served: PutBucketPolicy Bucket }
         PutBucketReplication { "replication" Refused: PutReplicationConfiguration Bucket }
@@ -127,7 +130,7 @@ operations! {
         UpdateBucketMetadataInventoryTableConfiguration { "metadataInventoryTable" Refused }
         UpdateBucketMetadataJournalTableConfiguration { "metadataJournalTable" Refused }
     }
-    "POST" Bucket with NONE {
+    "POST" Bucket with OF_PULLS {
         DeleteObjects {
             "delete" Served:
             DeleteObject Object if CurrentOrUnversioned,
@@ -135,6 +138,7 @@ operations! {
             GetObject Object if Probe,
             BypassGovernanceRetention Object if Bypass
         }
+        PullChanges { "changes" Served: ListenBucketNotification Bucket, ListBucket Bucket }
     } as PutBucketConfiguration {
         CreateBucketMetadataConfiguration {
             "metadataConfiguration" Refused: CreateBucketMetadataTableConfiguration Bucket
@@ -269,7 +273,6 @@ operations! {
             PutObjectAcl Object if Shared,
             GetObject Object if Probe
         }
-        ListenBucketNotification { Refused }
         WriteGetObjectResponse { Refused }
 
         GetBucketConfiguration { None }

@@ -1,4 +1,5 @@
-//! The actions of S3, from the "Service Authorization Reference: Actions, resources, and condition keys for Amazon S3".
+//! The actions of S3, from the "Service Authorization Reference: Actions, resources, and condition keys for Amazon S3",
+//! and MinIO's `ListenBucketNotification`.
 
 /// The kind of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +59,7 @@ const BUCKET: &[&str] = &[
     "ListBucket",
     "ListBucketMultipartUploads",
     "ListBucketVersions",
+    "ListenBucketNotification",
     "PutAccelerateConfiguration",
     "PutAnalyticsConfiguration",
     "PutBucketAbac",
@@ -139,6 +141,7 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("ListObjectsV2", "ListBucket"),
     ("ListObjectVersions", "ListBucketVersions"),
     ("ListParts", "ListMultipartUploadParts"),
+    ("PullChanges", "ListenBucketNotification"),
     ("PutBucketEncryption", "PutEncryptionConfiguration"),
     ("PutBucketLifecycle", "PutLifecycleConfiguration"),
     ("PutBucketLifecycleConfiguration", "PutLifecycleConfiguration"),

@@ -182,7 +182,8 @@ impl ActionKey {
             | Self::MetadataDirective
             | Self::RedirectLocation => &[BYPASS, "PutObject"],
             Self::CreatesObject | Self::IfNoneMatch => &["PutObject"],
-            Self::Delimiter | Self::MaxKeys | Self::Prefix => &["ListBucket", "ListBucketVersions"],
+            Self::Delimiter | Self::MaxKeys => &["ListBucket", "ListBucketVersions"],
+            Self::Prefix => &["ListBucket", "ListBucketVersions", "ListenBucketNotification"],
             Self::ExistingTag => &[
                 "DeleteObjectTagging",
                 "DeleteObjectVersionTagging",

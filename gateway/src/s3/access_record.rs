@@ -1,6 +1,8 @@
 //! Looks up what authorization needs to know about an object, in whichever store has it. Without its tags, a denial
 //! that depends on them would not apply.
 
+use std::sync::Arc;
+
 use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
@@ -11,6 +13,7 @@ use http::HeaderMap;
 use super::S3Service;
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::ObjectFingerprint;
+use crate::feed::FeedSource;
 use crate::store::migrating::{MigratingBucket, MigrationError, VersionLocation};
 use crate::store::{Location, StoreError};
 
@@ -18,6 +21,10 @@ use crate::store::{Location, StoreError};
 impl BucketSource for S3Service {
     async fn find(&self, name: &str) -> BucketLookup {
         self.router.find(name).await
+    }
+
+    fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
+        self.router.feeds()
     }
 
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {

@@ -1,11 +1,14 @@
 //! Buckets: create, head, list, delete, location, tags.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
@@ -18,11 +21,12 @@ use s3s::dto::{
     ListBucketsInput, ListBucketsOutput, PutBucketTaggingInput, PutBucketTaggingOutput,
 };
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use tokio::time::Instant;
 
 use super::answer::{listing, owner, timestamp};
 use super::grants::{AclOwners, acl_request};
 use super::request::{not_implemented, requester};
-use super::{ResponseStatus, S3Service, tags};
+use super::{ResponseStatus, S3Service, notification, tags};
 use crate::call::Call;
 use crate::error::of_route;
 use crate::header::PLACEMENT;
@@ -36,6 +40,9 @@ const CLASSIC_REGION: &str = "us-east-1";
 
 /// Maximum number of buckets in one ListBuckets page.
 const PAGE_MAX: i32 = 10_000;
+
+/// How long DeleteBucket waits for the events of an empty bucket to be delivered.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn placement(headers: &HeaderMap) -> S3Result<Placement> {
     match headers.get(PLACEMENT).map(|value| value.to_str()) {
@@ -173,7 +180,19 @@ fn untoken(token: &str) -> S3Result<String> {
 
 pub async fn delete(s3: &S3Service, req: S3Request<DeleteBucketInput>) -> S3Result<S3Response<DeleteBucketOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    s3.router.delete_bucket(bucket.name.clone()).await.map_err(of_route)?;
+    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    let mut deleted = s3.router.delete_bucket(bucket.name.clone()).await;
+    // Each attempt freezes the bucket in every shard, so the next one waits until it is likely to succeed.
+    while matches!(deleted, Err(RouteError::Root(RootRefusal::Feed(FeedRefusal::Undelivered))))
+        && notification::await_delivery(s3, bucket.id, deadline).await
+    {
+        // The request was not authorized for another bucket that has taken the name meanwhile.
+        if s3.router.bucket_now(&bucket.name).await.map_err(of_route)?.id != bucket.id {
+            return Err(s3_error!(NoSuchBucket));
+        }
+        deleted = s3.router.delete_bucket(bucket.name.clone()).await;
+    }
+    deleted.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketOutput {}))
 }
 

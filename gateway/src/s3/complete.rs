@@ -7,6 +7,7 @@ use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind, Part, Upload};
 use holdfast_wire::request::{CompleteUpload, NotRead, Refusal, Write, WriteOutcome};
@@ -21,6 +22,7 @@ use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
 use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
+use crate::call::attributed;
 use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
@@ -200,7 +202,7 @@ pub async fn upload(
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     // Run in a separate task, so that a client disconnect cannot cancel the work halfway.
     let work = finish(s3.stores.local.clone(), bucket.clone(), key.clone(), modes, asked);
-    let work = s3.tasks().spawn(context::within(context::current(), work));
+    let work = s3.tasks().spawn(context::within(context::current(), attributed(Actor::current(), work)));
     let (answer, seal, expires) = work
         .await
         .map_err(|_| RouteError::Unknown("CompleteMultipartUpload was interrupted".to_owned()))

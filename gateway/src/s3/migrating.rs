@@ -16,7 +16,7 @@ use super::read::ObjectBody;
 use super::request::key;
 use super::{S3Service, condition};
 use crate::body::Intake;
-use crate::call::{Call, DecisionSubject, ObjectFingerprint};
+use crate::call::{Call, DecisionSubject, ObjectFingerprint, attributed};
 use crate::checksum::claim::ChecksumClaim;
 use crate::error::slow_down;
 use crate::guard::{copied, query};
@@ -155,7 +155,7 @@ impl S3Service {
         call: Arc<Call>,
         target: RemoteTarget,
     ) -> S3Result<Response<s3s::Body>> {
-        let tasks = self.tasks().clone();
+        let (tasks, actor) = (self.tasks().clone(), call.actor());
         let work = async move {
             let (Location::Migrating(origin), RemotePurpose::Complete(condition)) =
                 (Location::of(&target.bucket), &target.purpose)
@@ -176,7 +176,7 @@ impl S3Service {
             Ok(response)
         };
         // Run in a separate task, so that a client disconnect cannot cancel the work halfway.
-        tasks.spawn(scheduler::beside(Box::pin(work))).await.map_err(|_| slow_down())?
+        tasks.spawn(scheduler::beside(attributed(actor, Box::pin(work)))).await.map_err(|_| slow_down())?
     }
 }
 

@@ -23,6 +23,7 @@ pub(crate) mod list;
 pub(crate) mod lock;
 mod migrating;
 pub(crate) mod multipart;
+pub(crate) mod notification;
 pub(crate) mod policy;
 pub(crate) mod post;
 mod proxy;
@@ -47,7 +48,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_cluster::router::Router;
-use holdfast_wire::seam::Random;
+use holdfast_wire::seam::{Clock, Random, Seams};
 use http::{Response, StatusCode};
 use parking_lot::Mutex;
 use s3s::S3Response;
@@ -57,6 +58,7 @@ use tokio_util::task::TaskTracker;
 pub use list::{token, untoken};
 
 use crate::cache::BodyCache;
+use crate::feed::target::TargetRegistry;
 use crate::minio::MinioDefaults;
 use crate::ownership::Ownership;
 use crate::seal::KeyProvider;
@@ -131,6 +133,8 @@ pub struct S3Service {
     router: Router,
     config: Arc<S3Config>,
     stores: Stores,
+    /// The targets of notifications, and the clock for their test events.
+    targets: Option<(Arc<TargetRegistry>, Arc<dyn Clock>)>,
 }
 
 impl S3Service {
@@ -139,11 +143,12 @@ impl S3Service {
         let (keys, inline_max) = (config.keys.clone(), config.inline_max);
         let local =
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
-        Self { router, config: Arc::new(config), stores: Stores::new(local) }
+        Self { router, config: Arc::new(config), stores: Stores::new(local), targets: None }
     }
 
-    /// Adds the remote stores. Remote buckets cannot be used without them.
-    pub fn with_remotes(mut self, remotes: Arc<RemoteRegistry>) -> Self {
+    /// Adds the remotes. Remote buckets and notifications cannot be used without them.
+    pub fn with_remotes(mut self, remotes: Arc<RemoteRegistry>, seams: &Seams) -> Self {
+        self.targets = Some((TargetRegistry::new(remotes.clone(), seams.clone()), seams.clock.clone()));
         self.stores.remotes = Some(remotes);
         self
     }
@@ -156,6 +161,11 @@ impl S3Service {
 
     pub fn stores(&self) -> &Stores {
         &self.stores
+    }
+
+    /// The targets of notifications; `None` without [remotes](Self::with_remotes).
+    pub fn targets(&self) -> Option<&Arc<TargetRegistry>> {
+        self.targets.as_ref().map(|(targets, _)| targets)
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.

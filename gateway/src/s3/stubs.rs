@@ -2,8 +2,7 @@
 
 use s3s::dto::{
     PutBucketAccelerateConfigurationInput, PutBucketAccelerateConfigurationOutput, PutBucketLoggingInput,
-    PutBucketLoggingOutput, PutBucketNotificationConfigurationInput, PutBucketNotificationConfigurationOutput,
-    PutBucketRequestPaymentInput, PutBucketRequestPaymentOutput,
+    PutBucketLoggingOutput, PutBucketRequestPaymentInput, PutBucketRequestPaymentOutput,
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -45,22 +44,5 @@ pub async fn put_accelerate(
         Some("Suspended") => Ok(S3Response::new(PutBucketAccelerateConfigurationOutput {})),
         Some("Enabled") => Err(not_implemented("Transfer acceleration")),
         _ => Err(s3_error!(MalformedXML)),
-    }
-}
-
-/// Accepts only an empty configuration.
-pub async fn put_notification(
-    s3: &S3Service,
-    req: S3Request<PutBucketNotificationConfigurationInput>,
-) -> S3Result<S3Response<PutBucketNotificationConfigurationOutput>> {
-    s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let asked = &req.input.notification_configuration;
-    let none = asked.event_bridge_configuration.is_none()
-        && asked.lambda_function_configurations.as_ref().is_none_or(Vec::is_empty)
-        && asked.queue_configurations.as_ref().is_none_or(Vec::is_empty)
-        && asked.topic_configurations.as_ref().is_none_or(Vec::is_empty);
-    match none {
-        true => Ok(S3Response::new(PutBucketNotificationConfigurationOutput {})),
-        false => Err(not_implemented("Event notification")),
     }
 }

@@ -3,12 +3,11 @@
 use http::StatusCode;
 use s3s::dto::{
     GetBucketAccelerateConfigurationInput, GetBucketAccelerateConfigurationOutput, GetBucketLoggingInput,
-    GetBucketLoggingOutput, GetBucketNotificationConfigurationInput, GetBucketNotificationConfigurationOutput,
-    GetBucketRequestPaymentInput, GetBucketRequestPaymentOutput, ListBucketAnalyticsConfigurationsInput,
-    ListBucketAnalyticsConfigurationsOutput, ListBucketIntelligentTieringConfigurationsInput,
-    ListBucketIntelligentTieringConfigurationsOutput, ListBucketInventoryConfigurationsInput,
-    ListBucketInventoryConfigurationsOutput, ListBucketMetricsConfigurationsInput,
-    ListBucketMetricsConfigurationsOutput, Payer,
+    GetBucketLoggingOutput, GetBucketRequestPaymentInput, GetBucketRequestPaymentOutput,
+    ListBucketAnalyticsConfigurationsInput, ListBucketAnalyticsConfigurationsOutput,
+    ListBucketIntelligentTieringConfigurationsInput, ListBucketIntelligentTieringConfigurationsOutput,
+    ListBucketInventoryConfigurationsInput, ListBucketInventoryConfigurationsOutput,
+    ListBucketMetricsConfigurationsInput, ListBucketMetricsConfigurationsOutput, Payer,
 };
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
@@ -83,15 +82,6 @@ pub async fn logging(
 ) -> S3Result<S3Response<GetBucketLoggingOutput>> {
     s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     Ok(S3Response::new(GetBucketLoggingOutput::default()))
-}
-
-/// Always returns an empty configuration.
-pub async fn notification(
-    s3: &S3Service,
-    req: S3Request<GetBucketNotificationConfigurationInput>,
-) -> S3Result<S3Response<GetBucketNotificationConfigurationOutput>> {
-    s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    Ok(S3Response::new(GetBucketNotificationConfigurationOutput::default()))
 }
 
 /// Always reports that acceleration is not configured.

@@ -1,17 +1,19 @@
 //! Dispatches each operation to its handler. s3s has one method per operation.
 
+use std::pin::pin;
+
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
 use super::access;
 use crate::auth::AccessChecker;
-use crate::call::Call;
+use crate::call::{Call, attributed};
 use crate::s3::input::{RoutedInput, RoutedRequest};
 use crate::s3::unconfigured::{MissingConfiguration, absent, removed};
 use crate::s3::{
     ProxiedResponse, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
-    multipart, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
+    multipart, notification, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
 };
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
@@ -47,7 +49,9 @@ macro_rules! operations {
                             return Ok(ProxiedResponse::wrap(response));
                         }
                     }
-                    let answer = operations!(@ $how self req $what);
+                    // Pinned, because the future is kilobytes in size and the wrapper would copy it.
+                    let handler = pin!(operations!(@ $how self req $what));
+                    let answer = attributed(call.as_deref().and_then(Call::actor), handler).await;
                     answer.inspect_err(|error| call.iter().for_each(|call| call.note_argument(error)))
                 }
             )*
@@ -61,12 +65,12 @@ macro_rules! operations {
     (@ input $req:ident) => { RoutedInput::Other };
     (@ input $req:ident Version) => { RoutedInput::Version(&mut $req.input.version_id) };
     (@ input $req:ident $routed:ident) => { RoutedInput::$routed(&mut $req.input) };
-    (@ = $s3:ident $req:ident $what:path) => { $what($s3, $req).await };
+    (@ = $s3:ident $req:ident $what:path) => { $what($s3, $req) };
     (@ - $s3:ident $req:ident $what:path) => {
-        $what($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref()).await
+        $what($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref())
     };
     (@ ! $s3:ident $req:ident $what:path) => {
-        absent($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref(), $what).await
+        absent($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref(), $what)
     };
 }
 
@@ -122,7 +126,7 @@ operations! {
     put_bucket_request_payment(PutBucketRequestPaymentInput) -> PutBucketRequestPaymentOutput = stubs::put_request_payment;
     put_bucket_logging(PutBucketLoggingInput) -> PutBucketLoggingOutput = stubs::put_logging;
     put_bucket_accelerate_configuration(PutBucketAccelerateConfigurationInput) -> PutBucketAccelerateConfigurationOutput = stubs::put_accelerate;
-    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput = stubs::put_notification;
+    put_bucket_notification_configuration(PutBucketNotificationConfigurationInput) -> PutBucketNotificationConfigurationOutput = notification::put;
 
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = document::put_cors;
     get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput = document::cors;
@@ -147,7 +151,7 @@ operations! {
     put_object_legal_hold(PutObjectLegalHoldInput) -> PutObjectLegalHoldOutput = lock::put_legal_hold, Version;
 
     get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput = unconfigured::logging;
-    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput = unconfigured::notification;
+    get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput = notification::get;
     get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput = unconfigured::accelerate;
     get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput = unconfigured::request_payment;
 

@@ -1,5 +1,6 @@
-//! The requests that bypass the operations of s3s after it has verified their signature: those for STS, and those with
-//! UTF-8 in a system header.
+//! The requests that bypass the operations of s3s after it has verified their signature: those for STS, those for
+//! the change feed, and those with UTF-8 in a system header. A request for the feed is only authorized here; the server
+//! then runs it.
 //!
 //! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
 //! its signature checks, and is then called again without the header.
@@ -10,6 +11,7 @@ use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
 use crate::auth::AccessChecker;
 use crate::call::Call;
+use crate::feed::watch;
 use crate::guard;
 use crate::guard::host::Domains;
 use crate::operation::Operation;
@@ -54,10 +56,10 @@ pub fn second_pass(call: &Call, response: &mut Response<Body>) -> Option<Request
 impl S3Route for Routes {
     fn is_match(&self, method: &Method, uri: &Uri, headers: &HeaderMap, extensions: &mut Extensions) -> bool {
         self.sts.is_match(method, uri, headers, extensions)
-            || Call::of(extensions).is_some_and(|call| has_utf8_header(call))
+            || Call::of(extensions).is_some_and(|call| call.operation.watches() || has_utf8_header(call))
     }
 
-    /// Both kinds of request are authorized later, by their action.
+    /// These requests are authorized later, by their action.
     async fn check_access(&self, _: &mut S3Request<Body>) -> S3Result<()> {
         Ok(())
     }
@@ -72,6 +74,10 @@ impl S3Route for Routes {
             [guard::bucket(&head, &self.domains), guard::key(&head, &self.domains)].map(Option::unwrap_or_default);
         let access_key = req.credentials.as_ref().map(|credentials| credentials.access_key.as_str());
         self.access.admit(&call, access_key, (&bucket, &key)).await?;
+        if call.operation.watches() {
+            self.access.authorize(&call, watch::intent(&call, &bucket)).await?;
+            return Ok(S3Response::new(Body::empty()));
+        }
         let texts = TEXT_HEADERS.map(|name| non_ascii(&head.headers, &name).map(str::to_owned));
         let mut response = S3Response::new(req.input);
         response.headers.extend(req.headers.remove(header::CONTENT_LENGTH).map(|len| (header::CONTENT_LENGTH, len)));

@@ -85,7 +85,10 @@ documents! {
     }
     PutBucketLogging { LoggingEnabled { ANY } }
     PutBucketNotificationConfiguration {
-        TopicConfiguration { ANY } QueueConfiguration { ANY } CloudFunctionConfiguration { ANY } EventBridgeConfiguration { ANY }
+        QueueConfiguration { Queue Id Event Filter { S3Key { FilterRule { Name Value } } } }
+        TopicConfiguration { Topic Id Event Filter { S3Key { FilterRule { Name Value } } } }
+        CloudFunctionConfiguration { CloudFunction Id Event Filter { S3Key { FilterRule { Name Value } } } }
+        EventBridgeConfiguration { ANY }
     }
     PutBucketOwnershipControls { Rule { ObjectOwnership } }
     PutBucketRequestPayment { Payer }

@@ -129,7 +129,7 @@ fn what_nothing_reads_is_not_implemented() {
         assert_eq!((refusal.status.as_u16(), refusal.code), (501, "NotImplemented"), "{operation:?}");
         assert_eq!(refusal.details.last(), Some(&("Element", element.to_owned())));
     }
-    let events = "<N><QueueConfiguration><Filter><S3Key/></Filter></QueueConfiguration></N>";
+    let events = "<N><EventBridgeConfiguration><Anything/></EventBridgeConfiguration></N>";
     assert!(
         plain(Operation::PutBucketNotificationConfiguration, events.as_bytes()).is_ok(),
         "the operation refuses it"

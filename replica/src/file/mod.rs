@@ -151,15 +151,19 @@ pub trait File: Send + Sync {
 /// Replaces the file at `path` atomically and durably: writes a temporary file, syncs it, renames it and syncs the
 /// directory.
 pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    match files.remove_file(&beside) {
+    replace_via(files, &path.with_extension("new"), path, bytes)
+}
+
+/// Like [`replace`], with the temporary file `beside`, which must be in the same directory.
+pub fn replace_via(files: &dyn Files, beside: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    match files.remove_file(beside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = files.open(&beside, OpenMode::Create)?;
+    let file = files.open(beside, OpenMode::Create)?;
     file.write_all_at(bytes, 0)?;
     file.sync_data()?;
-    files.rename(&beside, path)?;
+    files.rename(beside, path)?;
     files.sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 

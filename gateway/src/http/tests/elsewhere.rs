@@ -153,7 +153,7 @@ impl Stand {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
         let cache = BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
-        let s3 = s3.with_remotes(remotes).with_cache(Some(Arc::new(cache)));
+        let s3 = s3.with_remotes(remotes, &seams).with_cache(Some(Arc::new(cache)));
         let buckets: Arc<dyn BucketSource> = Arc::new(s3.clone());
         let gateway =
             Gateway::start(config(Limits::default()), seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());

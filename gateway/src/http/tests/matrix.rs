@@ -55,6 +55,8 @@ fn examples(operation: &str) -> Vec<Example> {
         "ListObjectsV2" => one("GET", "/bucket?list-type=2"),
         "ListObjectVersions" => one("GET", "/bucket?versions="),
         "ListMultipartUploads" => one("GET", "/bucket?uploads="),
+        "ListenBucketNotification" => one("GET", "/bucket?events=s3%3AObjectCreated%3APut"),
+        "PullChanges" => one("POST", "/bucket?changes="),
         "GetObject" => versioned("GET", "/bucket/key", "/bucket/key?versionId=v1"),
         "HeadObject" => versioned("HEAD", "/bucket/key", "/bucket/key?versionId=v1"),
         "GetObjectAttributes" => {

@@ -1,5 +1,6 @@
 //! The gateway over real sockets, with a small S3 behind it: each thing that s3s leaves to us has its test here.
 
+mod actor;
 mod client;
 mod cost;
 mod document;
@@ -18,6 +19,7 @@ mod range;
 mod refused;
 mod slow;
 mod stopping;
+mod watch;
 
 use std::sync::Arc;
 

@@ -19,7 +19,6 @@ fn refused() -> Vec<(&'static str, &'static str, &'static str)> {
         ("GetObjectTorrent", "GET", "/bucket/key?torrent="),
         ("ListDirectoryBuckets", "GET", "/?x-id=ListDirectoryBuckets"),
         ("ListObjectAnnotations", "GET", "/bucket/key?annotation="),
-        ("ListenBucketNotification", "GET", "/bucket?events=s3"),
         ("PutBucketAbac", "PUT", "/bucket?abac="),
         ("PutBucketAnalyticsConfiguration", "PUT", "/bucket?analytics=&id=a"),
         ("PutBucketIntelligentTieringConfiguration", "PUT", "/bucket?id=a&intelligent-tiering="),

@@ -3,6 +3,7 @@
 mod cached;
 mod forms;
 mod lists;
+mod notification;
 mod operations;
 mod sse;
 mod versions;

@@ -10,7 +10,9 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document};
+use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::{Actor, FeedChange};
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{
@@ -35,11 +37,15 @@ pub struct Tables {
     objects: BTreeMap<String, (Object, Bytes)>,
     uploads: BTreeMap<UploadId, Open>,
     pub blobs: BTreeMap<BlobId, Bytes>,
+    pub remotes: Remotes,
+    /// The origin of the latest write.
+    pub last_actor: Option<Arc<Actor>>,
     /// Makes requests to drop a blob hang.
     pub keeps_blobs: bool,
     tags: Vec<(String, String)>,
-    configuration: Configuration,
-    changes: u64,
+    pub configuration: Configuration,
+    /// The number of changes to the bucket.
+    pub changes: u64,
     index: u64,
 }
 
@@ -376,6 +382,7 @@ impl Service for Replica {
                     Ok((Response::Done, Body::empty()))
                 }
                 Request::Write(write) => {
+                    tables.lock().last_actor = write.actor.0;
                     let outcome = tables.lock().write(write.group, write.write).unwrap_or_else(WriteOutcome::Refused);
                     Ok((Response::Written { outcome, ack: AckMode::Majority }, Body::empty()))
                 }
@@ -401,13 +408,28 @@ impl Service for Replica {
                     }
                     Ok((Response::Bucket(Box::new(tables.bucket())), Body::empty()))
                 }
+                Request::Root(RootRequest::ChangeBucket {
+                    change: BucketChange::Feed(FeedChange::Notify { document, .. }),
+                    ..
+                }) => {
+                    let mut tables = tables.lock();
+                    tables.changes += 1;
+                    tables.configuration.documents.remove(&Document::Notification);
+                    tables.configuration.documents.extend(document.map(|text| (Document::Notification, text)));
+                    Ok((Response::Bucket(Box::new(tables.bucket())), Body::empty()))
+                }
+                Request::Root(RootRequest::Remotes { .. }) => {
+                    Ok((Response::Remotes(Some(Box::new(tables.lock().remotes.clone()))), Body::empty()))
+                }
                 Request::Root(RootRequest::Buckets) => {
                     Ok((Response::Buckets(vec![tables.lock().bucket()]), Body::empty()))
                 }
                 Request::Root(_) => Ok((Response::RootRefused(RootRefusal::NoSuchBucket), Body::empty())),
-                Request::View | Request::TransferLeader { .. } | Request::Backup(_) | Request::Handover(_) => {
-                    Err(CallError::Malformed { reason: "not of this replica".to_owned() })
-                }
+                Request::View
+                | Request::TransferLeader { .. }
+                | Request::Backup(_)
+                | Request::Handover(_)
+                | Request::Feed(_) => Err(CallError::Malformed { reason: "not of this replica".to_owned() }),
             }
         }
         .boxed()

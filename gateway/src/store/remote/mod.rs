@@ -27,5 +27,5 @@ pub use self::exchange::{RemoteResponse, RequestPayload};
 pub use self::objects::{RemoteObjects, parse_tags};
 pub use self::registry::RemoteRegistry;
 pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared, TlsClient};
-pub use self::sign::RemoteSecret;
+pub use self::sign::{PayloadSigning, RemoteSecret, RemoteSigner, SignableRequest};
 pub use self::store::{Product, RemoteStore};

@@ -5,7 +5,7 @@ use holdfast_gateway::policy::pattern::Pattern;
 use holdfast_gateway::policy::review::enforced_actions;
 
 /// Actions that MinIO checks for the same requests as S3 does.
-const SAME: [&str; 34] = [
+const SAME: [&str; 35] = [
     "AbortMultipartUpload",
     "BypassGovernanceRetention",
     "CreateBucket",
@@ -30,6 +30,7 @@ const SAME: [&str; 34] = [
     "ListBucket",
     "ListBucketMultipartUploads",
     "ListMultipartUploadParts",
+    "ListenBucketNotification",
     "PutBucketNotification",
     "PutBucketObjectLockConfiguration",
     "PutBucketTagging",

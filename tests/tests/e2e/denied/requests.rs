@@ -86,6 +86,11 @@ fn configurations(bucket: &str, word: &str) -> Vec<(&'static str, [&'static str;
             element("PublicAccessBlockConfiguration/BlockPublicAcls", "true"),
         ),
         (
+            "notification",
+            ["GetBucketNotificationConfiguration", "PutBucketNotificationConfiguration", ""],
+            element("NotificationConfiguration", ""),
+        ),
+        (
             "versioning",
             ["GetBucketVersioning", "PutBucketVersioning", ""],
             element("VersioningConfiguration/Status", "Enabled"),
@@ -144,6 +149,9 @@ impl Fixture {
             ("ListObjectsV2", bucket(&get).query("list-type", 2)),
             ("ListObjectVersions", bucket(&get).query("versions", "")),
             ("ListMultipartUploads", bucket(&get).query("uploads", "")),
+            // The type is invalid, so that an authorized caller gets a 400 instead of an endless stream.
+            ("ListenBucketNotification", bucket(&get).query("events", "s3:Nothing")),
+            ("PullChanges", bucket(&post).query("changes", "")),
             ("GetBucketLocation", bucket(&get).query("location", "")),
             ("GetBucketAcl", bucket(&get).query("acl", "")),
             ("GetBucketPolicyStatus", bucket(&get).query("policyStatus", "")),

@@ -1,0 +1,83 @@
+//! Repeats the access check of a request that waits for changes. Keys, sessions and policies can change meanwhile.
+
+use std::sync::Arc;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::BucketId;
+use s3s::{S3Result, s3_error};
+
+use super::{AccessChecker, denied, explain, refuse, token};
+use crate::auth::directory::Fingerprint;
+use crate::auth::facts::CallerContext;
+use crate::auth::required::{RequiredAction, ResourceRef, required};
+use crate::call::{Call, CallerIdentity};
+use crate::error::slow_down;
+
+/// Whoever may configure notifications can have the names and addresses of writers sent to a target anyway.
+const SEE_WRITERS: &str = "s3:PutBucketNotification";
+
+/// The access of an authorized request, tied to the secret key and the bucket with which it began.
+pub struct StandingAccess {
+    checker: AccessChecker,
+    call: Arc<Call>,
+    secret: Option<Fingerprint>,
+    /// `None` during the first check.
+    bucket: Option<BucketId>,
+}
+
+/// The result of a successful check.
+pub struct FeedGrant {
+    /// The record whose policy was evaluated.
+    pub bucket: Arc<Bucket>,
+    /// Whether the caller may see who wrote an object, and from which address.
+    pub sees_writers: bool,
+}
+
+impl StandingAccess {
+    pub async fn open(checker: AccessChecker, call: Arc<Call>) -> S3Result<(Self, FeedGrant)> {
+        let secret = call.who().and_then(CallerIdentity::access_key).and_then(|key| checker.keyring.mark(key));
+        let access = Self { checker, call, secret, bucket: None };
+        let grant = access.check().await?;
+        Ok((Self { bucket: Some(grant.bucket.id), ..access }, grant))
+    }
+
+    /// Evaluates the request again, with the current identities, policies and time.
+    pub async fn check(&self) -> S3Result<FeedGrant> {
+        let (checker, call) = (&self.checker, &*self.call);
+        let (intent, who) = (call.permit()?.intent(), self.identify().await?);
+        let bucket = match checker.bucket(&who, &intent.target.bucket).await? {
+            Some(bucket) if self.bucket.is_none_or(|id| id == bucket.id) => bucket,
+            None if intent.target.bucket.is_empty() => return Err(s3_error!(InvalidBucketName)),
+            // The bucket was recreated, or cannot be looked up at the moment.
+            Some(_) | None => return Err(slow_down()),
+        };
+        if who.is_root() {
+            return Ok(FeedGrant { bucket, sees_writers: true });
+        }
+        let context = CallerContext::of(call, &who, checker.keyring.now_ms(), &checker.region);
+        for required in required(call.operation, intent, Some(&bucket)).ok_or_else(|| denied("Access Denied"))? {
+            let (decision, _) = checker.decide(&context, &required, &intent.params, Some(&bucket)).await?;
+            if !decision.is_allowed() {
+                let message = explain(&who, &required, &decision);
+                refuse(call, &required, decision);
+                return Err(denied(message));
+            }
+        }
+        let writers = RequiredAction::new(SEE_WRITERS, ResourceRef::from(&intent.target));
+        let (decision, _) = checker.decide(&context, &writers, &intent.params, Some(&bucket)).await?;
+        Ok(FeedGrant { bucket, sees_writers: decision.is_allowed() })
+    }
+
+    async fn identify(&self) -> S3Result<CallerIdentity> {
+        let (keyring, head) = (&self.checker.keyring, &self.call.head);
+        let Some(key) = self.call.who().and_then(CallerIdentity::access_key) else {
+            return Ok(CallerIdentity::Anonymous);
+        };
+        if head.expires_ms().is_some_and(|expires_ms| expires_ms < keyring.now_ms()) {
+            return Err(denied("Request has expired"));
+        }
+        let who = keyring.identify(key, token(&head.headers, &head.uri).as_deref()).await?;
+        // The secret was replaced or re-encrypted. The signature of the client's next request shows which.
+        if keyring.mark(key) == self.secret { Ok(who) } else { Err(slow_down()) }
+    }
+}

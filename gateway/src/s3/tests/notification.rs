@@ -1,0 +1,56 @@
+use holdfast_wire::configuration::Document;
+use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+
+use super::*;
+
+const PATH: &str = "/bucket?notification";
+const UNTESTED: &[(&str, &str)] = &[("x-amz-skip-destination-validation", "true")];
+
+fn configuration(arn: &str, event: &str) -> String {
+    let filter = "<Filter><S3Key><FilterRule><Name>prefix</Name><Value>a+b</Value></FilterRule></S3Key></Filter>";
+    let queue = format!("<QueueConfiguration><Queue>{arn}</Queue><Event>{event}</Event>{filter}</QueueConfiguration>");
+    format!("<NotificationConfiguration>{queue}</NotificationConfiguration>")
+}
+
+async fn start() -> Gateway {
+    let gateway = Gateway::start().await;
+    for (name, buckets) in [("ours", "buck*"), ("theirs", "other")] {
+        let settings = [(RemoteSetting::Kind, "webhook".to_owned()), (RemoteSetting::Buckets, buckets.to_owned())];
+        let (endpoint, region, access_key) = ("http://hook.test".to_owned(), String::new(), String::new());
+        let remote = Remote { endpoint, region, access_key, sealed: Vec::new(), settings: settings.into() };
+        gateway.replica.0.lock().remotes.stores.insert(name.to_owned(), remote);
+    }
+    gateway
+}
+
+#[tokio::test]
+async fn a_configuration_is_returned_as_it_was_put_and_can_be_removed() {
+    let (gateway, arn) = (start().await, "arn:minio:sqs::ours:webhook");
+    let empty = "<NotificationConfiguration></NotificationConfiguration>";
+    assert_eq!(gateway.send("PUT", PATH, &[], empty).await.status, 200);
+    assert_eq!(gateway.replica.0.lock().changes, 0, "an empty configuration must not reach the root group");
+    assert_eq!(gateway.send("PUT", PATH, UNTESTED, configuration(arn, "s3:ObjectCreated:*")).await.status, 200);
+    let stored = gateway.send("GET", PATH, &[], "").await;
+    assert_eq!(["Queue", "Event", "Value"].map(|name| stored.element(name)), [arn, "s3:ObjectCreated:*", "a+b"]);
+    assert!(!stored.element("Id").is_empty());
+    assert_eq!(gateway.send("PUT", PATH, &[], empty).await.status, 200);
+    assert_eq!(gateway.send("GET", PATH, &[], "").await.element("Queue"), "");
+}
+
+#[tokio::test]
+async fn a_rejected_configuration_changes_nothing_and_reveals_no_target() {
+    let gateway = start().await;
+    let put = async |arn: &str, event: &str| {
+        let reply = gateway.send("PUT", PATH, &[], configuration(arn, event)).await;
+        (reply.status.as_u16(), reply.element("Message"))
+    };
+    let (status, message) = put("arn:minio:sqs::theirs:redis", "s3:ObjectCreated:*").await;
+    let missing = put("arn:minio:sqs::missing:redis", "s3:ObjectCreated:*").await;
+    assert_eq!((status, missing), (400, (400, message.replace("theirs", "missing"))));
+    let (status, message) = put("arn:minio:sqs::ours:redis", "s3:ObjectCreated:*").await;
+    assert!(status == 400 && message.contains("ours:webhook"), "{message}");
+    assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectRestore:*").await.0, 501);
+    gateway.replica.0.lock().configuration.documents.insert(Document::Elsewhere, "old/bucket".to_owned());
+    assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectCreated:*").await.0, 501);
+    assert_eq!(gateway.replica.0.lock().changes, 0);
+}
