@@ -56,8 +56,8 @@ const WHOLE_WITHIN: u64 = 40_000;
 const MOVED_WITHIN: u64 = 60_000;
 /// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
 const MIGRATED_WITHIN: u64 = 90_000;
-/// After the last fault the feed's backlog must be delivered within this long. Probes of a target that was down are up to
-/// 30 s apart.
+/// After the last fault the feed's backlog must be delivered within this long. Probes of a target that was down are
+/// up to 30 s apart.
 const DELIVERED_WITHIN: u64 = 150_000;
 /// The number of operations that must succeed after healing.
 const SERVED: u64 = 60;

@@ -84,8 +84,8 @@ pub enum Phase {
     Preparing,
     /// Clients run, and the cluster and the webhook have faults.
     Faults,
-    /// The cluster has recovered. The webhook misbehaves until the run has had what its [`FeedLimit`] is about: a parked
-    /// change, a gap or a refusal.
+    /// The cluster has recovered. The webhook misbehaves until the run has had what its [`FeedLimit`] is about: a
+    /// parked change, a gap or a refusal.
     Provoking,
     /// The writers stop, and the webhook accepts everything.
     Draining,
@@ -221,8 +221,8 @@ impl FeedOperator {
         }
     }
 
-    /// Waits until no shard has anything to deliver. Parked changes are retried on request, because their delays grow to
-    /// minutes.
+    /// Waits until no shard has anything to deliver. Parked changes are retried on request, because their delays grow
+    /// to minutes.
     async fn drain(&self) {
         loop {
             sleep(STATUS_INTERVAL * 4).await;
@@ -294,8 +294,9 @@ impl FeedLog {
         let (events, expired) = (self.arrivals.len(), chains.iter().filter(|chain| chain.expired).count());
         let pulled: usize = chains.iter().map(|chain| chain.events.len()).sum();
         let summary = format!(
-            "the feed ({limit:?}) had {writes} writes, {rule_changes} changes of rules, {events} events, {parked} parked \
-             changes, {gaps} gaps, {pulled} pulled changes and {expired} expired cursors; it refused writes: {refused}"
+            "the feed ({limit:?}) had {writes} writes, {rule_changes} changes of rules, {events} events, {parked} \
+             parked changes, {gaps} gaps, {pulled} pulled changes and {expired} expired cursors; \
+             it refused writes: {refused}"
         );
         if (gaps > 0) != (limit == FeedLimit::Overflows) || (refused && limit != FeedLimit::Strict) {
             return Err(format!("told: the gaps or refusals do not fit the limit: {summary}"));
