@@ -11,8 +11,8 @@ use super::context::Admin;
 use super::route::{RouteRequest, RouteSpec};
 use crate::http::HttpBody;
 
-/// Commands that use POST but change nothing.
-const READ_ONLY_POSTS: [&str; 1] = ["explain"];
+/// Routes that use POST but change nothing.
+const READ_ONLY_POSTS: [&str; 2] = ["/v1/explain", "/v1/provision/dry-run"];
 /// Fields of a request body that identify its subject.
 const NAMES: [&str; 5] = ["node", "access_key", "bucket", "name", "user"];
 
@@ -31,7 +31,7 @@ pub struct AdminCaller {
 
 /// Whether requests to this route are audited.
 pub fn concerns(spec: &RouteSpec) -> bool {
-    spec.method != Method::GET && !READ_ONLY_POSTS.contains(&spec.command)
+    spec.method != Method::GET && !READ_ONLY_POSTS.contains(&spec.path)
 }
 
 /// The subject of a request, from its path or else from its body.

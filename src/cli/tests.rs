@@ -38,6 +38,7 @@ fn settings_reach_the_command_by_their_names() {
         ("user set ann --admin-url http://h:1", &[("admin", "http://h:1")]),
         ("cluster rebalance pause --admin-token-file /t", &[("admin-token-file", "/t")]),
         ("migrate status b --ca /c", &[("ca", "/c")]),
+        ("remote add r --webhook http://h --for b --format minio -o json --ca /c", &[("ca", "/c")]),
     ] {
         let matches = definition().try_get_matches_from(format!("holdfast {line}").split(' ')).unwrap();
         let flags: Flags = clap::FromArgMatches::from_arg_matches(matches.subcommand().unwrap().1).unwrap();
@@ -89,6 +90,16 @@ fn invalid_command_lines_are_usage_errors() {
         "migrate",
         "migrate b --existing c",
         "bucket allow b --key k",
+        "bucket changes b --keep 7d --off",
+        "parked b --retry --drop",
+        "parked b --limit 1001",
+        "remote add r",
+        "remote add r --endpoint http://h --access-key k",
+        "remote add r --endpoint http://h --access-key k --secret-key-file f --for b",
+        "remote add r --webhook http://h",
+        "remote add r --webhook http://h --nats nats://h --for b",
+        "remote add r --webhook http://h --for b --access-key k",
+        "remote add r --webhook http://h --for b --format xml",
         "user set ann --enable --disable",
         "config check --role cluster",
         "serve",
@@ -98,7 +109,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 23] = [
+const PAGES: [&str; 24] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -107,6 +118,7 @@ const PAGES: [&str; 23] = [
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
     include_str!("../../docs/disaster-recovery.md"),
+    include_str!("../../docs/events.md"),
     include_str!("../../docs/getting-started.md"),
     include_str!("../../docs/install-compose.md"),
     include_str!("../../docs/install-kubernetes.md"),

@@ -28,6 +28,9 @@ Environment:
   MINIO_BROWSER                         `off` disables the web console
   MINIO_BROWSER_REDIRECT_URL            Public URL of the web console
   MINIO_SERVER_URL                      Public URL of the S3 API, for share links
+  MINIO_NOTIFY_WEBHOOK_ENABLE[_ID]      `on` adds the notification target arn:minio:sqs::ID:webhook [default ID: _]
+  MINIO_NOTIFY_WEBHOOK_ENDPOINT[_ID]    URL of that webhook
+  MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN[_ID]  Token for that webhook
 
 Holdfast is not affiliated with MinIO.
 ";

@@ -7,6 +7,7 @@ use holdfast_wire::id::BucketNameError;
 
 use crate::config::ConfigError;
 use crate::process::lock::{LockError, MIGRATION_GUIDE};
+use crate::resource::remote::target::TargetSpecError;
 
 const INSTALLATION_GUIDE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/install-kubernetes.md");
 
@@ -33,6 +34,10 @@ pub enum MinioError {
     Value { name: String, expected: &'static str, found: String },
     #[error("MINIO_DEFAULT_BUCKETS: {found:?}: {error}")]
     Bucket { found: String, error: BucketNameError },
+    #[error("{enable} is on, but {endpoint} is not set")]
+    NoEndpoint { enable: String, endpoint: String },
+    #[error("{variable}: {error}")]
+    Webhook { variable: String, error: TargetSpecError },
     #[error("{set} is set, but {missing} is not; set both")]
     HalfCredentials { set: String, missing: &'static str },
     #[error("{name}: {rule}")]

@@ -2,7 +2,7 @@
 //! variables, and runs one node with [MinIO's defaults](holdfast_gateway::minio). Nothing else turns this mode on.
 //!
 //! ```text
-//!  arguments, variables ─▶ translation ─▶ Config ─▶ directory check ─▶ process::run ─▶ startup, buckets
+//!  arguments, variables ─▶ translation ─▶ Config ─▶ directory check ─▶ process::run ─▶ startup, buckets, webhooks
 //!  └────────────── pure ──────────────────────┘
 //! ```
 
@@ -16,6 +16,7 @@ pub mod startup;
 mod tests;
 mod translation;
 mod variables;
+pub mod webhooks;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use self::arguments::Invocation;
 use self::buckets::DefaultBucket;
 use self::translation::Machine;
 use self::variables::Variables;
+use self::webhooks::Webhook;
 use crate::command::{AnyError, USAGE_ERROR, print_error};
 use crate::config::Config;
 use crate::host;
@@ -45,6 +47,7 @@ pub struct MinioConfig {
     /// The origins that may use buckets without CORS rules.
     pub origins: Vec<String>,
     pub buckets: Vec<DefaultBucket>,
+    pub webhooks: Vec<Webhook>,
     /// Whether no credentials were set, so that the default ones are used.
     pub credentials_unset: bool,
     /// A second S3 listener, on loopback, if the first has a specific address.

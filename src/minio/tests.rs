@@ -4,10 +4,10 @@ use std::path::Path;
 
 use holdfast_gateway::policy::Policy;
 
-use super::MinioConfig;
 use super::arguments::{self, Invocation};
 use super::translation::{Machine, translate};
 use super::variables::Variables;
+use super::{MinioConfig, webhooks};
 use crate::config::{Config, LogConfig, LogFormat};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
@@ -112,6 +112,9 @@ fn a_refusal_names_the_argument_or_variable() {
     }
     for (variable, value) in [
         ("MINIO_NOTIFY_WEBHOOK_ENABLE_A", "on"),
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE", "perhaps"),
+        ("MINIO_NOTIFY_WEBHOOK_CLIENT_KEY_A", "hunter2"),
+        ("MINIO_NOTIFY_WEBHOOK_ENDPOINTS", "hunter2"),
         ("MINIO_IDENTITY_OPENID_CLIENT_SECRET", "hunter2"),
         ("MINIO_KMS_SECRET_KEY", "hunter2"),
         ("MINIO_AUDIT_WEBHOOK_ENDPOINT", "a"),
@@ -131,6 +134,32 @@ fn a_refusal_names_the_argument_or_variable() {
         refused("server /d", &[(variable, value)], variable);
     }
     refused("server /d", &[("MINIO_ROOT_USER", "ann"), ("MINIO_ROOT_PASSWORD", "hunter2")], "MINIO_ROOT_PASSWORD");
+    refused("server /d", &[("MINIO_NOTIFY_KAFKA_ENABLE", "on")], "`holdfast remote add`");
+    let [enable, endpoint, token] =
+        ["ENABLE", "ENDPOINT", "AUTH_TOKEN"].map(|key| format!("MINIO_NOTIFY_WEBHOOK_{key}_A"));
+    refused("server /d", &[(&enable, "on"), (&endpoint, "app/hunter2"), (&token, "a")], &endpoint);
+    refused("server /d", &[(&enable, "on"), (&endpoint, "http://app"), (&token, "hunter2\n")], &token);
+}
+
+#[test]
+fn enabled_webhooks_become_targets_named_by_their_ids() {
+    let found = minio(&[
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE", "on"),
+        ("MINIO_NOTIFY_WEBHOOK_ENDPOINT", "http://a/hunter2"),
+        ("MINIO_NOTIFY_WEBHOOK_QUEUE_DIR", "/queue"),
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE_MY_APP", "true"),
+        ("MINIO_NOTIFY_WEBHOOK_ENDPOINT_MY_APP", "http://b"),
+        ("MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN_MY_APP", "hunter2"),
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE_old", "off"),
+        ("MINIO_NOTIFY_WEBHOOK_ENDPOINT_old", "http://c"),
+    ]);
+    let remotes = webhooks::provision(&found.webhooks).unwrap().remotes;
+    let targets = remotes.iter().map(|it| (it.name.as_str(), it.webhook.as_deref(), it.token.as_deref()));
+    let expected = [("_", Some("http://a/hunter2"), None), ("MY_APP", Some("http://b"), Some("hunter2"))];
+    assert_eq!(targets.collect::<Vec<_>>(), expected);
+    assert_eq!(found.warnings, ["ignoring flags and variables that have no effect: MINIO_NOTIFY_WEBHOOK_ENDPOINT_old"]);
+    assert!(!format!("{found:?}").contains("hunter2"));
+    assert_eq!(webhooks::provision(&minio(&[]).webhooks), None);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use holdfast_gateway::guard::host::Domains;
 use super::arguments::{self, Arguments, Invocation};
 use super::error::MinioError;
 use super::variables::Variables;
-use super::{MinioConfig, buckets, credentials, directory, startup};
+use super::{MinioConfig, buckets, credentials, directory, startup, webhooks};
 use crate::config::console::is_local;
 use crate::config::key::CommandRole;
 use crate::config::layer::{self, is_default};
@@ -73,6 +73,7 @@ pub fn translate(
     let origins = list(variables.get("MINIO_API_CORS_ALLOW_ORIGIN").unwrap_or("*")).map(str::to_owned).collect();
     let mut buckets = buckets::parse(variables.get("MINIO_DEFAULT_BUCKETS").unwrap_or_default())?;
     buckets.extend(config.default_buckets.drain(..).map(buckets::DefaultBucket::private));
+    let webhooks = webhooks::read(variables)?;
 
     let Translation { arguments, mut warnings, .. } = from;
     let ignored = [arguments.ignored, variables.unread()].concat();
@@ -85,6 +86,7 @@ pub fn translate(
         any_region: is_default(&settings, "region"),
         origins,
         buckets,
+        webhooks,
         credentials_unset,
         loopback_listen: None,
         warnings,

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use super::error::MinioError;
+use super::webhooks;
 
 /// Prefixes of variables whose feature is missing, and what to do instead. Ignoring them would silently drop events,
 /// encryption or access rules.
-const REFUSED: [(&str, &str); 8] = [
-    ("MINIO_NOTIFY_", "it has no bucket notifications, so remove the variable"),
+const REFUSED: [(&str, &str); 9] = [
+    ("MINIO_NOTIFY_WEBHOOK_CLIENT_", "it sends no client certificate, so use MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN"),
+    ("MINIO_NOTIFY_", "use MINIO_NOTIFY_WEBHOOK_*, or add a Redis, NATS or Kafka target with `holdfast remote add`"),
     ("MINIO_IDENTITY_LDAP_", "it has no LDAP client; use OIDC with HOLDFAST_OIDC_ISSUER"),
     ("MINIO_IDENTITY_", "for OIDC, set HOLDFAST_OIDC_ISSUER"),
     ("MINIO_KMS_", "for server-side encryption (SSE-S3), set HOLDFAST_ENCRYPTION_KEYS"),
@@ -57,13 +59,24 @@ impl Variables {
         self.get(name).is_some_and(is_off)
     }
 
+    /// Whether a variable switches its feature on. Fails if the value means neither on nor off.
+    pub fn switch(&self, name: &str) -> Result<bool, MinioError> {
+        match self.get(name) {
+            Some(value) if is_on(value) => Ok(true),
+            Some(value) if !is_off(value) => {
+                Err(MinioError::Value { name: name.to_owned(), expected: "on or off", found: value.to_owned() })
+            }
+            Some(_) | None => Ok(false),
+        }
+    }
+
     pub fn all(&self) -> impl Iterator<Item = (String, String)> {
         self.values.clone().into_iter()
     }
 
     /// Fails if a variable asks for a feature that Holdfast does not have.
     pub fn check(&self) -> Result<(), MinioError> {
-        for (name, _) in self.values.iter().filter(|(_, value)| !is_off(value)) {
+        for (name, _) in self.values.iter().filter(|(name, value)| !is_off(value) && !webhooks::is_supported(name)) {
             if let Some((_, advice)) = REFUSED.iter().find(|(prefix, _)| name.starts_with(prefix)) {
                 return Err(MinioError::Variable { variable: name.clone(), advice });
             }
@@ -80,6 +93,10 @@ impl Variables {
         let read = self.read.borrow();
         self.values.keys().filter(|name| name.starts_with("MINIO_") && !read.contains(*name)).cloned().collect()
     }
+}
+
+fn is_on(value: &str) -> bool {
+    ["on", "true", "yes", "enabled", "1"].iter().any(|word| value.eq_ignore_ascii_case(word))
 }
 
 fn is_off(value: &str) -> bool {

@@ -8,6 +8,7 @@ use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
+use holdfast_gateway::feed::delivery::Delivery;
 use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::migrate::MigrationJob;
@@ -47,6 +48,7 @@ use crate::host;
 use crate::http::HttpServer;
 use crate::mc::McAdmin;
 use crate::minio::buckets::BucketCreator;
+use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
@@ -54,7 +56,8 @@ use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
 use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, index, metrics};
-use crate::resource::provision::{Provision, apply};
+use crate::resource::provision::Provision;
+use crate::resource::provision::apply::{self, ApplyMode};
 use crate::resource::{self, key, remote};
 use crate::tls::{self, Port, Tls};
 
@@ -140,6 +143,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         rests: Cooldowns::after(config.rebalance_rest),
         // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
         split_rows: if config.index.is_some() { 0 } else { config.split_rows },
+        changes_max: config.changes_max,
         faults: config.enable_faults.then(Arc::default),
         ..NodeConfig::default()
     }
@@ -187,6 +191,11 @@ impl Process {
             let counted = meters.iter().filter_map(|(name, meter)| Some((name.clone(), meter()?)));
             metrics::node::collect(page, &counted.collect::<Vec<_>>())
         });
+        let feeds: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::feed_meter)).collect();
+        registry.register(move |page| {
+            let led = feeds.iter().map(|(name, meter)| (name.clone(), meter()));
+            metrics::feed::collect(page, &led.collect::<Vec<_>>())
+        });
         let shown = certificates.clone();
         registry.register(move |page| metrics::certificates(page, &shown.expiries()));
         let (mut gateway, mut watched, mut keys, mut remotes) = (None, None, None, None);
@@ -225,7 +234,14 @@ impl Process {
             }
             let tasks = service.tasks().clone();
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
-            tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
+            if config.background {
+                tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
+                if let Some(targets) = service.targets().cloned() {
+                    let region = config.region.clone();
+                    let delivery = Delivery::new(router.clone(), targets, region, counters.clone(), seams.clone());
+                    tasks.spawn(stop.clone().run_until_cancelled_owned(delivery.run()));
+                }
+            }
             registry.register(move |page| metrics::remote::migrations(page, &migrations.active()));
             (watched, keys) = (Some(counters.clone()), Some((keyring, service)));
             registry.register(move |page| gateway_metrics::collect(page, &counters));
@@ -275,9 +291,14 @@ impl Process {
         if config.other_cluster_secret.is_some() {
             buckets.spawn(stop.clone().run_until_cancelled_owned(renew_keys(admin.clone())));
         }
-        if let Some(spec) = provision {
-            buckets.spawn(stop.clone().run_until_cancelled_owned(apply_provision(admin.clone(), spec)));
-        }
+        // The provisioning file comes second, because its buckets may send events to MinIO's webhooks.
+        let webhooks = config.minio.as_ref().and_then(|minio| webhooks::provision(&minio.webhooks));
+        let (specs, provisioner) = (Vec::from_iter(webhooks.into_iter().chain(provision)), admin.clone());
+        buckets.spawn(stop.clone().run_until_cancelled_owned(async move {
+            for spec in specs {
+                apply_provision(&provisioner, spec).await;
+            }
+        }));
         if let (Some(S3Components { server, .. }), Some((keyring, _))) = (&gateway, &keys) {
             let other_gateways = nodes.is_empty() || (nodes.len() == 1 && config.peers.len() > 1);
             let version = config.release.version;
@@ -427,9 +448,9 @@ async fn renew_keys(admin: Admin) {
 }
 
 /// Applies the provisioning file, retrying until it succeeds or fails permanently.
-async fn apply_provision(admin: Admin, spec: Provision) {
+async fn apply_provision(admin: &Admin, spec: Provision) {
     loop {
-        let (done, error) = match apply::apply(&admin, &spec).await {
+        let (done, error) = match apply::apply(admin, &spec, ApplyMode::Apply).await {
             Ok(applied) => (applied.changed, None),
             Err(AdminError::Partial { done, error }) => (done, Some(*error)),
             Err(error) => (Vec::new(), Some(error)),

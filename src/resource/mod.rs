@@ -17,6 +17,7 @@ pub mod key;
 pub mod lifecycle;
 pub mod migration;
 pub mod node;
+pub mod parked;
 pub mod policy;
 pub mod principal;
 pub mod provision;
@@ -51,6 +52,7 @@ pub fn routes() -> Vec<Route> {
         lifecycle::routes::routes(),
         migration::routes::routes(),
         node::routes::routes(),
+        parked::routes::routes(),
         policy::routes::routes(),
         provision::routes::routes(),
         remote::routes::routes(),

@@ -6,6 +6,9 @@ use time::format_description::well_known::Rfc3339;
 
 use crate::admin::AdminError;
 
+/// The units of durations with their lengths in milliseconds, longest first.
+const UNITS: [(char, u64); 4] = [('d', 86_400_000), ('h', 3_600_000), ('m', 60_000), ('s', 1000)];
+
 /// Formats Unix milliseconds in RFC 3339.
 pub fn format(ms: u64) -> String {
     let moment = OffsetDateTime::from_unix_timestamp((ms / 1000) as i64).ok();
@@ -18,20 +21,22 @@ pub fn parse(text: &str, now_ms: u64) -> Result<Option<u64>, AdminError> {
     if text == "never" {
         return Ok(None);
     }
-    if let Some((number, unit)) = text.split_at_checked(text.len().saturating_sub(1))
-        && let Ok(number) = number.parse::<u32>()
-    {
-        let seconds = match unit {
-            "s" => 1,
-            "m" => 60,
-            "h" => 3600,
-            "d" => 86_400,
-            _ => return Err(bad()),
-        };
-        return Ok(Some(now_ms + u64::from(number) * seconds * 1000));
+    if let Some(ms) = parse_duration(text) {
+        return Ok(Some(now_ms + ms));
     }
     let nanos = value::date(text).filter(|_| text.contains('-')).ok_or_else(bad)?;
     u64::try_from(nanos / 1_000_000).map(Some).map_err(|_| bad())
+}
+
+/// Parses a duration such as `7d` into milliseconds.
+pub fn parse_duration(text: &str) -> Option<u64> {
+    UNITS.into_iter().find_map(|(unit, ms)| Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * ms))
+}
+
+/// Formats milliseconds in the longest unit that divides them.
+pub fn format_duration(ms: u64) -> String {
+    let unit = UNITS.into_iter().find(|(_, length)| ms.is_multiple_of(*length));
+    unit.map_or_else(|| format!("{ms}ms"), |(unit, length)| format!("{}{unit}", ms / length))
 }
 
 #[cfg(test)]
@@ -45,6 +50,13 @@ mod tests {
         assert_eq!(parse("1970-01-02T00:00:00Z", 5).unwrap(), Some(86_400_000));
         for bad in ["", "soon", "12", "-1d", "5y", "é"] {
             assert!(parse(bad, 5).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn durations_are_shown_in_their_longest_unit() {
+        for (written, shown) in [("7d", "7d"), ("48h", "2d"), ("90m", "90m"), ("601s", "601s")] {
+            assert_eq!(format_duration(parse_duration(written).unwrap()), shown);
         }
     }
 }

@@ -8,6 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::BucketSpec;
+use super::changes::{ChangesSpec, OFF};
 use super::grant::{GrantRequest, PublishRequest};
 use super::quota::QuotaSpec;
 use crate::command::api::{ApiArgs, encode};
@@ -22,6 +23,7 @@ use crate::resource::policy::{self, document};
     "holdfast bucket publish reports --prefix public/",
     "holdfast bucket usage reports",
     "holdfast bucket quota reports --bytes 100GiB",
+    "holdfast bucket changes reports --keep 7d",
 ]))]
 pub struct BucketCommand {
     #[command(subcommand)]
@@ -73,6 +75,17 @@ enum BucketAction {
         /// Limit on objects, noncurrent versions and delete markers, or none
         #[arg(long, visible_alias = "max-objects", value_name = "COUNT")]
         objects: Option<String>,
+    },
+    /// Set or show how long a bucket's changes are kept for `holdfast watch` and other clients that pull them
+    Changes {
+        /// Bucket name
+        name: String,
+        /// Keep changes for this long, such as 12h or 7d; the minimum is 10m
+        #[arg(long, value_name = "DURATION")]
+        keep: Option<String>,
+        /// Stop keeping changes; event notifications continue
+        #[arg(long, conflicts_with = "keep")]
+        off: bool,
     },
     /// Grant the user of an access key read or write access to a bucket
     #[command(group = ArgGroup::new("permissions").args(["read", "write"]).multiple(true).required(true))]
@@ -133,6 +146,10 @@ impl Run for BucketCommand {
                 let request = QuotaSpec { bytes: bytes.map(Value::String), objects: objects.map(Value::String) };
                 api.submit(Method::PUT, &path(&name, "/quota"), &request).await
             }
+            BucketAction::Changes { name, keep, off } => match keep.or(off.then(|| OFF.to_owned())) {
+                Some(keep) => api.submit(Method::PUT, &path(&name, "/changes"), &ChangesSpec { keep }).await,
+                None => api.show(Method::GET, &path(&name, "/changes")).await,
+            },
             BucketAction::Allow { name, key, read, write, undo } => {
                 api.submit(Method::POST, &path(&name, "/allow"), &GrantRequest { key, read, write, undo }).await
             }

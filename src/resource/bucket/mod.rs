@@ -1,5 +1,6 @@
 //! Buckets, which store their objects in this cluster or in a remote.
 
+pub mod changes;
 pub mod command;
 mod grant;
 pub mod policy;
@@ -33,6 +34,8 @@ enum BucketError {
     ExistingOnLeastBusy,
     #[error("cannot place the bucket: every cluster is unreachable or nearly full")]
     NoCapacity,
+    #[error("bucket {0:?} is stored in a remote, so this cluster cannot record its changes: migrate it first")]
+    NoFeed(String),
 }
 
 /// The settings of a new bucket.

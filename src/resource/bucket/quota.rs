@@ -118,16 +118,15 @@ pub async fn usage(admin: &Admin, name: Option<&str>) -> Result<Vec<UsageView>, 
     Ok(buckets.iter().map(|bucket| usage_view(bucket, held(bucket))).collect())
 }
 
-/// Updates a bucket's quota. Returns the new quota, and whether it has changed.
-pub async fn set(admin: &Admin, name: &str, spec: &QuotaSpec) -> Result<(QuotaView, bool), AdminError> {
+/// Updates a bucket's quota. Returns the new quota.
+pub async fn set(admin: &Admin, name: &str, spec: &QuotaSpec) -> Result<QuotaView, AdminError> {
     let bucket = admin.bucket(name).await?;
     let quota = updated(bucket.configuration.quota, spec)?;
-    let changed = quota != bucket.configuration.quota;
-    if changed {
+    if quota != bucket.configuration.quota {
         admin.change_bucket(name, BucketChange::Quota(quota)).await?;
     }
     let Quota { bytes, objects } = quota.unwrap_or_default();
-    Ok((QuotaView { bytes, objects }, changed))
+    Ok(QuotaView { bytes, objects })
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use http::Method;
 
+use super::changes::ChangesSpec;
 use super::grant::{GrantRequest, PublishRequest};
 use super::quota::QuotaSpec;
-use super::{BucketSpec, grant, policy, quota};
+use super::{BucketSpec, changes, grant, policy, quota};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::policy::{PolicySpec, PolicyView, document};
@@ -42,6 +43,11 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::POST, "/v1/buckets/{name}/publish", "bucket publish", "Grant or revoke anonymous reads")
             .body::<PublishRequest>()
             .json(|admin, request| async move { grant::publish(&admin, request.parameter(0), &request.body()?).await }),
+        RouteSpec::new(Method::GET, "/v1/buckets/{name}/changes", "bucket changes", "Get the retention of changes")
+            .json(|admin, request| async move { Ok(changes::view(&admin.bucket(request.parameter(0)).await?)) }),
+        RouteSpec::new(Method::PUT, "/v1/buckets/{name}/changes", "bucket changes", "Set the retention of changes")
+            .body::<ChangesSpec>()
+            .json(|admin, request| async move { changes::set(&admin, request.parameter(0), &request.body()?).await }),
         RouteSpec::new(Method::GET, "/v1/usage", "bucket usage", "Get the usage of all buckets")
             .json(|admin, _| async move { quota::usage(&admin, None).await }),
         RouteSpec::new(Method::GET, "/v1/buckets/{name}/usage", "bucket usage", "Get the usage of a bucket")
@@ -54,7 +60,7 @@ pub fn routes() -> Vec<Route> {
             "Update a bucket's quota and return it",
         )
         .body::<QuotaSpec>()
-        .json(|admin, request| async move { Ok(quota::set(&admin, request.parameter(0), &request.body()?).await?.0) }),
+        .json(|admin, request| async move { quota::set(&admin, request.parameter(0), &request.body()?).await }),
     ]
 }
 

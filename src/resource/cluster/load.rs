@@ -43,7 +43,7 @@ pub async fn clusters(admin: &Admin) -> Result<Vec<ClusterLoad>, AdminError> {
         let place = |bucket: &Bucket| RemoteBucket::of(bucket).map(|at| at.remote);
         buckets.iter().filter(is_new).filter(|bucket| place(bucket).as_deref() == remote).count() as u32
     };
-    let others = remotes.stores.iter().map(async |(name, remote)| {
+    let others = remotes.stores.iter().filter(|(_, remote)| remote.is_store()).map(async |(name, remote)| {
         let (used, answers_ms) = tokio::join!(remote_utilization(admin, remote), latency_ms(admin, name));
         ClusterLoad { remote: Some(name.clone()), used, answers_ms, new_buckets: new(Some(name)) }
     });

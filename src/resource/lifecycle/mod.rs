@@ -75,18 +75,15 @@ fn due_view(due: Due) -> DueView {
     }
 }
 
-/// Sets a bucket's lifecycle rules. Returns whether they have changed.
-pub async fn set(admin: &Admin, bucket: &Bucket, entries: &[RuleEntry]) -> Result<bool, AdminError> {
+/// The change that gives the bucket these rules, or `None` if it has them already.
+pub fn change(admin: &Admin, bucket: &Bucket, entries: &[RuleEntry]) -> Result<Option<BucketChange>, AdminError> {
     let before = bucket.configuration.lifecycle.as_ref();
     let rules = rules::parse(entries, admin.day_ms)?;
     let same = match (before, &rules) {
         (Some(before), Some(rules)) => before.rules == rules.rules,
         (before, rules) => before.is_none() && rules.is_none(),
     };
-    if !same {
-        admin.change_bucket(bucket.name.as_str(), BucketChange::Lifecycle(rules)).await?;
-    }
-    Ok(!same)
+    Ok((!same).then_some(BucketChange::Lifecycle(rules)))
 }
 
 async fn due_pages(admin: &Admin, bucket: &Bucket, limit: u32) -> Result<Vec<DuePage>, AdminError> {

@@ -1,57 +1,154 @@
 //! Applies a provision file: identities atomically, then remotes, then buckets. An error lists the earlier changes.
 
+use std::collections::BTreeMap;
+
 use holdfast_gateway::auth::records;
-use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::identity::{Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::check::{named, remote_spec};
+use super::check::named;
 use super::error::ProvisionError;
-use super::{BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry, check};
+use super::remotes::{RemoteEntry, RemoteKind};
+use super::{BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry, buckets, check};
 use crate::admin::{Admin, AdminError, InvalidInput};
-use crate::resource::bucket::quota;
 use crate::resource::group::GroupSpec;
 use crate::resource::key::KeyUpdate;
-use crate::resource::policy::{PolicySpec, document};
+use crate::resource::policy::PolicySpec;
+use crate::resource::remote::target::{self, TargetSpec};
 use crate::resource::role::RoleSpec;
 use crate::resource::user::UserSpec;
-use crate::resource::{bucket, group, key, lifecycle, policy, remote, role, user};
+use crate::resource::{bucket, group, key, policy, remote, role, user};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ApplyMode {
+    Apply,
+    /// Only reports what would change.
+    DryRun,
+}
 
 /// The result of applying a provision file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ProvisionResult {
     /// What was created or updated, one line each.
     pub changed: Vec<String>,
+    /// The signing secrets that were generated, by the name of their webhook. They cannot be read again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub signing_secrets: BTreeMap<String, String>,
+}
+
+/// One application of a provision file.
+struct Provisioning<'a> {
+    admin: &'a Admin,
+    mode: ApplyMode,
+    result: ProvisionResult,
 }
 
 /// Applies a provision file. It is validated as a whole first, so an invalid file changes nothing.
-pub async fn apply(admin: &Admin, spec: &Provision) -> Result<ProvisionResult, AdminError> {
+pub async fn apply(admin: &Admin, spec: &Provision, mode: ApplyMode) -> Result<ProvisionResult, AdminError> {
     check::check(admin, spec).await?;
-    let mut applied = ProvisionResult::default();
-    let named = parking_lot::Mutex::new(Vec::new());
-    admin
-        .change_identities(|now| {
+    let mut provisioning = Provisioning { admin, mode, result: ProvisionResult::default() };
+    match provisioning.all(spec).await {
+        Ok(()) => Ok(provisioning.result),
+        Err(error) if provisioning.result.changed.is_empty() || mode == ApplyMode::DryRun => Err(error),
+        Err(error) => Err(AdminError::Partial { done: provisioning.result.changed, error: Box::new(error) }),
+    }
+}
+
+impl Provisioning<'_> {
+    async fn all(&mut self, spec: &Provision) -> Result<(), AdminError> {
+        self.identities(spec).await?;
+        for remote in &spec.remotes {
+            self.remote(remote).await?;
+        }
+        for bucket in &spec.buckets {
+            self.bucket(bucket).await?;
+        }
+        // The buckets that a target excludes have now stopped using it.
+        for remote in &spec.remotes {
+            if let (ApplyMode::Apply, RemoteKind::Target(target)) = (self.mode, remote.kind()?) {
+                self.set_target(&remote.name, &target).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {
+        let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
+        let decide = |now: &Identities| {
             let changes = identity_changes(admin, now, spec)?;
-            *named.lock() = changes.iter().map(describe).collect();
-            Ok(changes)
-        })
-        .await?;
-    applied.changed.extend(named.into_inner());
-    for remote in &spec.remotes {
-        // The remote may be down at the moment, so its credentials are tested only with its first bucket.
-        match remote::set(admin, &remote.name, &remote_spec(remote)?, false).await {
-            Ok(true) => applied.changed.push(format!("remote {}", remote.name)),
-            Ok(false) => {}
-            Err(error) => return Err(partial(applied, error)),
-        }
+            *described.lock() = changes.iter().map(describe).collect();
+            Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
+        };
+        admin.change_identities(decide).await?;
+        self.result.changed.extend(described.into_inner());
+        Ok(())
     }
-    for bucket in &spec.buckets {
-        if let Err(error) = apply_bucket(admin, bucket, &mut applied).await {
-            return Err(partial(applied, error));
-        }
+
+    async fn remote(&mut self, entry: &RemoteEntry) -> Result<(), AdminError> {
+        let (admin, name) = (self.admin, &entry.name);
+        let changed = match (entry.kind()?, self.mode) {
+            // The store may be down at the moment, so its credentials are tested only with its first bucket.
+            (RemoteKind::Store(store), ApplyMode::Apply) => remote::set(admin, name, &store, false).await?,
+            (RemoteKind::Store(store), ApplyMode::DryRun) => {
+                let (record, _) = remote::validate(admin, name, &store)?;
+                remote::differs(admin, name, &record, &remote::all(admin).await?)?
+            }
+            (RemoteKind::Target(target), ApplyMode::Apply) => {
+                return self.set_target(name, &with_current_users(admin, name, target).await?).await;
+            }
+            (RemoteKind::Target(target), ApplyMode::DryRun) => {
+                target::plan(admin, name, &target, &remote::all(admin).await?)?.changed
+            }
+        };
+        self.result.changed.extend(changed.then(|| format!("remote {name}")));
+        Ok(())
     }
-    Ok(applied)
+
+    async fn set_target(&mut self, name: &str, spec: &TargetSpec) -> Result<(), AdminError> {
+        let (added, changed) = target::set(self.admin, name, spec).await?;
+        self.result.signing_secrets.extend(added.signing_secret.map(|secret| (name.to_owned(), secret)));
+        let line = format!("remote {name}");
+        if changed && !self.result.changed.contains(&line) {
+            self.result.changed.push(line);
+        }
+        Ok(())
+    }
+
+    async fn bucket(&mut self, spec: &BucketEntry) -> Result<(), AdminError> {
+        let (admin, name) = (self.admin, &spec.name);
+        let bucket = match admin.bucket(name).await {
+            Err(AdminError::NoSuchBucket(_)) => {
+                let owner = spec.owner.as_deref().or(admin.root());
+                let owner = owner.ok_or_else(|| InvalidInput::NoOwner(name.clone()))?;
+                let (on, existing) = (spec.on.as_deref(), spec.existing.as_deref());
+                let made = match self.mode {
+                    ApplyMode::Apply => bucket::create(admin, name, owner, on, existing).await?,
+                    ApplyMode::DryRun => buckets::blank(name)?,
+                };
+                self.result.changed.push(format!("bucket {name}"));
+                made
+            }
+            found => found?,
+        };
+        for (setting, change) in buckets::differences(admin, spec, &bucket)? {
+            if self.mode == ApplyMode::Apply {
+                admin.change_bucket(name, change).await?;
+            }
+            self.result.changed.push(format!("{setting} of bucket {name}"));
+        }
+        Ok(())
+    }
+}
+
+/// Keeps a target open to the buckets that still use it. Each of them can then switch to another target atomically,
+/// without missing an event.
+async fn with_current_users(admin: &Admin, name: &str, mut spec: TargetSpec) -> Result<TargetSpec, AdminError> {
+    let narrowed = target::plan(admin, name, &spec, &remote::all(admin).await?)?.remote;
+    for bucket in admin.buckets().await?.iter().filter(|bucket| target::is_excluded(bucket, name, &narrowed)) {
+        spec.buckets += &format!(",{}", bucket.name);
+    }
+    Ok(spec)
 }
 
 fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result<Vec<IdentityChange>, AdminError> {
@@ -96,61 +193,6 @@ fn key_change(admin: &Admin, now: &Identities, spec: &KeyEntry) -> Result<Vec<Id
         policy: spec.policy.as_ref().map(Some),
     };
     key::changes(admin, now, id, update).map_err(|error| named(error, spec.policy_file.as_ref()))
-}
-
-async fn apply_bucket(admin: &Admin, spec: &BucketEntry, applied: &mut ProvisionResult) -> Result<(), AdminError> {
-    let name = &spec.name;
-    let mut bucket = match admin.bucket(name).await {
-        Ok(bucket) => bucket,
-        Err(AdminError::NoSuchBucket(_)) => {
-            let owner = spec.owner.as_deref().or(admin.root());
-            let owner = owner.ok_or_else(|| InvalidInput::NoOwner(name.clone()))?;
-            let made = bucket::create(admin, name, owner, spec.on.as_deref(), spec.existing.as_deref()).await?;
-            applied.changed.push(format!("bucket {name}"));
-            made
-        }
-        Err(error) => return Err(error),
-    };
-    if let Some(on) = spec.versioning {
-        let wanted = if on { Versioning::Enabled } else { Versioning::Suspended };
-        let off = !on && bucket.versioning() == Versioning::Off;
-        if bucket.versioning() != wanted && !off {
-            bucket = admin.change_bucket(name, BucketChange::Versioning(wanted)).await?;
-            applied.changed.push(format!("versioning of bucket {name}"));
-        }
-    }
-    if let Some(tags) = &spec.tags {
-        let tags: Vec<(String, String)> = tags.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-        if bucket.tags != tags {
-            bucket = admin.change_bucket(name, BucketChange::Tags(tags)).await?;
-            applied.changed.push(format!("tags of bucket {name}"));
-        }
-    }
-    if let Some(policy) = &spec.policy {
-        let text = document::to_text(policy);
-        if bucket.document(Document::Policy) != Some(&text) {
-            bucket::policy::set(admin, name, Some(text)).await?;
-            applied.changed.push(format!("policy of bucket {name}"));
-        }
-    }
-    if let Some(quota) = &spec.quota
-        && quota::set(admin, name, quota).await?.1
-    {
-        applied.changed.push(format!("quota of bucket {name}"));
-    }
-    if let Some(rules) = &spec.lifecycle
-        && lifecycle::set(admin, &bucket, rules).await?
-    {
-        applied.changed.push(format!("lifecycle of bucket {name}"));
-    }
-    Ok(())
-}
-
-fn partial(ProvisionResult { changed }: ProvisionResult, error: AdminError) -> AdminError {
-    match changed.is_empty() {
-        true => error,
-        false => AdminError::Partial { done: changed, error: Box::new(error) },
-    }
 }
 
 /// Describes a change, without secrets.

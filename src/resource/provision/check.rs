@@ -5,35 +5,67 @@ use std::path::PathBuf;
 use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::{AckMode, Bucket, ReadMode};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::id::BucketName;
 
 use super::error::ProvisionError;
-use super::{BucketEntry, Provision, RemoteEntry};
+use super::remotes::RemoteKind;
+use super::{BucketEntry, Provision, events};
 use crate::admin::{Admin, AdminError, InvalidInput};
-use crate::resource::bucket::quota;
+use crate::resource::bucket::{changes, quota};
 use crate::resource::lifecycle::rules;
 use crate::resource::policy::document;
-use crate::resource::remote::{self, LEAST_BUSY, RemoteSpec};
+use crate::resource::remote::{self, LEAST_BUSY, target};
 
 /// Validates remotes and buckets. Identities need no separate validation, because they change first and atomically.
 pub async fn check(admin: &Admin, spec: &Provision) -> Result<(), AdminError> {
-    for remote in &spec.remotes {
-        remote::validate(admin, &remote.name, &remote_spec(remote)?)?;
-    }
     let known = admin.buckets().await?;
+    let remotes = check_remotes(admin, spec, &known).await?;
     for bucket in &spec.buckets {
         let there = known.iter().find(|known| known.name.as_str() == bucket.name);
         check_bucket(admin, bucket, there).map_err(|error| named(error, bucket.policy_file.as_ref()))?;
-        if let (None, Some(on)) = (there, &bucket.on)
-            && on != LEAST_BUSY
-            && !spec.remotes.iter().any(|remote| remote.name == *on)
-            && !remote::all(admin).await?.stores.contains_key(on)
-        {
-            return Err(AdminError::NoSuchRemote(on.clone()));
+        if let Some(on) = bucket.on.as_ref().filter(|on| there.is_none() && *on != LEAST_BUSY) {
+            let store = remotes.stores.get(on).ok_or_else(|| AdminError::NoSuchRemote(on.clone()))?;
+            if !store.is_store() {
+                return Err(remote::not_a_store(on));
+            }
+        }
+        if let Some(entries) = &bucket.events {
+            events::check_targets(&bucket.name, &events::rules(&bucket.name, entries, &admin.region)?, &remotes)?;
         }
     }
     Ok(())
+}
+
+/// Validates the file's remotes. Returns all remotes as they will be, or none if the file does not refer to any.
+async fn check_remotes(admin: &Admin, spec: &Provision, buckets: &[Bucket]) -> Result<Remotes, AdminError> {
+    let refers = |bucket: &BucketEntry| bucket.on.is_some() || bucket.events.is_some();
+    if spec.remotes.is_empty() && !spec.buckets.iter().any(refers) {
+        return Ok(Remotes::default());
+    }
+    let mut remotes = remote::all(admin).await?;
+    for entry in &spec.remotes {
+        let name = &entry.name;
+        let remote = match entry.kind()? {
+            RemoteKind::Store(store) => remote::validate(admin, name, &store)?.0,
+            RemoteKind::Target(target) => target::plan(admin, name, &target, &remotes)?.remote,
+        };
+        if let Some(refusal) = buckets.iter().find_map(|bucket| conflict(spec, name, &remote, bucket)) {
+            return Err(AdminError::conflict(format!("remote {name:?}: {refusal}")));
+        }
+        remotes.stores.insert(name.clone(), remote);
+    }
+    Ok(remotes)
+}
+
+/// The reason why the root group would refuse to replace the remote `name`, which `bucket` may be using.
+fn conflict(spec: &Provision, name: &str, remote: &Remote, bucket: &Bucket) -> Option<RemoteRefusal> {
+    if !remote.is_store() && RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) {
+        return Some(RemoteRefusal::InUse { bucket: bucket.name.to_string() });
+    }
+    let gets_new_rules = spec.buckets.iter().any(|entry| entry.name == bucket.name.as_str() && entry.events.is_some());
+    let refused = target::is_excluded(bucket, name, remote) && (remote.is_store() || !gets_new_rules);
+    refused.then(|| RemoteRefusal::Notifies { bucket: bucket.name.to_string() })
 }
 
 /// Rejects settings that are invalid in any state of the cluster.
@@ -67,6 +99,9 @@ fn check_bucket(admin: &Admin, spec: &BucketEntry, there: Option<&Bucket>) -> Re
     if let Some(rules) = &spec.lifecycle {
         rules::parse(rules, admin.day_ms)?;
     }
+    if let Some(keep) = &spec.keep_changes {
+        changes::parse(keep)?;
+    }
     Ok(())
 }
 
@@ -80,19 +115,6 @@ fn check_mode(bucket: &str, tag: &str, value: &str) -> Result<(), InvalidInput> 
         _ => return Ok(()),
     };
     Err(InvalidInput::Value { what: format!("{what} of bucket {bucket:?}"), value: value.to_owned(), expected })
-}
-
-pub fn remote_spec(remote: &RemoteEntry) -> Result<RemoteSpec, AdminError> {
-    let missing = || ProvisionError::Incomplete { what: "remote", name: remote.name.clone(), element: "secret_key" };
-    Ok(RemoteSpec {
-        endpoint: remote.endpoint.clone(),
-        region: remote.region.clone(),
-        access_key: remote.access_key.clone(),
-        secret_key: remote.secret_key.clone().ok_or_else(missing)?,
-        session_token: remote.session_token.clone(),
-        ca: remote.ca.clone(),
-        ops: remote.ops.clone(),
-    })
 }
 
 /// Adds the name of the policy's file to a policy error.

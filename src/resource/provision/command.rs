@@ -22,6 +22,9 @@ pub struct ProvisionCommand {
     /// Do not contact a cluster; instead, write FILE from the MinIO IAM export in DIR
     #[arg(long, value_name = "DIR")]
     from_minio: Option<PathBuf>,
+    /// Check the file and list what would change, without changing anything
+    #[arg(long, conflicts_with = "from_minio")]
+    dry_run: bool,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -30,24 +33,32 @@ impl Run for ProvisionCommand {
     fn run(self, _: &Program) -> CommandResult {
         match &self.from_minio {
             Some(export) => minio::convert::run(export, &self.file),
-            None => self.api.run(async |api| apply(api, &self.file).await),
+            None => self.api.run(async |api| apply(api, &self.file, self.dry_run).await),
         }
     }
 }
 
-async fn apply(api: &ApiConnection, file: &Path) -> CommandResult {
+async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult {
     let body = serde_json::to_vec(&Provision::load(file, &input::read)?).map_err(failed)?;
-    let mut changed: Vec<String> = Vec::new();
+    let path = if dry_run { "/v1/provision/dry-run" } else { "/v1/provision" };
+    let mut result = ProvisionResult::default();
     for part in parts(body, BODY_MAX) {
-        let response =
-            api.client.raw(Method::POST, "/v1/provision", part).await.map_err(|error| match &changed[..] {
-                [] => failed(error),
-                done => failed(format!("{error}; earlier parts of the file were applied: {}", done.join(", "))),
-            })?;
+        let response = api.client.raw(Method::POST, path, part).await.map_err(|error| {
+            if dry_run || result.changed.is_empty() {
+                return failed(error);
+            }
+            failed(format!("{error}; earlier parts of the file were applied: {}", result.changed.join(", ")))
+        })?;
         let report: ProvisionResult = serde_json::from_value(response).map_err(|_| api.client.unexpected_response())?;
-        changed.extend(report.changed);
+        result.changed.extend(report.changed);
+        result.signing_secrets.extend(report.signing_secrets);
     }
-    api.output.print(&json!(ProvisionResult { changed }), output::plain)
+    let remark = match (dry_run, result.signing_secrets.is_empty()) {
+        (true, _) => "\nThis was a dry run; nothing was changed.\n",
+        (false, false) => "\nSave the signing secrets now; they are not shown again.\n",
+        (false, true) => "",
+    };
+    api.output.print(&json!(result), |result| output::plain(result) + remark)
 }
 
 /// Splits a provision that is too large for one request, with dependencies in the earlier parts.

@@ -1,5 +1,7 @@
 //! Mistakes in a provision file.
 
+use holdfast_gateway::feed::rules::RuleError;
+
 use crate::admin::AdminError;
 
 #[derive(Debug, thiserror::Error)]
@@ -10,6 +12,16 @@ pub enum ProvisionError {
     RemoteBucket(String),
     #[error("bucket {0:?} sets `existing`, so `on` must name the remote that has it")]
     NoRemote(String),
+    #[error("remote {0:?} needs endpoint and access_key, or one of webhook, redis, nats and kafka")]
+    NoAddress(String),
+    #[error("remote {0:?} mixes the settings of an S3 store with those of a notification target")]
+    StoreAndTarget(String),
+    #[error("remote {0:?} names a file, but the server reads no files: send the secret itself")]
+    UnreadFiles(String),
+    #[error("the events of bucket {0:?}: {1}")]
+    Events(String, RuleError),
+    #[error("bucket {bucket:?} sends events to {target:?}, which must be a target whose `for` includes the bucket")]
+    NoTarget { bucket: String, target: String },
 }
 
 impl From<ProvisionError> for AdminError {

@@ -3,10 +3,13 @@
 //! Applying a file creates what is missing and updates what differs. It is idempotent, and deletes nothing.
 
 pub mod apply;
+mod buckets;
 mod check;
 pub mod command;
 mod error;
+mod events;
 pub mod minio;
+pub mod remotes;
 pub mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,9 +19,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::events::EventEntry;
+use self::remotes::RemoteEntry;
 use crate::resource::bucket::quota::QuotaSpec;
 use crate::resource::lifecycle::rules::RuleEntry;
-use crate::text::{self, Markup, ReadFile, TextFileError, pem, secret};
+use crate::text::{self, Markup, ReadFile, TextFileError, secret};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -69,13 +74,7 @@ impl Provision {
             }
         }
         for remote in &mut spec.remotes {
-            if let Some(named) = remote.secret_key_file.take() {
-                let text = text::read(&beside(&named), read)?;
-                remote.secret_key = Some(secret::meant(&text, &["secret_key".to_owned()]).to_owned());
-            }
-            if let Some(named) = remote.ca_file.take() {
-                remote.ca = Some(pem::certificates(&beside(&named), read)?);
-            }
+            remote.read_files(beside, read)?;
         }
         Ok(spec)
     }
@@ -148,31 +147,6 @@ pub struct KeyEntry {
     pub policy_file: Option<PathBuf>,
 }
 
-/// Another S3 store that can hold buckets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RemoteEntry {
-    pub name: String,
-    /// `http://HOST:PORT` or `https://HOST:PORT`.
-    pub endpoint: String,
-    /// The region for signing requests. The default is `us-east-1`.
-    pub region: Option<String>,
-    /// The access key ID for the remote.
-    pub access_key: String,
-    /// The secret access key.
-    pub secret_key: Option<String>,
-    /// A file with that value, relative to the provision file.
-    pub secret_key_file: Option<PathBuf>,
-    /// The session token of temporary credentials.
-    pub session_token: Option<String>,
-    /// The CA bundle (PEM) for verifying the remote.
-    pub ca: Option<String>,
-    /// A file with that value, relative to the provision file.
-    pub ca_file: Option<PathBuf>,
-    /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
-    pub ops: Option<String>,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketEntry {
@@ -196,6 +170,12 @@ pub struct BucketEntry {
     pub quota: Option<QuotaSpec>,
     /// The complete list of lifecycle rules.
     pub lifecycle: Option<Vec<RuleEntry>>,
+    /// How long changes are kept for clients that pull them, such as `7d`, or `off`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_changes: Option<String>,
+    /// The complete list of notification rules. For a remote bucket, they take effect when it is migrated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<Vec<EventEntry>>,
 }
 
 #[cfg(test)]

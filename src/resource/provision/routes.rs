@@ -2,7 +2,8 @@
 
 use http::Method;
 
-use super::{Provision, apply};
+use super::Provision;
+use super::apply::{ApplyMode, apply};
 use crate::admin::route::{Route, RouteSpec};
 
 pub fn routes() -> Vec<Route> {
@@ -10,6 +11,9 @@ pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::POST, "/v1/provision", "provision", about)
             .body::<Provision>()
-            .json(|admin, request| async move { apply::apply(&admin, &request.body()?).await }),
+            .json(|admin, request| async move { apply(&admin, &request.body()?, ApplyMode::Apply).await }),
+        RouteSpec::new(Method::POST, "/v1/provision/dry-run", "provision", "List what a provision file would change")
+            .body::<Provision>()
+            .json(|admin, request| async move { apply(&admin, &request.body()?, ApplyMode::DryRun).await }),
     ]
 }

@@ -1,9 +1,10 @@
-//! Remotes: other S3 stores that hold the objects of some buckets.
+//! Remotes: other S3 stores that hold the objects of some buckets, and the [targets](target) of notifications.
 
 pub mod bucket;
 pub mod command;
 pub mod request;
 pub mod routes;
+pub mod target;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::request::{has_bucket, probe, remote_error};
+use self::target::TargetView;
 use crate::admin::{Admin, AdminError, MAX_ATTEMPTS, RemoteAccess};
 use crate::cluster::OperationError;
 use crate::resource::identity;
@@ -64,11 +66,15 @@ impl RemoteSpec {
 pub struct RemoteView {
     pub name: String,
     pub endpoint: String,
+    /// The region of a store. It is empty for a target.
     pub region: String,
-    /// The access key ID. After a restore it is absent until the remote is added again.
+    /// The access key ID of a store. After a restore it is absent until the remote is added again.
     pub access_key: Option<String>,
     /// The local names of the buckets that use this remote.
     pub buckets: Vec<String>,
+    /// The settings of a target of notifications. It is absent for a store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<TargetView>,
 }
 
 /// The result of testing a remote.
@@ -98,18 +104,30 @@ pub async fn all(admin: &Admin) -> Result<Remotes, AdminError> {
 /// All remotes with their buckets, without secrets.
 pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
     let (remotes, buckets) = (all(admin).await?, admin.buckets().await?);
-    let there = |name: &str| {
-        let is_there = |bucket: &&Bucket| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name);
-        buckets.iter().filter(is_there).map(|bucket| bucket.name.to_string()).collect()
-    };
     let view = |(name, remote): (String, Remote)| RemoteView {
-        buckets: there(&name),
+        buckets: buckets.iter().filter(|bucket| uses(bucket, &name)).map(|bucket| bucket.name.to_string()).collect(),
+        target: target::view(admin, &name, &remote),
         name,
+        access_key: (remote.is_store() && !remote.sealed.is_empty()).then_some(remote.access_key),
         endpoint: remote.endpoint,
         region: remote.region,
-        access_key: (!remote.sealed.is_empty()).then_some(remote.access_key),
     };
     Ok(remotes.stores.into_iter().map(view).collect())
+}
+
+pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {
+    let found = list(admin).await?.into_iter().find(|remote| remote.name == name);
+    found.ok_or_else(|| AdminError::NoSuchRemote(name.to_owned()))
+}
+
+/// Whether the bucket needs the remote `name`, for its objects or for its events.
+fn uses(bucket: &Bucket, name: &str) -> bool {
+    RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) || target::is_used_by(bucket, name)
+}
+
+/// The error for using a target of notifications as a store.
+pub fn not_a_store(name: &str) -> AdminError {
+    AdminError::conflict(format!("remote {name:?} is a target of notifications, not an S3 store"))
 }
 
 fn new_store(admin: &Admin, name: &str, remote: &Remote, secret: &str) -> Result<RemoteStore, AdminError> {
@@ -118,10 +136,13 @@ fn new_store(admin: &Admin, name: &str, remote: &Remote, secret: &str) -> Result
     RemoteStore::new(name, remote, secret, common).map_err(|error| remote_error(name, error))
 }
 
-/// Creates a client for a stored remote.
+/// Creates a client for a remote. It fails if the remote is not a store.
 pub async fn connect(admin: &Admin, name: &str) -> Result<RemoteStore, AdminError> {
     let mut remotes = all(admin).await?;
     let remote = remotes.stores.remove(name).ok_or_else(|| AdminError::NoSuchRemote(name.to_owned()))?;
+    if !remote.is_store() {
+        return Err(not_a_store(name));
+    }
     let secret = remote_access(admin)?.seal.open(&Remote::context(name, &remote.endpoint), &remote.sealed);
     let secret = secret.ok().and_then(|secret| String::from_utf8(secret).ok());
     let secret = secret
@@ -172,34 +193,35 @@ pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote,
 /// Adds or updates a remote, and returns whether it has changed. With `probed`, the remote must accept the credentials.
 pub async fn set(admin: &Admin, name: &str, spec: &RemoteSpec, probed: bool) -> Result<bool, AdminError> {
     let (remote, store) = validate(admin, name, spec)?;
-    let (access, context, secret) = (remote_access(admin)?, Remote::context(name, &spec.endpoint), spec.secret());
     if probed {
         probe(&store).await.map_err(|error| remote_error(name, error))?;
     }
-    change(admin, name, |now| {
-        let same = now.stores.get(name).is_some_and(|known| {
-            let opened = access.seal.open(&context, &known.sealed).ok();
-            opened.as_deref() == Some(secret.as_bytes())
-                && Remote { sealed: remote.sealed.clone(), ..known.clone() } == remote
-        });
-        (!same).then(|| Some(remote.clone()))
-    })
-    .await
+    change(admin, name, |now| Ok(differs(admin, name, &remote, now)?.then(|| Some(remote.clone())))).await
+}
+
+/// Whether storing `remote` would change its settings or its secret.
+pub fn differs(admin: &Admin, name: &str, remote: &Remote, now: &Remotes) -> Result<bool, AdminError> {
+    let seal = &remote_access(admin)?.seal;
+    let opened = |remote: &Remote| {
+        let secret = seal.open(&Remote::context(name, &remote.endpoint), &remote.sealed).ok();
+        (secret, Remote { sealed: Vec::new(), ..remote.clone() })
+    };
+    Ok(now.stores.get(name).is_none_or(|known| opened(known) != opened(remote)))
 }
 
 pub async fn remove(admin: &Admin, name: &str) -> Result<(), AdminError> {
-    change(admin, name, |_| Some(None)).await.map(drop)
+    change(admin, name, |_| Ok(Some(None))).await.map(drop)
 }
 
 /// Applies the change that `decide` computes from the current remotes. Returns whether there was one.
 async fn change(
     admin: &Admin,
     name: &str,
-    decide: impl Fn(&Remotes) -> Option<Option<Remote>>,
+    decide: impl Fn(&Remotes) -> Result<Option<Option<Remote>>, AdminError>,
 ) -> Result<bool, AdminError> {
     for _ in 0..MAX_ATTEMPTS {
         let now = all(admin).await?;
-        let Some(remote) = decide(&now) else { return Ok(false) };
+        let Some(remote) = decide(&now)? else { return Ok(false) };
         let request = RequestId(admin.seams.random.next_u128());
         let update = RootRequest::ChangeRemote { request, expect: now.version, name: name.to_owned(), remote };
         match admin.cluster.root(update).await? {
@@ -226,7 +248,7 @@ pub async fn reencrypt(admin: &Admin) -> Result<bool, AdminError> {
             let sealed = access.seal.renew(&*admin.seams.random, &context, &remote.sealed)?;
             Some(Some(Remote { sealed, ..remote.clone() }))
         };
-        any |= change(admin, &name, renew).await?;
+        any |= change(admin, &name, |now| Ok(renew(now))).await?;
     }
     Ok(any)
 }

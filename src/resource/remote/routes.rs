@@ -3,20 +3,28 @@
 use http::Method;
 
 use super::RemoteSpec;
+use super::target::{self, TargetSpec};
 use crate::admin::route::{Route, RouteSpec};
 
 pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::GET, "/v1/remotes", "remote list", "List remotes, without their secrets")
             .json(|admin, _| async move { super::list(&admin).await }),
+        RouteSpec::new(Method::GET, "/v1/remotes/{name}", "remote show", "Get a remote, without its secrets")
+            .json(|admin, request| async move { super::show(&admin, request.parameter(0)).await }),
         RouteSpec::new(
             Method::PUT,
             "/v1/remotes/{name}",
             "remote add",
-            "Add or update a remote, verifying its credentials",
+            "Add or update an S3 store, verifying its credentials",
         )
         .body::<RemoteSpec>()
         .empty(|admin, request| async move { super::set(&admin, request.parameter(0), &request.body()?, true).await }),
+        RouteSpec::new(Method::PUT, "/v1/remotes/{name}/target", "remote add", "Add or update a notification target")
+            .body::<TargetSpec>()
+            .json(|admin, request| async move {
+                Ok(target::set(&admin, request.parameter(0), &request.body()?).await?.0)
+            }),
         RouteSpec::new(Method::DELETE, "/v1/remotes/{name}", "remote remove", "Remove a remote that no bucket uses")
             .empty(|admin, request| async move { super::remove(&admin, request.parameter(0)).await }),
         RouteSpec::new(

@@ -49,7 +49,7 @@ fn command(from: &Cluster, url: &str, to: &Cluster) -> Command {
 }
 
 /// Runs the import and gives its exit code and its report.
-async fn import(from: &Cluster, to: &Cluster, more: &[&str]) -> Result<(Option<i32>, Value, String), Failure> {
+pub async fn import(from: &Cluster, to: &Cluster, more: &[&str]) -> Result<(Option<i32>, Value, String), Failure> {
     let output = command(from, &from.endpoint(0), to).args(more).output().await?;
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     let report = serde_json::from_slice(&output.stdout);

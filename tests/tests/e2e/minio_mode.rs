@@ -25,13 +25,13 @@ const LIMIT: Duration = Duration::from_secs(30);
 const PROBES: [&str; 4] = ["live", "ready", "cluster", "cluster/read"];
 
 /// A directory with a link named `minio`, and ports for it.
-struct Site {
+pub struct Site {
     dir: TempDir,
     ports: Ports,
 }
 
 impl Site {
-    fn new() -> Result<Self, Failure> {
+    pub fn new() -> Result<Self, Failure> {
         let site = Self { dir: TempDir::new()?, ports: Ports::take()? };
         std::os::unix::fs::symlink(binary::find()?, site.path("minio"))?;
         Ok(site)
@@ -51,14 +51,14 @@ impl Site {
         command
     }
 
-    fn minio(&self, variables: Variables<'_>) -> Command {
+    pub fn minio(&self, variables: Variables<'_>) -> Command {
         let mut command = self.command(&self.path("minio"), variables);
         command.args(["server", "--address", &self.s3(), "data"]);
         command
     }
 
     /// Starts the command, and waits until both of its output streams announce the API.
-    async fn start(&self, command: &mut Command) -> Result<Child, Failure> {
+    pub async fn start(&self, command: &mut Command) -> Result<Child, Failure> {
         let (out, err) = (self.path("out"), self.path("err"));
         let child = command.stdout(File::create(&out)?).stderr(File::create(&err)?).spawn()?;
         wait::until("the line `API:`", LIMIT, async || {
@@ -69,13 +69,13 @@ impl Site {
         Ok(child)
     }
 
-    async fn call(&self, (access, secret): (&str, &str), call: Call) -> Result<Reply, Failure> {
+    pub async fn call(&self, (access, secret): (&str, &str), call: Call) -> Result<Reply, Failure> {
         let keys = Keys { access: access.to_owned(), secret: secret.to_owned() };
         Ok(Raw::new(self.s3(), keys, LIMIT).call(call).await?)
     }
 }
 
-async fn stop(mut child: Child) -> Test {
+pub async fn stop(mut child: Child) -> Test {
     let pid = child.id().and_then(|id| Pid::from_raw(id as i32)).ok_or_else(|| Failure::new("it has exited"))?;
     kill_process(pid, Signal::TERM)?;
     // Shorter than the delay of `holdfast server`.
@@ -91,7 +91,7 @@ async fn refused(command: &mut Command, named: &[&str]) -> Test {
     Ok(())
 }
 
-fn root<'a>((access, secret): (&'a str, &'a str)) -> [(&'a str, &'a str); 2] {
+pub fn root<'a>((access, secret): (&'a str, &'a str)) -> [(&'a str, &'a str); 2] {
     [("MINIO_ROOT_USER", access), ("MINIO_ROOT_PASSWORD", secret)]
 }
 
