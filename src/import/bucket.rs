@@ -1,9 +1,12 @@
 //! Creates a target bucket with the source's tags, versioning and default encryption.
 
+use std::collections::BTreeSet;
+
 use aws_sdk_s3::types::{
     BucketVersioningStatus, ServerSideEncryption, ServerSideEncryptionByDefault, ServerSideEncryptionConfiguration,
     ServerSideEncryptionRule, Tagging, VersioningConfiguration,
 };
+use holdfast_gateway::migrate::notifications::add_command;
 use holdfast_gateway::store::StoreError;
 
 use super::options::ImportOptions;
@@ -25,6 +28,28 @@ async fn is_encrypted(bucket: &SdkBucket) -> Result<bool, StoreError> {
         .is_some_and(|all| all.rules.iter().any(|rule| rule.apply_server_side_encryption_by_default.is_some())))
 }
 
+/// Names the destinations of the source's notifications. The rules are not copied: the source stays in use, so each
+/// further import would send its events a second time.
+async fn notification_notes(source: &SdkBucket) -> Vec<String> {
+    let request = source.client.get_bucket_notification_configuration().bucket(&source.name);
+    let rules = match optional(request.send().await.map_err(read_error)) {
+        Ok(Some(rules)) => rules,
+        Ok(None) => return Vec::new(),
+        Err(error) => return vec![format!("event notifications are not copied, if there are any: {error}")],
+    };
+    let queues = rules.queue_configurations().iter().map(|rule| rule.queue_arn());
+    let topics = rules.topic_configurations().iter().map(|rule| rule.topic_arn());
+    let functions = rules.lambda_function_configurations().iter().map(|rule| rule.lambda_function_arn());
+    let note = |arn: &str| {
+        format!(
+            "event notifications to {} are not copied; after the last import, run `{}` and add the rules again",
+            arn.escape_debug(),
+            add_command(arn, &source.name)
+        )
+    };
+    queues.chain(topics).chain(functions).collect::<BTreeSet<_>>().into_iter().map(note).collect()
+}
+
 /// Prepares the target bucket, and adds notes about what is not copied. Returns whether the bucket is new.
 pub async fn prepare(
     source: &SdkBucket,
@@ -42,6 +67,7 @@ pub async fn prepare(
             "Object Lock settings, retention and legal holds are not copied; `holdfast migrate` keeps them".to_owned(),
         );
     }
+    notes.extend(notification_notes(source).await);
     if is_new {
         let versioning =
             from.get_bucket_versioning().bucket(name).send().await.map_err(read_error).map_err(in_source)?;

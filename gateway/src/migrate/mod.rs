@@ -1,6 +1,7 @@
 //! The background job that takes a migration through its [stages](MigrationStage).
 
 mod census;
+pub mod notifications;
 mod pass;
 mod review;
 pub mod settings;
@@ -158,6 +159,7 @@ impl MigratingBucket {
         }
         // Read the settings only now, because one of those writes may have changed them.
         record.settings = self.settings(record).await?;
+        record.notes.extend(self.copy_notifications().await?);
         record.origin.versioned = record.settings.versioning != Versioning::Off;
         record.origin.stage = MigrationStage::Opening;
         Ok(())

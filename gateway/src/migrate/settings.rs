@@ -25,13 +25,12 @@ pub const WITHOUT_LAST_SETTINGS: &str = "not copied: lifecycle rules and the quo
 
 /// The subresources that a migration does not adopt: name, an element that only a non-empty configuration has,
 /// description, and whether [`WITH_SETTINGS`] covers it.
-const LEFT_BEHIND: [(&str, &str, &str, bool); 9] = [
+const LEFT_BEHIND: [(&str, &str, &str, bool); 8] = [
     ("policy", "Statement", "the bucket policy", true),
     ("publicAccessBlock", ">true<", "the Block Public Access settings", true),
     ("cors", "<CORSRule>", "CORS rules", true),
     ("tagging", "<Tag>", "bucket tags", true),
     ("lifecycle", "<Rule>", "lifecycle rules", true),
-    ("notification", "<Event>", "event notifications, which stop", false),
     ("replication", "<Rule>", "replication rules, so replication stops", false),
     ("website", "<WebsiteConfiguration", "the website configuration", false),
     ("acl", "<URI>", "ACL grants to groups", false),

@@ -162,7 +162,7 @@ fn local(bucket: &Bucket, change: &BucketChange) -> Option<BucketChange> {
         }
         BucketChange::Lifecycle(_) => Some(BucketChange::Lifecycle(Some(configuration.lifecycle.clone()?))),
         BucketChange::Quota(_) => Some(BucketChange::Quota(Some(configuration.quota?))),
-        BucketChange::Versioning(_) | BucketChange::Lock(_) => None,
+        BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Feed(_) => None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Copies the settings of a source bucket, for migrations of whole stores.
 
+use holdfast_gateway::migrate::notifications::SourceNotifications;
 use holdfast_gateway::migrate::source::{self, BucketSettings};
 use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::configuration::{BucketChange, Document};
@@ -28,11 +29,24 @@ pub async fn source_buckets(admin: &Admin, name: &str) -> Result<Vec<String>, Ad
 pub async fn show(admin: &Admin, remote: &str, bucket: &str) -> Result<SettingsView, AdminError> {
     let at = RemoteBucket { remote: remote.to_owned(), bucket: bucket.to_owned() };
     let mut settings = read(admin, &at, bucket).await?;
+    let mut notifications = notifications(admin, &at).await?;
     if let Some(local) = remote::bucket::attached(admin, bucket, &at).await? {
         settings.note_conflicts(&local);
+        notifications.yield_to(&local);
     }
-    let copied = settings.changes.iter().map(|(description, _)| (*description).to_owned()).collect();
-    Ok(SettingsView { copied, notes: settings.notes })
+    let copied = settings.changes.iter().map(|(description, _)| *description);
+    let copied = copied.chain(notifications.has_rules().then_some("event notifications")).map(str::to_owned).collect();
+    Ok(SettingsView { copied, notes: [settings.notes, notifications.notes].concat() })
+}
+
+/// The notification rules that the migration would copy at its cutover.
+async fn notifications(admin: &Admin, at: &RemoteBucket) -> Result<SourceNotifications, AdminError> {
+    let store = remote::connect(admin, &at.remote).await?;
+    Ok(match SourceNotifications::read(&store, &at.bucket).await {
+        Ok(Some(text)) => SourceNotifications::select(&text, &at.bucket, &remote::all(admin).await?),
+        Ok(None) => SourceNotifications::default(),
+        Err(error) => SourceNotifications::unreadable(&error),
+    })
 }
 
 /// Reads the settings for the local bucket `name`. An unsupported policy is an error, because it may deny access.
