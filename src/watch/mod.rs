@@ -1,7 +1,7 @@
 //! `holdfast watch`, which prints a bucket's changes as JSON lines.
 //!
-//! The cursor is saved after the lines before it have been flushed. A crash in between repeats at most one response, and
-//! never skips a change. Signals take effect between responses, so an orderly restart repeats nothing.
+//! The cursor is saved after the lines before it have been flushed. A crash in between repeats at most one response,
+//! and never skips a change. Signals take effect between responses, so an orderly restart repeats nothing.
 
 mod client;
 mod cursor_file;

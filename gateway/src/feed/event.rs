@@ -47,8 +47,8 @@ impl Event {
     /// The event for a change that the rule with this ID has selected.
     pub fn of_change(source: &EventSource, change: &Change, rule: &str, format: EventFormat) -> Self {
         let style = RecordStyle { rule, format, encodes_key: true, shows_actor: true };
-        // Shards count their indexes independently, so the key is part of the identity. So is the rule, or a stream that
-        // serves two targets would discard the second target's event as a duplicate.
+        // Shards count their indexes independently, so the key is part of the identity. So is the rule, or a stream
+        // that serves two targets would discard the second target's event as a duplicate.
         let id = id(source, &change.id.sequencer(), &format!("{rule}\n{}", change.key));
         Self::of_record(source, id, change.key.as_str(), &Record::of_change(source, change, style))
     }

@@ -1,8 +1,8 @@
 //! `ListenBucketNotification`, MinIO's stream of events for `mc watch` and `mc mirror --watch`.
 //!
 //! The stream begins now, and each line is `{"Records":[…]}` with one record, or with none as a heartbeat. It ends when
-//! the caller loses access, after `holdfast:ChangesLost`, or when the gateway stops. Clients then reconnect, and miss the
-//! changes in between.
+//! the caller loses access, after `holdfast:ChangesLost`, or when the gateway stops. Clients then reconnect, and miss
+//! the changes in between.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -115,6 +115,8 @@ impl Leader<'_> {
         }
         let unknown = || RouteError::SlowDown("the cluster's ID is not known yet".to_owned());
         let cluster = self.router.cluster().ok_or_else(unknown)?;
-        Ok(Arc::new(BucketRules { rules: NotificationRules::of(&bucket), bucket, cluster }))
+        // Without its rules the backlog must wait, because it would otherwise match nothing and be passed.
+        let rules = NotificationRules::of(&bucket).map_err(|error| RouteError::SlowDown(error.to_string()))?;
+        Ok(Arc::new(BucketRules { rules, bucket, cluster }))
     }
 }

@@ -111,16 +111,8 @@ impl RuleError {
 }
 
 impl NotificationRules {
-    /// The rules of a bucket; empty if it has none.
-    pub fn of(bucket: &Bucket) -> Self {
-        Self::try_of(bucket).unwrap_or_else(|error| {
-            tracing::error!(bucket = %bucket.name, %error, "failed to parse stored notification rules; ignoring them");
-            Self::default()
-        })
-    }
-
-    /// Like [`of`](Self::of), but fails if the stored document is not valid for this release.
-    pub fn try_of(bucket: &Bucket) -> Result<Self, RuleError> {
+    /// The rules of a bucket; empty if it has none. Fails if a later release has stored rules that this one rejects.
+    pub fn of(bucket: &Bucket) -> Result<Self, RuleError> {
         bucket.document(Document::Notification).map_or_else(|| Ok(Self::default()), Self::parse)
     }
 

@@ -42,7 +42,7 @@ fn queues_topics_and_functions_name_remotes() {
          <CloudFunctionConfiguration><Id>f</Id>{function}</CloudFunctionConfiguration>",
         queue(AWS, &format!("<Id>q</Id>{CREATED}"))
     ));
-    let rules = NotificationRules::of(&stored(&rules.unwrap()));
+    let rules = NotificationRules::of(&stored(&rules.unwrap())).unwrap();
     assert_eq!(Vec::from_iter(rules.targets()), ["audit", "thumbs"]);
     let matching = |target, kind| rules.matching(target, &change(kind, "k"));
     assert_eq!(matching("thumbs", ChangeKind::Completed), Some("q"));
@@ -112,7 +112,7 @@ fn plain_rules_survive_being_stored() {
         prefix: "50% + ü/".to_owned(),
         suffix: String::new(),
     }];
-    let rules = NotificationRules::of(&stored(&NotificationRules::from_plain(&plain, "us-east-1").unwrap()));
+    let rules = NotificationRules::of(&stored(&NotificationRules::from_plain(&plain, "us-east-1").unwrap())).unwrap();
     assert_eq!(rules.plain(), plain);
     assert!(selects(&rules, "50% + ü/k"));
 }
