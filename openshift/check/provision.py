@@ -1,4 +1,4 @@
-"""Buckets, users and policies as values: the provision file, its Job and the users' Secrets."""
+"""Buckets, users, policies and targets as values: the provision file, its Job and the users' Secrets."""
 
 import base64
 import shutil
@@ -65,7 +65,32 @@ def credentials():
         must(error in render({"provision": {"users": users}}), f"refuse the users {users}")
 
 
+def targets():
+    hook = {"name": "thumbs", "webhook": "https://app.example/s3?a=b@c", "for": "photos,team-*", "batch": 10}
+    queue = {"name": "ledger", "redis": "redis://redis", "for": "*", "topic": AWKWARD, "strict": True}
+    keys = ["signing-secret", "old-signing-secret", "token", "ca.crt"]
+    buckets = [{"name": "photos", "keep_changes": "7d", "events": [{"target": "thumbs", "events": ["s3:ObjectCreated:*"], "prefix": AWKWARD}]}]
+    provision = {"targets": [hook | {"secretName": "ours", "secretKeys": keys}, queue], "buckets": buckets}
+    made = render({"provision": provision})
+    found = tomllib.loads(made["ConfigMap", "shop-provision"]["data"]["provision.toml"])
+    paths = [f"targets/thumbs/{key}" for key in keys]
+    files = {"signing_secret_files": paths[:2], "token_file": paths[2], "ca_file": paths[3]}
+    must(found == {"remotes": [hook | files, queue], "buckets": buckets}, "provision targets as remotes, with their secrets in files")
+    sources = made["Job", "shop-provision"]["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
+    items = [{"key": key, "path": path} for key, path in zip(keys, paths)]
+    must(sources[1:] == [{"secret": {"name": "ours", "items": items}}], "mount the secrets of targets")
+    must("extraEgress is empty" in made.notes, "warn that targets are blocked")
+    rule = {"to": [{"podSelector": {"matchLabels": {"app": "thumbs"}}}], "ports": [{"port": 8080, "protocol": "TCP"}]}
+    allowed = render({"provision": {"targets": [queue]}, "extraEgress": [rule]})
+    egress = [one["NetworkPolicy", "shop"]["spec"]["egress"] for one in (made, allowed)]
+    must(egress[1] == [*egress[0], rule] and "extraEgress" not in allowed.notes, "add extraEgress to the NetworkPolicy")
+    must(("Job", "shop-provision") in allowed, "provision targets without buckets")
+    for wrong in ({"redis": "redis://:secret@redis"}, {"password": "secret"}, {"nats": "nats://nats"}, {"secretName": "ours"}):
+        must(isinstance(render({"provision": {"targets": [queue | wrong]}}), str), f"refuse a target with {wrong}")
+
+
 def check():
     if shutil.which("helm"):
         file()
         credentials()
+        targets()

@@ -439,7 +439,7 @@ spec:
           image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
+          args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
           env:
             - name: POD_NAME
               valueFrom:

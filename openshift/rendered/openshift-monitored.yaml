@@ -1941,6 +1941,51 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: HoldfastEventsLagging
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslagging
+        summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} is
+          more than 15 minutes behind.
+      expr: max by (bucket, reader) (holdfast_feed_lag_seconds) > 15 * 60
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastEventsParked
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsparked
+        summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has
+          had parked events for an hour.
+      expr: max by (bucket, reader) (holdfast_feed_parked_seconds) >= 3600
+      labels:
+        severity: warning
+    - alert: HoldfastEventBacklogFilling
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventbacklogfilling
+        summary: Undelivered events take half of the space that shard {{ $labels.group
+          }} has for them.
+      expr: max by (group) (holdfast_feed_backlog_bytes / holdfast_feed_limit_bytes)
+        >= 0.5
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastEventsLost
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslost
+        summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has
+          lost events.
+      expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds)
+        < 3600
+      labels:
+        severity: critical
+    - alert: HoldfastEventsBlockWrites
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsblockwrites
+        summary: Bucket {{ $labels.bucket }} refuses writes because a strict target
+          is too far behind.
+      expr: max by (bucket) (holdfast_feed_refusing) == 1
+      for: 1m
+      labels:
+        severity: critical
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

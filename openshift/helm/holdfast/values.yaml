@@ -52,8 +52,9 @@ log:
 
 defaultBuckets: []
 
-# Policies, users, groups and buckets, with the fields of provision.toml (docs/access.md) except `…_file`. A Job applies
-# them after every install, upgrade and rollback. Removing an entry deletes nothing. Example: ../forms/provisioned.yaml.
+# Policies, users, groups, targets and buckets, with the fields of provision.toml (docs/access.md) except `…_file`. A Job
+# applies them after every install, upgrade and rollback. Removing an entry deletes nothing. Example:
+# ../forms/provisioned.yaml.
 provision:
   policies: []
   # Each user gets one access key, whose ID is `accessKey` (default: the user's name). Helm generates the Secret
@@ -61,6 +62,10 @@ provision:
   # `helm template` and Argo CD generate nothing.
   users: []
   groups: []
+  # Targets of bucket notifications (docs/events.md), which also need `extraEgress`. Their secrets come from your Secret
+  # `secretName`, of which `secretKeys` lists the keys to use: token, password, signing-secret, old-signing-secret and
+  # ca.crt. The URL is stored in a ConfigMap.
+  targets: []
   buckets: []
   # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.
   endpoint: ""
@@ -87,7 +92,7 @@ encryption:
 # ranges can claim any client address. Never list a proxy that passes TLS through.
 trustedProxies: []
 
-# Any key of docs/configuration.md, such as `scrub_hours: 24`. These override the chart's own. For secrets, use
+# Any key of docs/configuration.md, such as `changes_max: 20GiB`. These override the chart's own. For secrets, use
 # `extraEnv` with a secretKeyRef, or the key's `_file` variant with `extraVolumes`.
 settings: {}
 
@@ -96,6 +101,12 @@ extraEnv: []
 extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# The NetworkPolicy allows egress only to peers and DNS. These egress rules are added to it, for notification targets,
+# remotes, a Redis index or a trace collector. Ports are those of the destination pods, not of their Service. Example:
+#   - to: [{podSelector: {matchLabels: {app: thumbs}}}]
+#     ports: [{port: 8080, protocol: TCP}]
+extraEgress: []
 
 # For all pods, as in a pod's spec.
 imagePullSecrets: []

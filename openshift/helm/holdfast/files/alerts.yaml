@@ -165,3 +165,36 @@ groups:
         annotations:
           summary: 'A shard split is not making progress, or was cancelled.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsplitstalled
+      - alert: HoldfastEventsLagging
+        expr: max by (bucket, reader) (holdfast_feed_lag_seconds) > 15 * 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} is more than 15 minutes behind.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslagging
+      - alert: HoldfastEventsParked
+        expr: max by (bucket, reader) (holdfast_feed_parked_seconds) >= 3600
+        labels: { severity: warning }
+        annotations:
+          summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has had parked events for an hour.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsparked
+      - alert: HoldfastEventBacklogFilling
+        expr: max by (group) (holdfast_feed_backlog_bytes / holdfast_feed_limit_bytes) >= 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Undelivered events take half of the space that shard {{ $labels.group }} has for them.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventbacklogfilling
+      - alert: HoldfastEventsLost
+        expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds) < 3600
+        labels: { severity: critical }
+        annotations:
+          summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has lost events.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslost
+      - alert: HoldfastEventsBlockWrites
+        expr: max by (bucket) (holdfast_feed_refusing) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Bucket {{ $labels.bucket }} refuses writes because a strict target is too far behind.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsblockwrites

@@ -329,7 +329,7 @@ limits: {memory: 512Mi}
   image: "{{ .root.Values.image.repository }}:{{ .root.Values.image.tag }}"
   imagePullPolicy: {{ .root.Values.image.pullPolicy }}
   restartPolicy: Always
-  args: [gateway, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
+  args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
   {{- include "holdfast.gatewayEnv" . | nindent 2 }}
   ports:
     - {name: ops, containerPort: 9002, protocol: TCP}

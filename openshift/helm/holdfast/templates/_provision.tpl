@@ -36,7 +36,7 @@
 {{- $_ := set .Values.resolved "keys" $keys }}
 {{- end }}
 
-{{/* The file for `holdfast provision`. Secret keys are files beside it, named after their Secrets. */}}
+{{/* The file for `holdfast provision`. Secrets are files beside it: keys/SECRET and targets/TARGET/KEY. */}}
 {{- define "holdfast.provisionFile" -}}
 {{- $tables := pick .Values.provision "policies" "buckets" }}
 {{- /* Without a list, `provision` would keep the policies and members that were removed from the values. */}}
@@ -45,6 +45,20 @@
 {{- $groups = append $groups (dict "name" .name "members" (.members | default list) "policies" (.policies | default list)) }}
 {{- end }}
 {{- $_ := set $tables "groups" $groups }}
+{{- $remotes := list }}
+{{- range $target := .Values.provision.targets }}
+{{- $remote := omit $target "secretName" "secretKeys" }}
+{{- range $key := $target.secretKeys }}
+{{- $file := printf "targets/%s/%s" $target.name $key }}
+{{- if hasSuffix "signing-secret" $key }}
+{{- $_ := set $remote "signing_secret_files" (append ($remote.signing_secret_files | default list) $file) }}
+{{- else }}
+{{- $_ := set $remote (printf "%s_file" (trimSuffix ".crt" $key)) $file }}
+{{- end }}
+{{- end }}
+{{- $remotes = append $remotes $remote }}
+{{- end }}
+{{- $_ = set $tables "remotes" $remotes }}
 {{- $users := list }}
 {{- range .Values.provision.users }}
 {{- $users = append $users (set (pick . "name" "enabled") "policies" (.policies | default list)) }}

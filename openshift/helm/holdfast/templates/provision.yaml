@@ -1,7 +1,7 @@
 {{- include "holdfast.resolve" . }}
 {{- /* Applies `provision` in a hook, so that Helm waits for the result and fails with it. */}}
 {{- $provision := .Values.provision | default dict }}
-{{- if or $provision.policies $provision.users $provision.groups $provision.buckets }}
+{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets }}
 {{- $parts := dict "root" . "s3" true "component" "provision" }}
 apiVersion: v1
 kind: ConfigMap
@@ -62,6 +62,16 @@ spec:
               - secret:
                   name: {{ quote .secretName }}
                   items: [{key: AWS_SECRET_ACCESS_KEY, path: "keys/{{ .secretName }}"}]
+              {{- end }}
+              {{- range $target := $provision.targets }}
+              {{- with $target.secretKeys }}
+              - secret:
+                  name: {{ quote $target.secretName }}
+                  items:
+                    {{- range . }}
+                    - {key: {{ . }}, path: "targets/{{ $target.name }}/{{ . }}"}
+                    {{- end }}
+              {{- end }}
               {{- end }}
         {{- include "holdfast.volumes" $parts | nindent 8 }}
 {{- end }}

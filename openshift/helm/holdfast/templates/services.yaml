@@ -151,6 +151,9 @@ spec:
       ports:
         - {port: 5353, protocol: UDP}
         - {port: 5353, protocol: TCP}
+    {{- with .Values.extraEgress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 {{- if .Values.route.enabled }}
 ---
 apiVersion: route.openshift.io/v1
