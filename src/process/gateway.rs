@@ -100,7 +100,6 @@ pub async fn start(
     let keyring = Arc::new(keyring);
     gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
-    gateway.background = config.background;
     gateway.sampling = config.sampling;
     gateway.minio.clone_from(&minio);
     let mut s3 = S3Config::new(root.access.clone());

@@ -112,8 +112,6 @@ pub struct GatewayConfig {
     pub closed: Arc<AtomicBool>,
     /// Set only if the program was started under the name `minio`.
     pub minio: Option<MinioDefaults>,
-    /// Whether this gateway runs migrations and delivers events.
-    pub background: bool,
 }
 
 impl GatewayConfig {
@@ -135,7 +133,6 @@ impl GatewayConfig {
             sampling: Sampling::default(),
             closed: Arc::default(),
             minio: None,
-            background: true,
         }
     }
 }
