@@ -168,7 +168,7 @@ impl NotificationRules {
         if texts.len() > RULES_MAX {
             return Err(RuleError::TooMany { what: "rules", max: RULES_MAX });
         }
-        let rules = with_ids(texts)?.into_iter().map(Rule::new).collect::<Result<Vec<_>, _>>()?;
+        let rules = with_ids(without_repeats(texts))?.into_iter().map(Rule::new).collect::<Result<Vec<_>, _>>()?;
         let configuration = document::configuration(rules.iter().map(|rule| rule.text.clone()));
         let document = stored::write(&configuration).map_err(|_| RuleError::Malformed)?;
         if document.len() > DOCUMENT_MAX {
@@ -180,6 +180,20 @@ impl NotificationRules {
             false => Err(RuleError::TooMany { what: "targets", max: READERS_MAX }),
         }
     }
+}
+
+/// Drops each rule for a MinIO ARN that has no ID and repeats an earlier rule. `mc event add --ignore-existing` always
+/// appends its rule and relies on MinIO to reject the repeat, so every run of an init container would add one.
+fn without_repeats(texts: Vec<RuleText>) -> Vec<RuleText> {
+    let mut kept: Vec<RuleText> = Vec::new();
+    for text in texts {
+        let is_same =
+            |other: &RuleText| other.arn == text.arn && other.events == text.events && other.filters == text.filters;
+        if !(text.id.is_empty() && text.arn.starts_with("arn:minio:") && kept.iter().any(is_same)) {
+            kept.push(text);
+        }
+    }
+    kept
 }
 
 /// Checks the given IDs, and derives the missing ones from their rules, so that equal configurations get equal IDs.

@@ -93,6 +93,13 @@ fn an_invalid_configuration_is_rejected_with_its_cause() {
 }
 
 #[test]
+fn a_rule_that_mc_adds_again_is_stored_once() {
+    let first = queue(MINIO, &format!("<Id>first</Id>{CREATED}"));
+    assert_eq!(parse(&(first.clone() + &queue(MINIO, CREATED))), parse(&first));
+    assert_eq!(parse(&(first + &filtered(MINIO, &[("prefix", "a")]))).unwrap().rules().len(), 2);
+}
+
+#[test]
 fn generated_ids_are_unique_and_setting_the_same_rules_changes_nothing() {
     let rules = || parse(&queue(AWS, CREATED).repeat(2)).unwrap();
     assert_ne!(rules().rules()[0].id(), rules().rules()[1].id());
