@@ -34,7 +34,7 @@ const fn once(what: &'static str, module: &'static str, kinds: &'static [&'stati
     Suite { once: true, ..suite(what, module, kinds) }
 }
 
-pub const SUITES: [Suite; 16] = [
+pub const SUITES: [Suite; 17] = [
     suite("kills and pauses", "faults", &["leader-kill", "follower-kill", "pause", "cluster-kill"]),
     Suite {
         scale: 0.5,
@@ -65,6 +65,7 @@ pub const SUITES: [Suite; 16] = [
     once("fault injection API", "fault_api", &["slow-disk", "partition"]),
     once("thousands of connections", "crowd", &["low-resources", "slow-client"]),
     once("Redis data loss", "redis", &["redis"]),
+    once("bucket notifications", "events", &["leader-kill", "gateway-kill", "split"]),
     once("mixed versions", "upgrade", &["mixed-versions"]),
 ];
 
