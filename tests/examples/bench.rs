@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{meter, peers, scale, used};
+use holdfast_tests::bench::{events, meter, peers, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -29,9 +29,9 @@ struct Arguments {
     #[arg(long, default_value = "docs/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
-    #[arg(long, default_value_t = 5.0)]
+    #[arg(long, default_value_t = 5.0, default_value_if("figure", "events", "2"))]
     seconds: f64,
-    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`).
+    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -70,6 +70,9 @@ struct Arguments {
     /// Rows that are created and deleted for the second table of `scale`.
     #[arg(long, default_value_t = 1_000_000)]
     deleted: u64,
+    /// Events in the backlog that `events` drains.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    backlog: u64,
 }
 
 /// A benchmark other than the standard cases.
@@ -77,6 +80,8 @@ struct Arguments {
 enum Figure {
     /// Plot the read latency of each cache tier.
     Cache,
+    /// Measure the CPU time and latency of bucket notifications, and how fast a backlog drains.
+    Events,
     /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
     Peers,
     /// Compare CPU time with a cluster that holds a hundred times as much data.
@@ -193,6 +198,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let chosen = match arguments.figure {
         None => choose(cases(span)),
         Some(Figure::Cache) => return cache::draw(&arguments.plot).await,
+        Some(Figure::Events) => {
+            if asked("cpu") {
+                events::cpu(&options, arguments.against.clone(), span, arguments.turns).await?;
+            }
+            if asked("latency") {
+                events::latency(&options).await?;
+            }
+            if asked("backlog") {
+                events::backlog(&options, arguments.backlog).await?;
+            }
+            return Ok(());
+        }
         Some(Figure::Peers) => {
             return peers::table(&choose(peers::cases(span)), arguments.turns, options, arguments.against).await;
         }

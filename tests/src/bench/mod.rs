@@ -1,9 +1,11 @@
 //! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
-//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]) and caches ([`cache`]).
+//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]), caches ([`cache`]) and notifications
+//! ([`events`]).
 
 pub mod cache;
 pub mod compare;
+pub mod events;
 pub mod floor;
 pub mod least;
 pub mod load;
