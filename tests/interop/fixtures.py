@@ -6,8 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 import stores
 from conformance import keys, read
 from relay import Relay, create_certificate
+from webhook import Webhook
 
-minio, seaweedfs, garage = stores.MinIO("minio"), stores.SeaweedFS("seaweedfs"), stores.Garage("garage")
+webhooks = {"minio": Webhook(), "dropin": Webhook()}
+minio = stores.MinIO("minio", **webhooks["minio"].variables())
+dropin = stores.MinIOMode("dropin", **webhooks["dropin"].variables())
+seaweedfs, garage = stores.SeaweedFS("seaweedfs"), stores.Garage("garage")
 sources = minio, seaweedfs, garage
 proxy = Relay(minio)
 holdfast = stores.Holdfast("holdfast", HTTPS_PROXY=proxy.url)
@@ -22,18 +26,28 @@ def start():
         stores.until(store.s3.list_buckets)
 
     create_certificate()
-    with ThreadPoolExecutor(6) as pool:
-        list(pool.map(start_one, [*sources, holdfast, other, other_gateway]))
+    for webhook in webhooks.values():
+        webhook.start()
+    with ThreadPoolExecutor(7) as pool:
+        list(pool.map(start_one, [*sources, holdfast, other, other_gateway, dropin]))
     for cluster, remote in [*((holdfast, source) for source in sources), (holdfast, other), (other, minio)]:
         stores.until(lambda: cluster.add_remote(remote.name, remote.url))
 
 
-def mc(*arguments, **options):
-    """Runs `mc` with the aliases `minio` and `holdfast`."""
-    credentials = f"{stores.ACCESS_KEY}:{stores.SECRET_KEY}"
-    aliases = {f"MC_HOST_{store.name}": f"http://{credentials}@127.0.0.1:{store.port}" for store in (minio, holdfast)}
+MC_ALIASES = {
+    f"MC_HOST_{store.name}": f"http://{stores.ACCESS_KEY}:{stores.SECRET_KEY}@127.0.0.1:{store.port}"
+    for store in (minio, holdfast, dropin)
+}
+
+
+def mc_command(*arguments):
     # Concurrent processes would race to create a shared configuration.
-    return stores.run("mc", f"--config-dir={stores.file_with('')}.mc", *arguments, **aliases | options)
+    return "mc", f"--config-dir={stores.file_with('')}.mc", *arguments
+
+
+def mc(*arguments, **options):
+    """Runs `mc` with the aliases `minio`, `holdfast` and `dropin`."""
+    return stores.run(*mc_command(*arguments), **MC_ALIASES | options)
 
 
 def with_each_source(check):

@@ -118,9 +118,10 @@ class Store:
         return send(self.port, method, target, {name: value.encode() for name, value in request.headers.items()}, body)
 
     def serve(self, *command, **variables):
-        with open(HOME / f"{self.name}.log", "w") as log:
+        with open(HOME / f"{self.name}.log", "a") as log:
             process = subprocess.Popen(command, env=ENVIRONMENT | variables, cwd=self.directory, stdout=log, stderr=log)
-        atexit.register(lambda: (process.kill(), process.wait()))
+        self.kill = lambda: (process.kill(), process.wait())
+        atexit.register(self.kill)
 
 
 class Holdfast(Store):
@@ -160,6 +161,10 @@ class Holdfast(Store):
 
 
 class MinIO(Store):
+    def __init__(self, name, **variables):
+        super().__init__(name)
+        self.variables = variables
+
     def start(self):
         self.serve(
             *("minio", "server", "data", f"--address=127.0.0.1:{self.port}"),
@@ -168,6 +173,24 @@ class MinIO(Store):
             MINIO_KMS_SECRET_KEY=ENCRYPTION_KEY,
             MINIO_DOMAIN=DOMAIN,
             MINIO_BROWSER="off",
+            **self.variables,
+        )
+
+
+class MinIOMode(MinIO):
+    """Holdfast under the name `minio`."""
+
+    def __init__(self, name, **variables):
+        super().__init__(name, **variables)
+        (self.directory / "minio").symlink_to(shutil.which("holdfast"))
+
+    def start(self):
+        self.serve(
+            *(self.directory / "minio", "server", "data", f"--address=127.0.0.1:{self.port}"),
+            MINIO_ROOT_USER=ACCESS_KEY,
+            MINIO_ROOT_PASSWORD=SECRET_KEY,
+            MINIO_BROWSER="off",
+            **self.variables,
         )
 
 

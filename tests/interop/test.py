@@ -1,17 +1,21 @@
 """Tests Holdfast with real MinIO, SeaweedFS, Garage, `mc`, `aws` and `openssl`, which must all be in PATH.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
+The argument `outage` runs the comparison in outage.py instead of the tests.
 """
 
 import shutil
+import sys
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 import fixtures
+import outage
 from stores import HOME
 from test_backup import Backup  # noqa: F401
 from test_clients import Clients  # noqa: F401
+from test_events import Events  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
 from test_migrate import Migration  # noqa: F401
@@ -56,4 +60,6 @@ class ConcurrentRunner(unittest.TextTestRunner):
 
 
 if __name__ == "__main__":
+    if sys.argv[1:] == ["outage"]:
+        sys.exit(outage.main())
     unittest.main(testRunner=ConcurrentRunner, verbosity=2)
