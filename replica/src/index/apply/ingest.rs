@@ -102,6 +102,14 @@ fn with_bytes(
     Ok(object)
 }
 
+/// Whether a key without a local object may still have one in the source of a running migration.
+pub fn may_be_in_source(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey) -> Result<bool, IndexError> {
+    if ShardBucketState::of(bucket) == ShardBucketState::Here {
+        return Ok(false);
+    }
+    Ok(!draft.record::<KeyState>(&key::state(bucket.id, key.as_str()))?.unwrap_or_default().knows_current())
+}
+
 /// The keys that a write affects, if the bucket is being migrated. The keys of a delete are in request order.
 pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
     let current = |key: &ObjectKey| (key.clone(), Touch::Current);

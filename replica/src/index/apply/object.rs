@@ -10,7 +10,7 @@ use holdfast_wire::sealed;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, feed, held, lock};
+use super::{ApplyError, feed, held, ingest, lock};
 use crate::index::IndexError;
 
 pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, ApplyError> {
@@ -86,6 +86,8 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         if let Some(object) = current {
             version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
             feed::record(draft, bucket, ChangeKind::Removed, key, &object.summary);
+        } else if ingest::may_be_in_source(draft, bucket, key)? {
+            feed::record(draft, bucket, ChangeKind::Removed, key, &Summary::default());
         }
         return Ok(Deleted::default());
     }

@@ -2,6 +2,7 @@
 
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::feed::{ChangeKind, FeedSettings};
 use holdfast_wire::id::Epoch;
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::moving::{
@@ -103,6 +104,23 @@ impl Side {
         }
         assert_eq!(self.index.reader().unsound().unwrap(), Vec::<String>::new());
     }
+}
+
+#[test]
+fn a_feed_has_the_deletion_of_an_object_that_is_only_in_the_source_and_no_ingested_version() {
+    let mut side = Side::new();
+    side.enter(MigrationStage::Copying, 1);
+    FeedSettings { keep_ms: Some(1), ..FeedSettings::default() }.store_in(&mut side.bucket);
+    side.install();
+    let enabled = side.log.index;
+    side.bring_all("copied", &[Summary { size: 1, ..Summary::default() }]);
+    side.bring_all("absent", &[]);
+    for name in ["uncopied", "uncopied", "absent"] {
+        side.apply(delete(&[name]));
+    }
+    let changes = pull_all(&side.index, BucketId(1), enabled);
+    let changes: Vec<_> = changes.iter().map(|change| (change.key.as_str(), change.kind)).collect();
+    assert_eq!(changes, [("uncopied", ChangeKind::Removed)]);
 }
 
 fn state(index: &Index, name: &str) -> Option<KeyState> {
