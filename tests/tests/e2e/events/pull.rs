@@ -142,6 +142,7 @@ async fn a_cursor_shows_each_change_once_across_a_split_and_a_restart() {
         let mut pulled = eager.catch_up().await?;
         assert_eq!(by_key(watcher.stop_after(cluster, expected.len()).await?), expected);
         change_all(cluster, Method::DELETE, &mut expected).await?;
+        change_all(cluster, Method::PUT, &mut expected).await?;
         run(cluster, "cluster split 1").await?;
         change_all(cluster, Method::PUT, &mut expected).await?;
         pulled.extend(eager.catch_up().await?);

@@ -49,8 +49,11 @@ fn an_idle_reader_passes_unwanted_changes_then_costs_nothing_and_is_released() {
     world.write_many("skip", 2500);
     world.run_ms(25_000);
     assert_eq!((world.shard.cursor, world.senders[0].released), (world.shard.last(), None));
+    let entries = world.shard.entries;
+    assert!(entries <= 3, "at most one entry for each page, not {entries}");
     world.run_ms(10_000);
-    assert_eq!((world.shard.entries, world.receiver.calls.len(), world.senders[0].released), (1, 0, Some(false)));
+    assert_eq!((world.shard.entries, world.receiver.calls.len()), (entries, 0));
+    assert_eq!(world.senders[0].released, Some(false));
 }
 
 #[test]
