@@ -80,8 +80,8 @@ pub fn ingest_version(
             object.detail.noncurrent_ms = None;
             (state.changed, state.writes) = (true, writes + 1);
             let object = version::put(draft, bucket, &key, object, current)?;
-            // Unlike the versions that are stored behind, this one is a client's write.
-            feed::record(draft, bucket, ChangeKind::Put, &key, &object.summary);
+            // Unlike the versions that are stored behind, this one is a client's upload, completed in the source.
+            feed::record(draft, bucket, ChangeKind::Completed, &key, &object.summary);
             object
         }
     };

@@ -271,6 +271,23 @@ fn an_upload_that_was_completed_there_covers_no_later_write() {
 }
 
 #[test]
+fn an_upload_that_was_completed_there_is_recorded_as_completed() {
+    let mut side = Side::new();
+    side.enter(MigrationStage::Copying, 1);
+    FeedSettings { keep_ms: Some(1), ..FeedSettings::default() }.store_in(&mut side.bucket);
+    side.install();
+    let before = side.log.index;
+    side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
+    let object = Object { summary: Summary { size: 1, ..Summary::default() }, ..Object::default() };
+    let version = Some((object, IngestContent::Body(inline("x"))));
+    let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
+    let bring = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
+    side.apply(Command::Write(Write::Bring(Box::new(bring))));
+    let changes = pull_all(&side.index, BucketId(1), before);
+    assert_eq!(changes.iter().map(|change| change.kind).collect::<Vec<_>>(), [ChangeKind::Completed]);
+}
+
+#[test]
 fn what_a_salvage_loses_is_not_taken_for_a_clients_delete() {
     let mut side = Side::new();
     side.enter(MigrationStage::Copying, 1);
