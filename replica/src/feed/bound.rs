@@ -64,13 +64,15 @@ pub struct StrictBacklog {
 }
 
 /// The buckets that must be paused (`true`) or may resume (`false`). When the backlogs together take half of `limit`,
-/// those with at least an even share of it are paused. They resume a tenth below that.
+/// those with at least an even share of the remaining space are paused. They resume a tenth below that. The share
+/// shrinks with that space, so buckets that fill one after another stay within the limit.
 pub fn pauses(backlogs: &[StrictBacklog], limit: u64) -> Vec<(BucketId, bool)> {
     let total: u64 = backlogs.iter().map(|backlog| backlog.bytes).sum();
     let waiting = backlogs.iter().filter(|backlog| backlog.bytes > 0).count().max(1) as u64;
     let changes = backlogs.iter().filter_map(|backlog| {
         let allowed = if backlog.paused { limit / 20 * 9 } else { limit / 2 };
-        let paused = backlog.bytes > 0 && total >= allowed && backlog.bytes >= allowed / waiting;
+        let share = (2 * allowed).saturating_sub(total) / waiting;
+        let paused = backlog.bytes > 0 && total >= allowed && backlog.bytes >= share;
         (paused != backlog.paused).then_some((backlog.bucket, paused))
     });
     changes.collect()
@@ -145,5 +147,21 @@ mod tests {
         assert_eq!(changes(&[(495, false), (5, false)]), [(0, true)]);
         assert_eq!(changes(&[(460, true)]), []);
         assert_eq!(changes(&[(440, true), (0, true)]), [(0, false), (1, false)]);
+    }
+
+    #[test]
+    fn strict_backlogs_that_fill_one_after_another_stay_within_the_limit() {
+        const LIMIT: u64 = 10_000;
+        let mut backlogs = Vec::new();
+        for id in 0..20 {
+            backlogs.push(StrictBacklog { bucket: BucketId(id), bytes: 0, paused: false });
+            while let Some(growing) = backlogs.iter().position(|backlog| !backlog.paused) {
+                backlogs[growing].bytes += 1;
+                for (bucket, paused) in pauses(&backlogs, LIMIT) {
+                    backlogs[bucket.0 as usize].paused = paused;
+                }
+            }
+        }
+        assert!(backlogs.iter().map(|backlog| backlog.bytes).sum::<u64>() < LIMIT, "{backlogs:?}");
     }
 }
