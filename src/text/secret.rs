@@ -1,6 +1,11 @@
 //! Reads a secret from a file, without the decoration that editors, shells and `.env` files add.
 
-use super::is_invisible;
+use std::io;
+use std::path::Path;
+
+use serde::{Deserialize, Deserializer};
+
+use super::{ReadFile, TextFileError, is_invisible};
 
 /// Common suffixes of the names of secrets in `.env` files.
 const KINDS: [&str; 5] = ["KEY", "PASS", "PASSWORD", "SECRET", "TOKEN"];
@@ -22,6 +27,21 @@ pub fn meant<'a>(text: &'a str, names: &[String]) -> &'a str {
     let quotes = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
     let quoted = quotes.iter().find_map(|(left, right)| value.strip_prefix(*left)?.strip_suffix(*right));
     quoted.filter(|inner| !inner.is_empty()).unwrap_or(value)
+}
+
+/// Reads the secret `name` from a file. An empty file is an error, because it would silently turn authentication off.
+pub fn required(path: &Path, name: &str, read: ReadFile<'_>) -> Result<String, TextFileError> {
+    let secret = meant(&super::read(path, read)?, &[name.to_owned()]).to_owned();
+    if secret.is_empty() {
+        let error = io::Error::new(io::ErrorKind::InvalidData, "the file is empty");
+        return Err(TextFileError::Unreadable { path: path.to_owned(), error });
+    }
+    Ok(secret)
+}
+
+/// Deserializes a list of secrets. Unlike serde's own error, this one does not quote a secret that lacks its brackets.
+pub fn list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    Vec::<String>::deserialize(from).map_err(|_| serde::de::Error::custom("expected a list of secrets in brackets"))
 }
 
 /// File content from which [`meant`] reads exactly `secret`, even if it is wrapped in quotation marks or spaces.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::error::ProvisionError;
 use crate::resource::remote::RemoteSpec;
 use crate::resource::remote::target::TargetSpec;
-use crate::text::{self, ReadFile, TextFileError, pem, secret};
+use crate::text::{ReadFile, TextFileError, pem, secret};
 
 /// An S3 store that can hold buckets (`endpoint`), or a target of notifications (`webhook`, `redis`, `nats` or
 /// `kafka`).
@@ -80,7 +80,7 @@ pub struct RemoteEntry {
     pub sasl: Option<String>,
     /// A webhook's signing secret (`whsec_…`), or two during a rotation. Without any, the webhook keeps its current
     /// secrets, or gets a generated one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "secret::list")]
     pub signing_secrets: Vec<String>,
     /// Files with those values, relative to the provision file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -100,9 +100,7 @@ impl RemoteEntry {
         beside: impl Fn(&Path) -> PathBuf,
         read: ReadFile<'_>,
     ) -> Result<(), TextFileError> {
-        let secret = |file: PathBuf, name: &str| {
-            text::read(&beside(&file), read).map(|text| secret::meant(&text, &[name.to_owned()]).to_owned())
-        };
+        let secret = |file: PathBuf, name: &str| secret::required(&beside(&file), name, read);
         for (name, value, file) in [
             ("secret_key", &mut self.secret_key, &mut self.secret_key_file),
             ("token", &mut self.token, &mut self.token_file),
@@ -194,6 +192,20 @@ mod tests {
         }
         let sent = serde_json::to_value(entry(store)).unwrap();
         assert_eq!(sent.as_object().unwrap().len(), 10, "only the fields that older servers know: {sent}");
+    }
+
+    #[test]
+    fn a_secret_without_brackets_is_not_quoted() {
+        let error = toml::from_str::<RemoteEntry>("name='r'\nsigning_secrets='hunter2'").unwrap_err();
+        assert_eq!(error.message(), "expected a list of secrets in brackets");
+    }
+
+    #[test]
+    fn an_empty_file_does_not_remove_the_token() {
+        let mut entry = entry("webhook='http://h'\ntoken_file='t'");
+        let read = |_: &Path| Ok(Some(b"\n".to_vec()));
+        let error = entry.read_files(|file| Path::new("/etc").join(file), &read).unwrap_err();
+        assert_eq!(error.to_string(), "/etc/t: the file is empty");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::target::{TargetAdded, TargetSpec};
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::{CommandResult, Program, Run, examples, failed, input, output};
 use crate::resource::policy::document;
-use crate::text::{TextFileError, pem};
+use crate::text::{TextFileError, pem, secret};
 
 /// Manage remotes: other S3 stores, and the targets of bucket notifications
 #[derive(Debug, Args)]
@@ -183,7 +183,8 @@ impl StoreArgs {
 impl TargetArgs {
     /// Reads the secrets.
     fn spec(self) -> Result<TargetSpec, TextFileError> {
-        let secret = |file: PathBuf| input::secret_key(&file);
+        let read = |file: PathBuf, name: &str| secret::required(&file, name, &input::read);
+        let signing_secrets = self.signing_secret_files.into_iter().map(|file| read(file, "signing_secret"));
         Ok(TargetSpec {
             webhook: self.webhook,
             redis: self.redis,
@@ -194,11 +195,11 @@ impl TargetArgs {
             format: self.event_format,
             batch: self.batch,
             strict: self.strict,
-            token: self.token_file.map(secret).transpose()?,
+            token: self.token_file.map(|file| read(file, "token")).transpose()?,
             user: self.user,
-            password: self.password_file.map(secret).transpose()?,
+            password: self.password_file.map(|file| read(file, "password")).transpose()?,
             sasl: self.sasl,
-            signing_secrets: self.signing_secret_files.into_iter().map(secret).collect::<Result<_, _>>()?,
+            signing_secrets: signing_secrets.collect::<Result<_, _>>()?,
             ca: None,
         })
     }

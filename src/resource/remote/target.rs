@@ -48,6 +48,7 @@ pub struct TargetSpec {
     pub sasl: Option<String>,
     /// A webhook's signing secret (`whsec_…`), or two during a rotation. Without any, the webhook keeps its current
     /// secrets, or gets a generated one.
+    #[serde(deserialize_with = "crate::text::secret::list")]
     pub signing_secrets: Vec<String>,
     /// The CA bundle (PEM) for verifying the target. The default is the system's.
     pub ca: Option<String>,
@@ -224,6 +225,13 @@ mod tests {
             assert!(matches!(webhook().parse(name), Err(TargetSpecError::Name)), "{name}");
         }
         assert!(matches!(webhook().parse(LEAST_BUSY), Err(TargetSpecError::Reserved)));
+    }
+
+    #[test]
+    fn a_secret_without_brackets_is_not_quoted() {
+        let error = serde_json::from_str::<TargetSpec>(r#"{"signing_secrets": "hunter2"}"#).err().unwrap().to_string();
+        assert!(error.contains("a list of secrets") && !error.contains("hunter2"), "{error}");
+        assert!(serde_json::from_str::<TargetSpec>("{}").unwrap().signing_secrets.is_empty());
     }
 
     #[test]
