@@ -9,6 +9,7 @@ use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::confirm::confirm;
 use crate::command::table::table;
 use crate::command::{CommandResult, Program, Run, examples, failed};
+use crate::text::is_invisible;
 
 const GAP: &str = "Dropped events are never delivered. This is a gap, which the target learns of from a \
     holdfast:ChangesLost event";
@@ -105,9 +106,10 @@ fn text(ParkedList { events, more }: &ParkedList) -> String {
     table(["TARGET", "KEY", "CHANGE", "TIME", "LAST ERROR"], events.iter().map(row)) + rest
 }
 
-/// Escapes control characters. Keys come from clients and errors from targets, and neither may control the terminal.
+/// Escapes control and invisible characters, so that neither a client's key nor a target's error controls the terminal.
 fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
+    let is_hidden = |c: char| c.is_control() || is_invisible(c);
+    text.chars().map(|c| if is_hidden(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 #[cfg(test)]
@@ -125,6 +127,11 @@ mod tests {
         assert!(lines[2].ends_with("waiting for an earlier event of this key"), "{shown}");
         assert!(lines[4].starts_with("More events"), "{shown}");
         assert!(!text(&ParkedList { more: false, ..list }).contains("More events"));
+    }
+
+    #[test]
+    fn a_key_cannot_reverse_the_rest_of_its_line() {
+        assert_eq!(printable("é\u{202e}gpj"), r"é\u{202e}gpj");
     }
 
     #[test]
