@@ -79,11 +79,15 @@ pub fn shown(now: &Identities, name: &str) -> Option<Value> {
     Some(original.unwrap_or_else(|| merged([from_text(stored)].into_iter())))
 }
 
-/// A translation as releases without `s3:ListenBucketNotification` stored it.
+/// A translation as releases without `s3:ListenBucketNotification` stored it. They also dropped the action from a
+/// `Deny`, but such an original must not be shown, because it is not enforced.
 fn without_listening(text: &str) -> Value {
     let mut policy = from_text(text);
     if let Some(statements) = policy.get_mut("Statement").and_then(Value::as_array_mut) {
         statements.retain_mut(|statement| {
+            if statement["Effect"] == "Deny" {
+                return true;
+            }
             statement.get_mut("Action").and_then(Value::as_array_mut).is_none_or(|actions| {
                 actions.retain(|action| action != "s3:ListenBucketNotification");
                 !actions.is_empty()
@@ -164,6 +168,15 @@ mod tests {
         let (now, earlier) = (allow(&["s3:ListBucket", "s3:ListenBucketNotification"]), allow(&["s3:ListBucket"]));
         assert_ne!(now, earlier);
         assert_eq!(without_listening(&now), from_text(&earlier));
+    }
+
+    #[test]
+    fn a_denial_of_listening_is_not_shown_unless_it_is_stored() {
+        let actions = ["s3:ListBucket", "s3:ListenBucketNotification"];
+        let policy = read(json!({ "Effect": "Deny", "Action": actions, "Resource": "arn:aws:s3:::b" })).unwrap();
+        let text = policy.as_str().unwrap();
+        assert!(text.contains("ListenBucketNotification"), "{text}");
+        assert_eq!(without_listening(text), from_text(text));
     }
 
     #[test]
