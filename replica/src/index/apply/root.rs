@@ -25,7 +25,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
-            let documents = documents.into_iter().collect();
+            // Only `BucketChange::Feed` sets these, after it has checked the targets.
+            let is_plain = |(kind, _): &(Document, String)| !matches!(kind, Document::Feed | Document::Notification);
+            let documents = documents.into_iter().filter(is_plain).collect();
             let configuration = match lock {
                 true => Configuration {
                     versioning: Versioning::Enabled,

@@ -113,6 +113,15 @@ fn a_target_in_use_cannot_be_removed_narrowed_or_turned_into_a_store() {
 }
 
 #[test]
+fn a_new_bucket_cannot_bring_its_own_feed() {
+    let mut root = Root::new();
+    let kinds = [Document::Feed, Document::Notification, Document::Cors];
+    root.create("fresh", kinds.map(|kind| (kind, "text".to_owned())).to_vec()).unwrap();
+    let bucket = root.index.bucket_named(&"fresh".parse().unwrap()).unwrap();
+    assert_eq!(kinds.map(|kind| bucket.document(kind)), [None, None, Some("text")]);
+}
+
+#[test]
 fn a_target_cannot_hold_objects() {
     let mut root = Root::new();
     let at = |remote: &str| vec![(Document::Elsewhere, format!("{remote}/theirs"))];
