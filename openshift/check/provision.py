@@ -87,6 +87,8 @@ def targets():
     must(("Job", "shop-provision") in allowed, "provision targets without buckets")
     for wrong in ({"redis": "redis://:secret@redis"}, {"password": "secret"}, {"nats": "nats://nats"}, {"secretName": "ours"}):
         must(isinstance(render({"provision": {"targets": [queue | wrong]}}), str), f"refuse a target with {wrong}")
+    for unsigned in (hook, hook | {"secretName": "ours", "secretKeys": ["token", "old-signing-secret"]}):
+        must("signing-secret in secretKeys" in render({"provision": {"targets": [unsigned]}}), "keep generated secrets out of the Job's log")
 
 
 def check():

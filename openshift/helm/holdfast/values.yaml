@@ -64,7 +64,7 @@ provision:
   groups: []
   # Targets of bucket notifications (docs/events.md), which also need `extraEgress`. Their secrets come from your Secret
   # `secretName`, of which `secretKeys` lists the keys to use: token, password, signing-secret, old-signing-secret and
-  # ca.crt. The URL is stored in a ConfigMap.
+  # ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
   targets: []
   buckets: []
   # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.

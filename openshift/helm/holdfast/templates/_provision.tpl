@@ -47,6 +47,10 @@
 {{- $_ := set $tables "groups" $groups }}
 {{- $remotes := list }}
 {{- range $target := .Values.provision.targets }}
+{{- /* `provision` would generate a secret and print it into the Job's log. */}}
+{{- if and $target.webhook (not (has "signing-secret" ($target.secretKeys | default list))) }}
+{{- fail (printf "provision.targets: the webhook %q needs secretName, and signing-secret in secretKeys. Create it with: kubectl create secret generic NAME --from-literal=signing-secret=whsec_$(openssl rand -base64 32)" $target.name) }}
+{{- end }}
 {{- $remote := omit $target "secretName" "secretKeys" }}
 {{- range $key := $target.secretKeys }}
 {{- $file := printf "targets/%s/%s" $target.name $key }}
