@@ -35,6 +35,9 @@ pub struct ProvisionResult {
     /// The signing secrets that were generated, by the name of their webhook. They cannot be read again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub signing_secrets: BTreeMap<String, String>,
+    /// The targets that were left alone, because they stay silent after a restore until `holdfast remote add`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_targets: Vec<String>,
 }
 
 /// One application of a provision file.
@@ -58,19 +61,43 @@ pub async fn apply(admin: &Admin, spec: &Provision, mode: ApplyMode) -> Result<P
 impl Provisioning<'_> {
     async fn all(&mut self, spec: &Provision) -> Result<(), AdminError> {
         self.identities(spec).await?;
-        for remote in &spec.remotes {
+        let remotes = self.without_silent_targets(&spec.remotes).await?;
+        for remote in &remotes {
             self.remote(remote).await?;
         }
         for bucket in &spec.buckets {
             self.bucket(bucket).await?;
         }
         // The buckets that a target excludes have now stopped using it.
-        for remote in &spec.remotes {
+        for remote in &remotes {
             if let (ApplyMode::Apply, RemoteKind::Target(target)) = (self.mode, remote.kind()?) {
                 self.set_target(&remote.name, &target).await?;
             }
         }
         Ok(())
+    }
+
+    /// Provisioning runs unattended, so it must not connect a restored copy of a cluster to production's consumers.
+    async fn without_silent_targets<'e>(
+        &mut self,
+        entries: &'e [RemoteEntry],
+    ) -> Result<Vec<&'e RemoteEntry>, AdminError> {
+        if entries.is_empty() {
+            return Ok(Vec::new());
+        }
+        let known = remote::all(self.admin).await?;
+        let is_silent = |entry: &&RemoteEntry| {
+            known.stores.get(&entry.name).is_some_and(|remote| !remote.is_store() && remote.sealed.is_empty())
+        };
+        let (silent, others): (Vec<_>, Vec<_>) = entries.iter().partition(is_silent);
+        for RemoteEntry { name, .. } in silent {
+            tracing::warn!(
+                remote = name,
+                "not provisioning a restored target; `holdfast remote add` resumes its events"
+            );
+            self.result.silent_targets.push(name.clone());
+        }
+        Ok(others)
     }
 
     async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {

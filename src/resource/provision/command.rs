@@ -52,13 +52,18 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         let report: ProvisionResult = serde_json::from_value(response).map_err(|_| api.client.unexpected_response())?;
         result.changed.extend(report.changed);
         result.signing_secrets.extend(report.signing_secrets);
+        result.silent_targets.extend(report.silent_targets);
     }
     let remark = match (dry_run, result.signing_secrets.is_empty()) {
         (true, _) => "\nThis was a dry run; nothing was changed.\n",
         (false, false) => "\nSave the signing secrets now; they are not shown again.\n",
         (false, true) => "",
     };
-    api.output.print(&json!(result), |result| output::plain(result) + remark)
+    let silent = match result.silent_targets.is_empty() {
+        true => "",
+        false => "\nAfter a restore, a target gets no events until you run `holdfast remote add` for it.\n",
+    };
+    api.output.print(&json!(result), |result| output::plain(result) + silent + remark)
 }
 
 /// Splits a provision that is too large for one request, with dependencies in the earlier parts.

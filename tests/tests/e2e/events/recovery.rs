@@ -38,8 +38,14 @@ async fn a_restored_cluster_is_silent_until_its_target_is_added_again() {
         let restore = ["backup", "restore", &place, "--name", "n1", "--data", &data, "--peer-address", &address];
         holdfast(cluster, 0, &restore).await?;
         let requests = webhook.arrivals().len();
+        // A drill starts with the provision file of production.
+        let file = cluster.dir().join("provision.toml");
+        std::fs::write(&file, format!("[[remotes]]\nname = {B:?}\nwebhook = {:?}\nfor = {B:?}\n", webhook.url()))?;
+        cluster.node(0).env.push(("HOLDFAST_PROVISION".to_owned(), file.display().to_string()));
         cluster.node(0).start()?;
         cluster.ready().await?;
+        let said = run(cluster, &format!("provision {}", file.display())).await?;
+        assert!(said.contains("until you run `holdfast remote add`"), "{said}");
         done(&mut client(cluster), put(B, "k")).await?;
         until_readers(cluster, B, "a sender that has tried", |reader| reader["error"].is_string()).await?;
         let problems = status(cluster).await.map_err(Failure::new)?["problems"].to_string();
