@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 
 use super::error::MinioError;
 use super::{MinioConfig, directory};
-use crate::process::compose::create_bucket;
+use crate::process::initial::create_bucket;
 
 /// The longest time for which creating buckets from folders may delay a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

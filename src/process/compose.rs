@@ -6,14 +6,12 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
-use holdfast_cluster::router::{RouteError, Router, RouterOptions};
-use holdfast_gateway::audit::{AuditRecord, AuditSink};
+use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::feed::delivery::Delivery;
 use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::migrate::MigrationJob;
 use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
@@ -21,12 +19,7 @@ use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
 use holdfast_replica::plan::Cooldowns;
-use holdfast_wire::acl::Acl;
-use holdfast_wire::configuration::Document;
-use holdfast_wire::id::BucketName;
 use holdfast_wire::metrics::MetricsRegistry;
-use holdfast_wire::placement::Placement;
-use holdfast_wire::request::RootRefusal;
 use holdfast_wire::seam::{OutsideNet, Seams};
 use holdfast_wire::transport::Client;
 use tokio::time::timeout;
@@ -34,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::admin::server::{AdminServer, Api};
-use crate::admin::{Admin, AdminError, RemoteAccess};
+use crate::admin::{Admin, RemoteAccess};
 use crate::audit::activity::AuditExchange;
 use crate::audit::log::AuditLog;
 use crate::cache;
@@ -51,24 +44,15 @@ use crate::minio::buckets::BucketCreator;
 use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
+use crate::process::initial::{apply_provision, create_buckets, renew_keys};
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
 use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, index, metrics};
+use crate::resource;
 use crate::resource::provision::Provision;
-use crate::resource::provision::apply::{self, ApplyMode};
-use crate::resource::{self, key, remote};
 use crate::tls::{self, Port, Tls};
-
-/// Retry delay for creating a default bucket.
-const BUCKET_RETRY_DELAY: Duration = Duration::from_millis(50);
-
-/// Retry delay for applying the provisioning file.
-const PROVISION_RETRY_DELAY: Duration = Duration::from_millis(200);
-
-/// Retry delay for provisioning after a remote store has failed.
-const REMOTE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Shutdown timeout for tasks that outlive their client's request.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -432,78 +416,4 @@ async fn start_node(
     let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
     Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)
-}
-
-/// Re-encrypts keys from the previous cluster secret to the current one, retrying until it succeeds.
-async fn renew_keys(admin: Admin) {
-    loop {
-        let renewed = async { Ok(key::reencrypt(&admin).await? | remote::reencrypt(&admin).await?) };
-        match renewed.await {
-            Ok(false) => return,
-            Ok(true) => return tracing::info!("re-encrypted all keys with the new cluster secret"),
-            Err::<_, AdminError>(error) => tracing::debug!(%error, "failed to re-encrypt keys; will retry"),
-        }
-        tokio::time::sleep(PROVISION_RETRY_DELAY).await;
-    }
-}
-
-/// Applies the provisioning file, retrying until it succeeds or fails permanently.
-async fn apply_provision(admin: &Admin, spec: Provision) {
-    loop {
-        let (done, error) = match apply::apply(admin, &spec, ApplyMode::Apply).await {
-            Ok(applied) => (applied.changed, None),
-            Err(AdminError::Partial { done, error }) => (done, Some(*error)),
-            Err(error) => (Vec::new(), Some(error)),
-        };
-        for line in done {
-            tracing::info!(what = line, "provisioned");
-            admin.audit.record(&AuditRecord {
-                time_ms: admin.seams.clock.unix_millis(),
-                interface: "admin",
-                who: "the configuration",
-                access_key: None,
-                what: "provision",
-                resource: &line,
-                result: "done",
-                status: 200,
-                code: None,
-                why: None,
-                needed: None,
-                source: None,
-                request_id: "start",
-            });
-        }
-        match error {
-            None => return,
-            Some(AdminError::Operation(_) | AdminError::Contention) => tokio::time::sleep(PROVISION_RETRY_DELAY).await,
-            Some(error @ AdminError::Remote { .. }) => {
-                tracing::warn!(%error, "provisioning failed on a remote store; will retry");
-                tokio::time::sleep(REMOTE_RETRY_DELAY).await;
-            }
-            Some(error) => return tracing::error!(%error, "failed to apply the provisioning file; giving up"),
-        }
-    }
-}
-
-/// Creates the default buckets, retrying until each exists.
-async fn create_buckets(router: Router, names: Vec<BucketName>, owner: String, ownership: Ownership) {
-    let documents = Ownership::documents(None, ownership, &Acl::private(&owner));
-    for name in names {
-        create_bucket(&router, name, &owner, &documents).await;
-    }
-}
-
-/// Creates a bucket unless it exists, retrying until it does.
-pub async fn create_bucket(router: &Router, name: BucketName, owner: &str, documents: &[(Document, String)]) {
-    loop {
-        let settings = (false, documents.to_vec());
-        match router.create_bucket(name.clone(), owner.to_owned(), Placement::default(), Vec::new(), settings).await {
-            Ok(_) => return tracing::info!(bucket = %name, "created a default bucket"),
-            Err(RouteError::Root(RootRefusal::BucketExists(_))) => return,
-            Err(error) => {
-                tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
-                tokio::time::sleep(BUCKET_RETRY_DELAY).await;
-            }
-        }
-    }
 }

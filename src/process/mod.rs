@@ -9,6 +9,7 @@ pub mod dev;
 pub mod error;
 pub mod gateway;
 pub mod index;
+pub mod initial;
 pub mod lock;
 pub mod logging;
 pub mod metrics;
