@@ -157,12 +157,9 @@ impl Cursor {
 
     /// Records a gap of `changes` in the entry at `index`.
     pub(in crate::index) fn lose(&mut self, changes: u64, cause: GapCause, index: u64, time_ms: u64) {
-        if PlantedBug::GapUntold.is_planted() {
-            return;
-        }
         let lost = changes + self.unannounced().map_or(0, |gap| gap.lost);
         self.lost += changes;
-        self.gap = Some(Gap { index, time_ms, lost, cause, announced: false });
+        self.gap = Some(Gap { index, time_ms, lost, cause, announced: PlantedBug::GapUntold.is_planted() });
     }
 }
 

@@ -53,10 +53,12 @@ impl Writer {
         let mut created = 0;
         while self.goes_on() {
             let slot = self.rng.below(keys.len() as u64) as usize;
+            // One poisoned key is never replaced, so that it still gets writes after it has been parked.
+            let lasting = (number, slot) == (0, 0);
             let key = keys[slot].take().unwrap_or_else(|| {
                 created += 1;
-                let prefix = if self.rng.percent(90) { TAKEN } else { "ignored/" };
-                format!("{prefix}{number}/{created}{}", if self.rng.percent(6) { POISONED } else { "" })
+                let prefix = if lasting || self.rng.percent(90) { TAKEN } else { "ignored/" };
+                format!("{prefix}{number}/{created}{}", if lasting || self.rng.percent(6) { POISONED } else { "" })
             });
             let exists = self.log.lock().history.0.get(&key).is_some_and(|history| history.size().is_some());
             let operation = match self.rng.below(10) {
@@ -66,7 +68,7 @@ impl Writer {
                 _ => Operation::Put,
             };
             let known = self.send(&key, key.starts_with(TAKEN), operation).await;
-            keys[slot] = (known && self.rng.percent(90)).then_some(key);
+            keys[slot] = (known && (lasting || self.rng.percent(90))).then_some(key);
             sleep(Duration::from_millis(if known { self.rng.below(60) } else { 250 })).await;
         }
     }
