@@ -66,6 +66,14 @@ pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
         .map(|(heartbeat, _, _)| heartbeat.node.id)
 }
 
+/// The replication factor, or fewer if the cluster has had fewer nodes since its bootstrap. A split also raises a shard's
+/// epoch, so the root group's epoch counts too.
+fn copies_wanted(view: &ClusterView, place: &GroupPlacement) -> usize {
+    let mut places = [place].into_iter().chain(view.layout.map.group(GroupId::ROOT));
+    let unchanged = places.find(|place| place.epoch == Epoch(1));
+    unchanged.map_or(usize::MAX, |place| place.voters.len()).min(usize::from(view.layout.copies))
+}
+
 /// The status of one group of the shard map.
 pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
     let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
@@ -84,11 +92,7 @@ pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
         term: live().map(|(_, status, _)| status.term).max().unwrap_or(0),
         arriving: place.voters.iter().filter(|id| !voters.contains(id)).map(|id| id.0).collect(),
         copies: 0,
-        copies_wanted: match place.epoch {
-            // The membership has not changed since the bootstrap.
-            Epoch(1) => place.voters.len().min(usize::from(view.layout.copies)),
-            _ => usize::from(view.layout.copies),
-        },
+        copies_wanted: copies_wanted(view, place),
         short_since_ms: None,
         voters: voters.iter().map(|id| id.0).collect(),
         members,

@@ -122,6 +122,8 @@ fn a_cluster_is_healthy_with_as_many_copies_as_at_bootstrap() {
     }
     assert_eq!(ClusterStatus::of(&view).health, Health::Ok, "{:?}", ClusterStatus::of(&view).problems);
     view.layout.map.groups[1].epoch = Epoch(2);
+    assert_eq!(ClusterStatus::of(&view).health, Health::Ok, "a split raises only the shard's epoch");
+    view.layout.map.groups[0].epoch = Epoch(2);
     let status = ClusterStatus::of(&view);
     assert!(status.health == Health::Degraded && status.problems[0].starts_with("1 of 3 copies"), "{status:?}");
 }

@@ -50,13 +50,18 @@ fn a_migration_under_faults_loses_nothing_and_reads_through_the_cache() {
 #[test]
 fn events_arrive_in_order_under_faults_or_a_gap_is_announced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    for (seed, limit) in [("1", "Ample"), ("2", "Overflows"), ("4", "Strict")] {
+    let run = |seed: &str, limit: &str| {
         let path = dir.path().join(seed);
         let (sound, text) = sim(&["feed", "--seed", seed, "--safety", "3", "--trace", &path.display().to_string()]);
         assert!(sound, "{text}");
         let trace = std::fs::read_to_string(path).expect("a trace was written");
         assert!(trace.contains(&format!("the feed ({limit}) had ")), "seed {seed} has no summary of its feed");
-    }
+    };
+    std::thread::scope(|scope| {
+        for (seed, limit) in [("1", "Ample"), ("2", "Overflows"), ("4", "Strict")] {
+            scope.spawn(move || run(seed, limit));
+        }
+    });
 }
 
 #[test]
