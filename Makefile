@@ -67,7 +67,7 @@ help:
 
 # Unoptimized: it builds in half the time and is fast enough to try everything.
 dev: toolchain
-	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about four minutes on two cores. The next build takes seconds.'
+	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about six minutes on two cores. The next build takes seconds.'
 	cargo build --locked -p holdfast
 	@echo 'This is an unoptimized development build. For an optimized one (about eight minutes), run: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
