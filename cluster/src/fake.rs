@@ -352,7 +352,15 @@ impl FakeNode {
                 let bytes = Bytes::from(format!("from {}", self.id));
                 let len = bytes.len() as u64;
                 let object = object(Seq { group: *group, index: 1 }, len);
-                return Ok((Response::Object { object: Box::new(object), range: (0, len), applied: 1 }, bytes.into()));
+                return Ok((
+                    Response::Object {
+                        object: Box::new(object),
+                        range: (0, len),
+                        applied: 1,
+                        delivery: Default::default(),
+                    },
+                    bytes.into(),
+                ));
             }
             Request::UploadBlob { group, .. } => {
                 not_leader(&cluster, *group)?;

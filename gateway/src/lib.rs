@@ -25,6 +25,7 @@ pub mod outbound;
 pub mod ownership;
 pub mod policy;
 pub mod public_access;
+pub mod replicate;
 pub mod store;
 
 pub mod s3;

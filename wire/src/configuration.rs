@@ -56,6 +56,11 @@ pub enum Document {
     Origin,
     /// Why and for how long changes are recorded: [`FeedSettings`](crate::feed::FeedSettings).
     Feed,
+    Replication,
+    /// The bucket's part in replication: [`ReplicationLink`](crate::replication::ReplicationLink).
+    Link,
+    /// The [`Era`](crate::replication::Era) of a bucket that is or was paired.
+    Era,
 }
 
 /// A change of one bucket.

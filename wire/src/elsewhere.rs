@@ -46,12 +46,12 @@ pub enum RemoteSetting {
     Ca,
     /// The ops endpoint, if the remote is a Holdfast cluster: `http://HOST:PORT` or `https://HOST:PORT`.
     Ops,
-    /// The [protocol](crate::feed::target::TargetKind), if the remote is a target of events. All later settings are only
-    /// for targets.
+    /// The [protocol](crate::feed::target::TargetKind), if the remote is a target of events.
     Kind,
-    /// The buckets that may use the target: names separated by commas, in which `*` stands for any text.
+    /// The buckets that may use the target: names separated by commas, in which `*` stands for any text. For a
+    /// store, they are the buckets that may [replicate to it](Remote::destination_of).
     Buckets,
-    /// Present if writes are refused rather than events lost.
+    /// Present if writes are refused rather than changes dropped. All later settings are only for targets.
     Strict,
     /// The Redis stream, NATS subject or Kafka topic.
     Topic,
@@ -68,6 +68,11 @@ impl Remote {
     /// requires entering the secret again, and nobody can redirect it to their own server.
     pub fn context(name: &str, endpoint: &str) -> Vec<u8> {
         format!("{name}\n{endpoint}").into_bytes()
+    }
+
+    /// The oldest format version that has all of the remote's settings.
+    pub fn form(&self) -> u8 {
+        if self.settings.keys().any(|setting| *setting >= RemoteSetting::Kind) { crate::feed::FORMAT } else { 2 }
     }
 }
 
@@ -93,6 +98,12 @@ pub enum RemoteRefusal {
     /// The change would take a target away from a bucket, or turn a store into a target or a target into a store.
     #[error("bucket {bucket:?} sends events to this remote; change its notification configuration first")]
     Notifies {
+        /// One of the buckets that use it.
+        bucket: String,
+    },
+    /// The change would take a bucket's destination or partner away.
+    #[error("bucket {bucket:?} replicates with this remote; run `holdfast replicate stop {bucket}` first")]
+    Replicates {
         /// One of the buckets that use it.
         bucket: String,
     },

@@ -2,9 +2,10 @@
 //!
 //! This crate depends on neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock,
 //! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`sealed`], [`identity`],
-//! [`elsewhere`], [`feed`] and [`condition`] (records); [`request`] and [`error`] (requests and responses); [`heartbeat`]
-//! (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and [`transport`] (authenticated
-//! connections); and [`service`] (the trait for a replica, in this process or on another node).
+//! [`elsewhere`], [`feed`], [`replication`] and [`condition`] (records); [`request`] and [`error`] (requests and
+//! responses); [`heartbeat`] (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and
+//! [`transport`] (authenticated connections); and [`service`] (the trait for a replica, in this process or on another
+//! node).
 
 pub mod acl;
 pub mod audit;
@@ -36,6 +37,7 @@ pub mod object;
 pub mod placement;
 pub mod planted;
 pub mod race;
+pub mod replication;
 pub mod request;
 pub mod scrub;
 pub mod seal;

@@ -98,11 +98,21 @@ pub enum PlantedBug {
     GapUntold,
     /// A bucket may use a target that the operator has not opened to it.
     TargetUnchecked,
+    /// A standby applies a request although it has seen a later state of the key.
+    LateReplica,
+    /// A removal is replicated before the key's newest version.
+    RemovalFirst,
+    /// A site takes versions, and goes on writing, whatever era its partner has.
+    EraUnchecked,
+    /// A version counts as replicated although no pass has covered it.
+    CompletedEarly,
+    /// A restored or salvaged bucket goes on replicating, and its standby does not notice the new cluster.
+    SalvageReplicated,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 47] = [
+    pub const ALL: [(&'static str, Self); 52] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -150,6 +160,11 @@ impl PlantedBug {
         ("stale-rules", Self::StaleRules),
         ("gap-untold", Self::GapUntold),
         ("target-unchecked", Self::TargetUnchecked),
+        ("late-replica", Self::LateReplica),
+        ("removal-first", Self::RemovalFirst),
+        ("era-unchecked", Self::EraUnchecked),
+        ("completed-early", Self::CompletedEarly),
+        ("salvage-replicated", Self::SalvageReplicated),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

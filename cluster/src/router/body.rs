@@ -30,6 +30,8 @@ pub(super) struct ResumableBody {
     /// The hash point of the key.
     point: u64,
     seq: Seq,
+    /// A log position at which the version existed.
+    seen: Seq,
     /// The offset of the next byte in the stored data.
     next: u64,
     left: u64,
@@ -45,14 +47,14 @@ impl ResumableBody {
     pub fn new(
         core: Arc<RouterCore>,
         point: u64,
-        seq: Seq,
+        (seq, seen): (Seq, Seq),
         get: GetObject,
         range: (u64, u64),
         body: Body,
         open: OpenCall,
     ) -> Self {
         let (next, left) = range;
-        Self { core, get, point, seq, next, left, body, open, failed: Vec::new(), continuations: 0 }
+        Self { core, get, point, seq, seen, next, left, body, open, failed: Vec::new(), continuations: 0 }
     }
 
     /// Yields exactly the bytes of the range, or an error.
@@ -110,13 +112,13 @@ impl ResumableBody {
             seq: Some(self.seq),
             ..self.get.clone()
         });
-        let (point, seq) = (self.point, self.seq);
+        let (point, seen) = (self.point, self.seen);
         let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
-                // Any replica that has applied the write has the version, unless it has been deleted everywhere.
-                let here = group == seq.group;
-                let freshness = if here { Freshness::AtLeast(seq.index) } else { Freshness::Mode(ReadMode::Strong) };
+                // Any replica that has come as far has the version, unless it has been deleted everywhere.
+                let here = group == seen.group;
+                let freshness = if here { Freshness::AtLeast(seen.index) } else { Freshness::Mode(ReadMode::Strong) };
                 Request::Read(ReadRequest {
                     group,
                     freshness,

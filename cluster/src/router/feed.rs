@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Assignment, FeedRequest, FeedResponse, Pull, SenderId, ShardFeeds};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{BucketId, GroupId, NodeId};
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
 use tokio::time::Instant;
@@ -68,6 +68,14 @@ impl Router {
     /// Reads the state of the feeds from every shard's leader, with one result for each shard. A shard that has lost
     /// quorum fails at once.
     pub async fn feed_statuses(&self, within: Duration) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
+        self.feed_statuses_of(None, within).await
+    }
+
+    pub(super) async fn feed_statuses_of(
+        &self,
+        bucket: Option<BucketId>,
+        within: Duration,
+    ) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
         let deadline = Instant::now() + within;
         let shards: Vec<GroupId> = self.core.view().map().shards().map(|place| place.group).collect();
         let ask = |group| async move {
@@ -75,7 +83,7 @@ impl Router {
                 return (group, Err(CallError::NotLeader { leader: None }));
             }
             let call = |link: Arc<NodeLink>, within| async move {
-                match call(&link, FeedRequest::Status { group }, within).await? {
+                match call(&link, FeedRequest::Status { group, bucket }, within).await? {
                     FeedResponse::Status(feeds) => Ok(feeds),
                     _ => Err(unexpected()),
                 }

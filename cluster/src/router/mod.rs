@@ -18,6 +18,7 @@ mod metrics;
 mod moving;
 mod query;
 mod read;
+mod replication;
 mod retry;
 mod upload;
 mod write;
@@ -32,6 +33,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{ClusterId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
+use holdfast_wire::replication::VersionDelivery;
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal, WriteOutcome};
 use holdfast_wire::seam::Seams;
 use tokio::time::Instant;
@@ -98,6 +100,8 @@ pub struct FetchedObject {
     /// The shard that was read, which need not have written the object, and the log index up to which the replica had
     /// applied.
     pub seen: Seq,
+    /// Set if the bucket is replicated.
+    pub delivery: Option<VersionDelivery>,
     /// The bytes, checksums verified; continues on another replica when one fails. Empty for HEAD.
     pub body: BoxStream<'static, Result<Bytes, CallError>>,
 }

@@ -95,7 +95,8 @@ impl Router {
         let (asked, read, point) = core.read_key(bucket, &get.key, modes, core.deadline(), read).await?;
         let Read::Get(read) = read else { unreachable!("a get was built") };
         match asked.response {
-            Response::Object { object, range, applied } => {
+            Response::Object { object, range, applied, delivery } => {
+                let seen = Seq { group: asked.group, index: applied };
                 let body = if read.head {
                     futures::stream::empty().boxed()
                 } else {
@@ -104,9 +105,10 @@ impl Router {
                         RangeSpec::Stored { .. } => range,
                         _ => sealed::stored_range(&object, range),
                     };
-                    ResumableBody::new(core.clone(), point, seq, read, stored, asked.body, asked.open).into_stream()
+                    ResumableBody::new(core.clone(), point, (seq, seen), read, stored, asked.body, asked.open)
+                        .into_stream()
                 };
-                Ok(FetchedObject { object: *object, range, seen: Seq { group: asked.group, index: applied }, body })
+                Ok(FetchedObject { object: *object, range, seen, delivery: delivery.0, body })
             }
             Response::Absent(seq) => Err(RouteError::Absent(seq)),
             Response::NotRead(not) => Err(RouteError::NotRead(not)),

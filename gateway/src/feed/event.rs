@@ -49,7 +49,7 @@ impl Event {
         let style = RecordStyle { rule, format, encodes_key: true, shows_actor: true };
         // Shards count their indexes independently, so the key is part of the identity. So is the rule, or a stream
         // that serves two targets would discard the second target's event as a duplicate.
-        let id = id(source, &change.id.sequencer(), &format!("{rule}\n{}", change.key));
+        let id = id(source, &change.sequencer(), &format!("{rule}\n{}", change.key));
         Self::of_record(source, id, change.key.as_str(), &Record::of_change(source, change, style))
     }
 

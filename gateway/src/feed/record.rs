@@ -145,7 +145,7 @@ impl<'a> Record<'a> {
             size: (!kind.is_removal()).then_some(change.size),
             e_tag: (!kind.is_removal()).then_some(change.etag.as_str()),
             version_id: change.version.map(|version| version.to_string()),
-            sequencer: Some(change.id.sequencer()),
+            sequencer: Some(change.sequencer()),
         };
         record
     }

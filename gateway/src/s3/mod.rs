@@ -61,6 +61,7 @@ use crate::cache::BodyCache;
 use crate::feed::target::TargetRegistry;
 use crate::minio::MinioDefaults;
 use crate::ownership::Ownership;
+use crate::replicate::Replicator;
 use crate::seal::KeyProvider;
 use crate::store::Stores;
 use crate::store::local::LocalStore;
@@ -135,6 +136,8 @@ pub struct S3Service {
     stores: Stores,
     /// The targets of notifications, and the clock for their test events.
     targets: Option<(Arc<TargetRegistry>, Arc<dyn Clock>)>,
+    /// Set together with the remotes.
+    seams: Option<Seams>,
 }
 
 impl S3Service {
@@ -143,13 +146,13 @@ impl S3Service {
         let (keys, inline_max) = (config.keys.clone(), config.inline_max);
         let local =
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
-        Self { router, config: Arc::new(config), stores: Stores::new(local), targets: None }
+        Self { router, config: Arc::new(config), stores: Stores::new(local), targets: None, seams: None }
     }
 
     /// Adds the remotes. Remote buckets and notifications cannot be used without them.
     pub fn with_remotes(mut self, remotes: Arc<RemoteRegistry>, seams: &Seams) -> Self {
         self.targets = Some((TargetRegistry::new(remotes.clone(), seams.clone()), seams.clock.clone()));
-        self.stores.remotes = Some(remotes);
+        (self.stores.remotes, self.seams) = (Some(remotes), Some(seams.clone()));
         self
     }
 
@@ -166,6 +169,11 @@ impl S3Service {
     /// The targets of notifications; `None` without [remotes](Self::with_remotes).
     pub fn targets(&self) -> Option<&Arc<TargetRegistry>> {
         self.targets.as_ref().map(|(targets, _)| targets)
+    }
+
+    /// Replication; `None` without [remotes](Self::with_remotes).
+    pub fn replicator(&self) -> Option<Replicator> {
+        Some(Replicator::new(self.stores.clone(), self.seams.clone()?))
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.

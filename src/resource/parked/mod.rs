@@ -164,7 +164,7 @@ fn event(target: &str, ParkedChange { change, error }: ParkedChange) -> ParkedEv
         key: change.key.to_string(),
         change: kind.to_owned(),
         time: timestamp::format(change.time_ms),
-        sequencer: change.id.sequencer(),
+        sequencer: change.sequencer(),
         error: (!error.is_empty()).then_some(error),
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Actor;
 use crate::id::{ObjectKey, VersionId};
+use crate::replication::Era;
 
 /// The position of a change. A child shard continues its parent's log, so the IDs of one key only rise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,13 +15,6 @@ pub struct ChangeId {
     pub index: u64,
     /// The change's number among those of its entry.
     pub number: u16,
-}
-
-impl ChangeId {
-    /// The `sequencer` of an S3 event: 20 hexadecimal digits that sort like the IDs.
-    pub fn sequencer(self) -> String {
-        format!("{:016X}{:04X}", self.index, self.number)
-    }
 }
 
 /// What happened to a key.
@@ -47,6 +41,17 @@ pub enum ChangeKind {
     AclChanged,
     RetentionChanged,
     LegalHoldChanged,
+    /// Nothing has changed, but a pass has found that the version differs at the destination of replication.
+    Differs,
+    /// Like `Differs`, if only its data differs.
+    Damaged,
+}
+
+impl ChangeKind {
+    /// Whether it is a finding of a pass, which only replication reads.
+    pub fn is_difference(self) -> bool {
+        matches!(self, Self::Differs | Self::Damaged)
+    }
 }
 
 /// A change. It holds no object data and keeps none alive.
@@ -54,7 +59,9 @@ pub enum ChangeKind {
 pub struct Change {
     pub id: ChangeId,
     pub kind: ChangeKind,
-    /// The time of the log entry, in Unix milliseconds.
+    /// The bucket's era at the time.
+    pub era: Era,
+    /// The time of the log entry, in Unix milliseconds. For a difference, it is the time of the version.
     pub time_ms: u64,
     pub key: ObjectKey,
     /// The version that was created, changed or removed; `None` if the bucket has never had versioning.
@@ -65,4 +72,11 @@ pub struct Change {
     pub etag: String,
     /// `None` for lifecycle rules, operator commands, and the first writes after a feed was enabled.
     pub actor: Option<Arc<Actor>>,
+}
+
+impl Change {
+    /// The `sequencer` of an S3 event: 20 hexadecimal digits that sort by era and then by ID.
+    pub fn sequencer(&self) -> String {
+        format!("{:03X}{:013X}{:04X}", self.era.0, self.id.index, self.id.number)
+    }
 }

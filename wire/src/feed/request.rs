@@ -35,7 +35,7 @@ pub struct SenderId(pub u64);
 pub struct ReaderRef {
     pub group: GroupId,
     pub bucket: BucketId,
-    /// The name of the target's remote.
+    /// The name of the target's remote, or [`READER`](crate::replication::READER).
     pub name: String,
 }
 
@@ -88,8 +88,8 @@ pub enum FeedRequest {
     DropParked { reader: ReaderRef, key: Option<ObjectKey> },
     /// Reads changes for a client that keeps its own cursor.
     Pull { group: GroupId, pull: Pull },
-    /// Reads the state of the shard's feeds.
-    Status { group: GroupId },
+    /// Reads the state of one bucket's feed in the shard, or of all feeds.
+    Status { group: GroupId, bucket: Option<BucketId> },
 }
 
 impl FeedRequest {

@@ -24,7 +24,8 @@ pub struct FeedSettings {
     pub keep_ms: Option<u64>,
     /// Until when listeners need the feed, in Unix milliseconds.
     pub listen_until_ms: Option<u64>,
-    /// The targets of the bucket's notifications, by the name of their remote.
+    /// The targets of the bucket's notifications, by the name of their remote, and the
+    /// [reader of replication](crate::replication::READER).
     pub readers: BTreeMap<String, ReaderSettings>,
 }
 
@@ -108,7 +109,9 @@ pub enum FeedRefusal {
     #[error("{0}")]
     TooEarly(String),
     /// The bucket cannot be deleted yet.
-    #[error("the bucket has undelivered events; wait for them, or remove its notification configuration")]
+    #[error(
+        "the bucket has undelivered changes; wait for them, or remove its notification and replication configurations"
+    )]
     Undelivered,
 }
 

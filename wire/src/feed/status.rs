@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{BucketId, GroupId};
+use crate::placement::HashRange;
 
 /// Changes that a reader will never get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +48,8 @@ impl GapCause {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardFeeds {
     pub group: GroupId,
+    /// The range of the keys that the figures cover.
+    pub range: HashRange,
     /// The shard's share of its leader's `changes-max`, in bytes.
     pub limit: u64,
     pub feeds: Vec<FeedStatus>,
@@ -63,6 +66,10 @@ pub struct FeedStatus {
     pub bytes: u64,
     /// Whether writes are refused because of a strict reader's backlog.
     pub refusing: bool,
+    /// No change has a higher log index.
+    pub last: u64,
+    /// The log index of the last change that a pass has added; 0 if there is none.
+    pub last_difference: u64,
     pub readers: Vec<ReaderStatus>,
 }
 
@@ -71,6 +78,12 @@ pub struct FeedStatus {
 pub struct ReaderStatus {
     pub name: String,
     pub strict: bool,
+    /// Every change up to this log index is confirmed, parked or lost.
+    pub cursor: u64,
+    /// For replication, the [round](crate::replication::ReplicationLink::round) that the shard knows.
+    pub round: u64,
+    /// For replication, a time that no change in the backlog or among the parked ones precedes, in Unix milliseconds.
+    pub oldest_ms: Option<u64>,
     /// The number of changes that are neither confirmed nor parked. After a split, a large backlog is overestimated.
     pub backlog: u64,
     /// The estimated size of the backlog and the parked changes.

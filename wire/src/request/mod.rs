@@ -18,6 +18,7 @@ use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
 use crate::moving::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
+use crate::replication::{KeyView, RecordPage, ReplicationProgress, VersionDelivery};
 use crate::usage::BucketUsage;
 
 pub use crate::trailing::TrailingField;
@@ -99,6 +100,8 @@ pub enum Response {
         range: (u64, u64),
         /// The log index up to which the replica had applied.
         applied: u64,
+        /// Set if the bucket is replicated.
+        delivery: TrailingField<VersionDelivery>,
     },
     /// To [`Read::Get`] of an object that does not exist, with the log index that the replica had applied.
     Absent(Seq),
@@ -163,4 +166,10 @@ pub enum Response {
     Handover(Box<Handover>),
     /// To [`Request::Feed`].
     Feed(Box<FeedResponse>),
+    /// To [`Read::KeyView`].
+    KeyView(Box<KeyView>),
+    /// To [`Read::Records`].
+    Records(RecordPage),
+    /// To [`RootRequest::Replications`].
+    Replications(Vec<ReplicationProgress>),
 }

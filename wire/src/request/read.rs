@@ -9,6 +9,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
 use crate::moving::KeySelection;
 use crate::object::{Object, Summary};
 use crate::placement::HashRange;
+use crate::replication::ListRecords;
 use crate::trailing::TrailingField;
 
 /// A read of a shard.
@@ -69,6 +70,10 @@ pub enum Read {
     Deleted(ListDeleted),
     /// The migration state of keys.
     KeyStates { bucket: BucketId, keys: KeySelection },
+    /// The newest version of a key and the named ones, for replication.
+    KeyView { bucket: BucketId, key: ObjectKey, named: Vec<VersionId> },
+    /// A page of versions with the digests of their records.
+    Records(ListRecords),
 }
 
 /// Reads an object.

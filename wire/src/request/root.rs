@@ -11,6 +11,7 @@ use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
 use crate::moving::MigrationChange;
 use crate::placement::Placement;
+use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
 use crate::split::SplitRefusal;
 use crate::usage::QuotaShare;
 
@@ -122,6 +123,15 @@ pub enum RootRequest {
     Moves(Option<BucketId>),
     /// Changes a migration record. Fails with [`RootRefusal::Changed`] if the record is not in the expected state.
     ChangeMove(MigrationChange),
+    /// Reads the progress of replicated buckets (linearizable).
+    Replications(ProgressSelection),
+    /// Changes a bucket's replication. Returns once every shard has the change.
+    ChangeReplication {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        bucket: BucketId,
+        change: ReplicationChange,
+    },
 }
 
 /// The reason why the root group rejects a request.
@@ -161,6 +171,8 @@ pub enum RootRefusal {
     Split(SplitRefusal),
     #[error(transparent)]
     Feed(FeedRefusal),
+    #[error(transparent)]
+    Replication(ReplicationRefusal),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.
@@ -181,4 +193,7 @@ pub enum StateConflict {
     /// The bucket is being migrated.
     #[error("the bucket is being migrated; finish the migration first")]
     Moving,
+    /// The bucket is paired, and is not the primary.
+    #[error("this setting can only be changed at the bucket's primary site")]
+    NotPrimary,
 }

@@ -13,6 +13,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionI
 use crate::lock::{ObjectLock, Retention};
 use crate::moving::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
+use crate::replication::{KeyDifferences, ReplicaRefusal, ReplicaWrite};
 use crate::sealed::Salt;
 use crate::split::Split;
 use crate::trailing::TrailingField;
@@ -69,6 +70,10 @@ pub enum Write {
     Undelete(Undelete),
     /// Ingests a version from the source of a migration.
     Bring(Box<IngestVersion>),
+    /// Stores or removes a version in a standby. The outcome is `Stored`, or `Deleted` if more remains to be removed.
+    Replicate(Box<ReplicaWrite>),
+    /// Records the findings of a replication pass.
+    Differs(KeyDifferences),
 }
 
 impl Write {
@@ -87,6 +92,8 @@ impl Write {
             Self::CompleteUpload(complete) => complete.bucket,
             Self::Undelete(undelete) => undelete.bucket,
             Self::Bring(bring) => bring.bucket,
+            Self::Replicate(replica) => replica.bucket,
+            Self::Differs(differences) => differences.bucket,
         }
     }
 
@@ -101,6 +108,8 @@ impl Write {
             Self::CompleteUpload(complete) => Some(&complete.key),
             Self::Undelete(undelete) => Some(&undelete.key),
             Self::Bring(bring) => Some(&bring.key),
+            Self::Replicate(replica) => replica.version().map(|_| &replica.key),
+            Self::Differs(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
     }
@@ -111,6 +120,8 @@ impl Write {
             Self::Put(put) => Some(&put.body),
             Self::PutPart(part) => Some(&part.body),
             Self::Bring(bring) => bring.body(),
+            Self::Replicate(replica) => replica.body(),
+            Self::Differs(_) => None,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
@@ -123,6 +134,7 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
+            Self::Replicate(_) | Self::Differs(_) => true,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Bring(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
@@ -386,6 +398,15 @@ pub enum Refusal {
     /// The backlog of a strict target has reached its limit.
     #[error("the bucket has too many undelivered events for a strict target")]
     BacklogFull,
+    #[error("the bucket is a standby, and only its primary takes writes")]
+    Standby,
+    /// A planned switch is under way: try again shortly.
+    #[error("the bucket's writes are paused while it is demoted")]
+    Demoting,
+    #[error("the bucket takes no writes until an operator promotes or demotes it")]
+    Fenced,
+    #[error(transparent)]
+    Replica(ReplicaRefusal),
 }
 
 impl WriteOutcome {

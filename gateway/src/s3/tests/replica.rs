@@ -263,6 +263,7 @@ impl Tables {
                 Ok(WriteOutcome::Deleted { seq, keys: vec![gone] })
             }
             Write::Bring(_) => unreachable!("no bucket moves here"),
+            Write::Replicate(_) | Write::Differs(_) => unreachable!("no bucket is replicated here"),
             Write::Undelete(_) => unreachable!("no gateway asks this"),
         }
     }
@@ -288,7 +289,15 @@ impl Tables {
                         bytes.slice(first as usize..(first + count) as usize)
                     }
                 };
-                Ok((Response::Object { object: Box::new(object.clone()), range, applied: self.index }, body))
+                Ok((
+                    Response::Object {
+                        object: Box::new(object.clone()),
+                        range,
+                        applied: self.index,
+                        delivery: Default::default(),
+                    },
+                    body,
+                ))
             }
             Read::List(list) => {
                 let mut page = ListPage::default();
@@ -352,6 +361,7 @@ impl Tables {
                 Ok((Response::Parts { upload: Box::new(upload.clone()), parts, more }, Bytes::new()))
             }
             Read::KeyStates { .. } => unreachable!("no bucket moves here"),
+            Read::KeyView { .. } | Read::Records(_) => unreachable!("no bucket is replicated here"),
             Read::Usage { .. } | Read::Due { .. } | Read::Deleted(_) => unreachable!("no gateway asks this"),
         }
     }

@@ -1,0 +1,100 @@
+//! Reads and changes the state of replication in the root group and the shards. Reads are always strong.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
+use holdfast_wire::replication::{
+    KeyView, ListRecords, ProgressSelection, RecordPage, ReplicaContent, ReplicaStep, ReplicaVersion, ReplicaWrite,
+    ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
+};
+use holdfast_wire::request::{Read, Response, RootRequest, Write, WriteOutcome};
+use tokio::time::Instant;
+
+use super::read::strong;
+use super::{RequestModes, RouteError, Router};
+
+/// How long the shards' leaders have to report a backlog.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Router {
+    /// The progress of replicated buckets.
+    pub async fn replications(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, RouteError> {
+        match self.core.ask_root(RootRequest::Replications(selection), self.core.deadline()).await? {
+            Response::Replications(records) => Ok(records),
+            other => Err(self.core.unexpected_response(&other)),
+        }
+    }
+
+    /// Changes a bucket's replication, and returns the bucket once every shard has it.
+    pub async fn change_replication(
+        &self,
+        bucket: BucketId,
+        change: ReplicationChange,
+    ) -> Result<Arc<Bucket>, RouteError> {
+        let request = self.core.request_id();
+        self.core.changed_bucket(RootRequest::ChangeReplication { request, bucket, change }).await
+    }
+
+    /// What the bucket has yet to send; `None` if a shard does not respond, or `bucket` is of an earlier round.
+    pub async fn replication_backlog(&self, bucket: &Bucket) -> Option<ReplicationBacklog> {
+        let shards = self.feed_statuses_of(Some(bucket.id), BACKLOG_TIMEOUT).await;
+        ReplicationBacklog::of(bucket, shards.iter().filter_map(|(_, feeds)| feeds.as_ref().ok()))
+    }
+
+    /// Reads the newest version of a key and the named ones.
+    pub async fn key_view(&self, bucket: &Bucket, key: &ObjectKey, named: &[VersionId]) -> Result<KeyView, RouteError> {
+        let (core, modes) = (&self.core, strong(RequestModes::default()));
+        // A bucket that was recreated under the same name is not the one that is replicated, so the ID stays.
+        let read = |_: &Bucket| Read::KeyView { bucket: bucket.id, key: key.clone(), named: named.to_vec() };
+        match core.read_key(bucket, key, modes, core.deadline(), read).await?.0.response {
+            Response::KeyView(view) => Ok(*view),
+            other => Err(core.unexpected_response(&other)),
+        }
+    }
+
+    /// Lists at most `limit` versions, ordered by key and then newest first.
+    pub async fn records(
+        &self,
+        bucket: &Bucket,
+        after: Option<(String, Seq)>,
+        limit: u32,
+    ) -> Result<RecordPage, RouteError> {
+        let round = ReplicationLink::of(bucket).map_or(0, |link| link.round);
+        let list = ListRecords { bucket: bucket.id, round, after, limit: limit.max(1) };
+        let read = |_: &Bucket| Read::Records(list.clone());
+        let mut page = RecordPage::default();
+        for answer in self.core.ask_shards_again(bucket, "", strong(RequestModes::default()), read).await? {
+            let Response::Records(some) = answer else { return Err(self.core.unexpected_response(&answer)) };
+            page.records.extend(some.records);
+            page.more |= some.more;
+        }
+        page.records.sort_by(|a, b| (&a.key, Reverse(a.summary.seq)).cmp(&(&b.key, Reverse(b.summary.seq))));
+        page.more |= page.records.len() > list.limit as usize;
+        page.records.truncate(list.limit as usize);
+        Ok(page)
+    }
+
+    /// Applies a step to a standby. `by` is the deadline that the [upload](Self::upload) of its blob has set, if any.
+    pub async fn replicate(
+        &self,
+        bucket: &Bucket,
+        mut write: ReplicaWrite,
+        mut by: Option<Instant>,
+    ) -> Result<(), RouteError> {
+        loop {
+            let (request, deadline) = (Box::new(write.clone()), by.take().unwrap_or_else(|| self.core.deadline()));
+            let written =
+                self.write_by(deadline, bucket, &write.key, RequestModes::default(), Write::Replicate(request));
+            if matches!(written.await?.outcome, WriteOutcome::Stored { .. }) {
+                return Ok(());
+            }
+            // The version is stored, but there were too many newer ones to remove at once.
+            if let ReplicaStep::Newest(Some(ReplicaVersion { content, damaged, .. })) = &mut write.step {
+                (*content, *damaged) = (ReplicaContent::Known, false);
+            }
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Replicates buckets to other S3 stores and to standbys, and switches the roles of two sites. The records and their
+//! transitions are in [`holdfast_wire::replication`].
+//!
+//! ```text
+//! feed::delivery ─▶ one change ─┬─▶ store    ─▶ transfer ═▶ any S3
+//!                               └─▶ standby  ─▶ partner  ═▶ POST /BUCKET?replica ─▶ server ─▶ the standby's shards
+//! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
+//! control  ─▶ start, stop, status, verify, demote and promote
+//! ```
+
+pub mod control;
+mod error;
+pub mod job;
+mod partner;
+pub mod rules;
+pub mod server;
+mod standby;
+mod store;
+
+use holdfast_cluster::router::{RouteError, Router};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::replication::SiteId;
+use holdfast_wire::seam::Seams;
+
+pub use self::error::ReplicationError;
+use crate::store::Stores;
+
+/// A gateway's access to both sides of replication. Cheap to clone.
+#[derive(Clone)]
+pub struct Replicator {
+    stores: Stores,
+    seams: Seams,
+}
+
+impl Replicator {
+    pub(crate) fn new(stores: Stores, seams: Seams) -> Self {
+        Self { stores, seams }
+    }
+
+    fn router(&self) -> &Router {
+        &self.stores.local.router
+    }
+
+    /// The current time in Unix milliseconds.
+    fn now_ms(&self) -> u64 {
+        self.seams.clock.unix_millis()
+    }
+
+    /// How the other site knows a bucket of this cluster.
+    fn site_id(&self, bucket: &Bucket) -> Result<SiteId, RouteError> {
+        let unknown = || RouteError::SlowDown("the cluster's ID is not known yet".to_owned());
+        Ok(SiteId { cluster: self.router().cluster().ok_or_else(unknown)?, bucket: bucket.id })
+    }
+}

@@ -1,0 +1,138 @@
+//! The root group's record of a replicated bucket: everything that another gateway needs to resume its background job.
+
+use serde::{Deserialize, Serialize};
+
+use super::SiteReport;
+use crate::bucket::Bucket;
+use crate::id::{BucketId, BucketName, Seq};
+use crate::moving::MigrationFindings;
+
+/// The progress of one bucket's replication. All times are Unix milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicationProgress {
+    pub bucket: BucketId,
+    pub name: BucketName,
+    /// Incremented every time the record is saved, or changed by the root group.
+    pub revision: u64,
+    /// The gateway that runs the job. Another takes over if the revision stops advancing.
+    pub worker: Option<u64>,
+    /// Why the worker's last step failed.
+    pub waiting: Option<String>,
+    /// When the job next has work.
+    pub due_ms: u64,
+    /// When the bucket got its current role or rules.
+    pub started_ms: u64,
+    /// Every write that the sending side acknowledged before this time has arrived; `None` before the first pass has
+    /// ended. A standby has the time that it was last told.
+    pub complete_ms: Option<u64>,
+    /// The last successful announcement, sent or received.
+    pub contact_ms: Option<u64>,
+    /// The partner's last report to this primary.
+    pub partner: Option<SiteReport>,
+    /// Why the last announcement or step of the pass failed.
+    pub error: Option<String>,
+    /// The revision of the announcement whose settings a standby has.
+    pub heard_revision: u64,
+    /// The pass that is requested or running.
+    pub pass: Option<ReplicationPass>,
+    /// The last pass that has ended.
+    pub last_pass: Option<ReplicationPass>,
+}
+
+impl ReplicationProgress {
+    pub fn new(bucket: &Bucket, now_ms: u64) -> Self {
+        Self {
+            bucket: bucket.id,
+            name: bucket.name.clone(),
+            revision: 0,
+            worker: None,
+            waiting: None,
+            due_ms: 0,
+            started_ms: now_ms,
+            complete_ms: None,
+            contact_ms: None,
+            partner: None,
+            error: None,
+            heard_revision: 0,
+            pass: None,
+            last_pass: None,
+        }
+    }
+}
+
+/// Why a pass runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PassCause {
+    /// Replication was started, or its rules or destination have changed.
+    Start,
+    /// Changes were lost.
+    Gap,
+    Weekly,
+    /// An operator has asked for it.
+    Verify,
+}
+
+impl PassCause {
+    /// Whether differences are expected. Otherwise each one is a fault.
+    pub fn is_repair(self) -> bool {
+        matches!(self, Self::Start | Self::Gap)
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Gap => "gap",
+            Self::Weekly => "weekly",
+            Self::Verify => "verify",
+        }
+    }
+}
+
+/// A comparison of both sides. It copies nothing itself, but adds a change to the feed for each difference.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicationPass {
+    pub cause: PassCause,
+    /// The [round](super::ReplicationLink::round) in which it runs.
+    pub round: u64,
+    /// When it was requested, in Unix milliseconds.
+    pub began_ms: u64,
+    /// When it ended, in Unix milliseconds.
+    pub ended_ms: Option<u64>,
+    /// The share of objects whose data is also read at the destination, in parts per million.
+    pub bytes_ppm: u32,
+    /// The last version that has been compared.
+    pub after: Option<(String, Seq)>,
+    /// Whether everything has been compared. The pass ends when the reader has passed its changes.
+    pub walked: bool,
+    /// The number of versions that were compared.
+    pub versions: u64,
+    /// The number of bytes that were read at the destination.
+    pub bytes_read: u64,
+    pub differences: MigrationFindings,
+}
+
+impl ReplicationPass {
+    pub fn new(cause: PassCause, round: u64, began_ms: u64, bytes_ppm: u32) -> Self {
+        Self {
+            cause,
+            round,
+            began_ms,
+            ended_ms: None,
+            bytes_ppm,
+            after: None,
+            walked: false,
+            versions: 0,
+            bytes_read: 0,
+            differences: MigrationFindings::default(),
+        }
+    }
+}
+
+/// Selects the records to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProgressSelection {
+    All,
+    Of(BucketId),
+    /// Those of buckets that send, if they have a worker or are due by this time, in Unix milliseconds.
+    Due(u64),
+}
