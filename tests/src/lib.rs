@@ -23,6 +23,7 @@ pub mod proxy;
 pub mod redis;
 pub mod rng;
 pub mod sim;
+pub mod sites;
 pub mod skip;
 pub mod storm;
 pub mod wait;

@@ -21,9 +21,11 @@ use tokio::task::JoinSet;
 
 mod origin;
 mod pump;
+mod relay;
 
 use origin::Origin;
 pub use origin::{GATEWAY, IMPORT, STRANGER};
+pub use relay::Relay;
 
 /// The conditions of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
