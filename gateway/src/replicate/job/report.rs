@@ -1,0 +1,53 @@
+//! The job's regular report: up to when the other side is complete, stored here and announced to a standby.
+
+use std::time::Duration;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::replication::{Era, ReplicationLink, ReplicationProgress, SiteRole};
+use tokio::time::Instant;
+
+use super::pass::PassError;
+use super::{RETRY_DELAY, ReplicationJob, ReplicationWork};
+
+/// The interval between a primary's reports.
+const PRIMARY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The interval between a source's reports. It announces nothing, and its stored time only counts after a failure.
+const SOURCE_INTERVAL: Duration = Duration::from_secs(60);
+
+impl ReplicationJob {
+    /// Updates the progress and schedules the next report. `bucket` must have been read before the call.
+    pub(super) async fn report(&self, work: &mut ReplicationWork, bucket: &Bucket, link: &ReplicationLink) {
+        let (began, asked_ms) = (Instant::now(), self.replicator.now_ms());
+        let backlog = self.replicator.router().replication_backlog(bucket).await;
+        work.progress.complete_ms = work.progress.complete_until(link, backlog.as_ref(), asked_ms);
+        let (interval, error) = match link.role.is_paired() {
+            true => (PRIMARY_INTERVAL, self.announce(&mut work.progress, bucket, link).await.err()),
+            false => (SOURCE_INTERVAL, None),
+        };
+        work.report_error = error.or_else(|| backlog.is_none().then(|| PassError::BacklogUnknown.to_string()));
+        work.next_report = if work.report_error.is_some() { Instant::now() + RETRY_DELAY } else { began + interval };
+    }
+
+    /// Fails with a text for the operator unless the partner follows this bucket.
+    async fn announce(
+        &self,
+        progress: &mut ReplicationProgress,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+    ) -> Result<(), String> {
+        let own = self.replicator.site_id(bucket).map_err(|error| error.to_string())?;
+        let announced = self.replicator.announce(bucket, progress.complete_ms).await;
+        let report = progress.partner.insert(announced.map_err(|error| error.to_string())?);
+        if report.partner != Some(own) || link.partner != Some(report.id) {
+            return Err(format!("{} is not paired with this bucket", link.other));
+        }
+        let era = Era::of(bucket);
+        if (report.role, report.era) != (SiteRole::Standby, era) {
+            let (other, role, their_era) = (&link.other, report.role, report.era);
+            return Err(format!("{other} is not the standby of era {era}: its role is {role} in era {their_era}"));
+        }
+        progress.contact_ms = Some(self.replicator.now_ms());
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! How a pass waits for the sender.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use holdfast_wire::feed::{FeedRequest, FeedResponse, PAGE_MAX, ReaderRef};
+use holdfast_wire::id::{GroupId, ObjectKey};
+use holdfast_wire::replication::{IN_PROGRESS, READER, ReplicationBacklog};
+use tokio::time::sleep;
+
+use super::findings::PassFinding;
+use super::pass::{PassError, PassStep};
+
+/// The interval between reads of the backlog.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+impl PassStep {
+    /// Waits until the backlog `is_ready`. It gives up while sending fails, so that the job can rest during an outage.
+    pub async fn wait_for_sender(&self, is_ready: fn(&ReplicationBacklog) -> bool) -> Result<(), PassError> {
+        loop {
+            let backlog = self.backlog().await?;
+            if is_ready(&backlog) {
+                return Ok(());
+            }
+            if let Some(error) = backlog.error {
+                return Err(PassError::Sending(error));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until every change that was made before the call has been sent or has failed. Returns the keys around
+    /// those of `candidates` that are the exception, because their transfer takes long and is still running.
+    pub async fn settle(&self, candidates: &[PassFinding]) -> Result<BTreeSet<ObjectKey>, PassError> {
+        let earlier = self.backlog().await?;
+        let mut now = earlier.clone();
+        // Lost changes count as passed, but they explain differences. Their announcement replaces this pass.
+        while now.gap || !now.has_passed(&earlier) {
+            sleep(POLL_INTERVAL).await;
+            now = self.backlog().await?;
+        }
+        let mut sending = BTreeSet::new();
+        if let (1.., Some(first), Some(last)) = (now.parked, candidates.first(), candidates.last()) {
+            let view = self.replicator.router().membership().view();
+            let shards: Vec<GroupId> = view.map().shards().map(|shard| shard.group).collect();
+            for group in shards {
+                sending.extend(self.long_transfers(group, &first.key, &last.key).await?);
+            }
+        }
+        Ok(sending)
+    }
+
+    /// Finds the keys from `first` to `last` that one shard has parked without a failure.
+    async fn long_transfers(
+        &self,
+        group: GroupId,
+        first: &ObjectKey,
+        last: &ObjectKey,
+    ) -> Result<Vec<ObjectKey>, PassError> {
+        let reader = ReaderRef { group, bucket: self.bucket.id, name: READER.to_owned() };
+        // The listing starts after a key, and a key without its last character precedes it.
+        let mut before = first.as_str().to_owned();
+        before.pop();
+        let (mut after, mut keys) = (ObjectKey::try_from(before).ok(), Vec::new());
+        loop {
+            let request = FeedRequest::Parked { reader: reader.clone(), after, limit: PAGE_MAX };
+            let Ok(FeedResponse::Parked(page)) = self.replicator.router().ask_feed(group, &request).await else {
+                return Err(PassError::BacklogUnknown);
+            };
+            after = page.changes.last().map(|parked| parked.change.key.clone());
+            let running = page.changes.into_iter().filter(|parked| parked.error == IN_PROGRESS);
+            keys.extend(running.map(|parked| parked.change.key));
+            if !page.more || after.as_ref().is_none_or(|key| key >= last) {
+                return Ok(keys);
+            }
+        }
+    }
+
+    async fn backlog(&self) -> Result<ReplicationBacklog, PassError> {
+        self.replicator.router().replication_backlog(&self.bucket).await.ok_or(PassError::BacklogUnknown)
+    }
+}
