@@ -20,6 +20,7 @@ from test_import import Import  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
 from test_migrate import Migration  # noqa: F401
 from test_remote import Remote  # noqa: F401
+from test_replication import Replication  # noqa: F401
 
 # Most tests spend their time waiting for a cutover.
 CONCURRENCY = 12
