@@ -1,13 +1,14 @@
-//! Dispatches requests to the root group: buckets, nodes, identities, remotes and migrations.
+//! Dispatches requests to the root group: buckets, nodes, identities, remotes, migrations and replication.
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::RemoteRefusal;
+use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{self, FeedRefusal};
-use holdfast_wire::id::{BucketName, GroupId};
+use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
@@ -38,6 +39,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
             if documents.iter().any(|(kind, _)| *kind == Document::Elsewhere)
                 && let Some(refused) = refuse_before_upgrade(coordinator, 2)?
+            {
+                return Ok(refused);
+            }
+            if documents.iter().any(|(kind, _)| *kind == Document::Link)
+                && let Some(refused) = refuse_replication_before_upgrade(coordinator)?
             {
                 return Ok(refused);
             }
@@ -113,14 +119,13 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             Ok(Response::Remotes(newer))
         }
         RootRequest::ChangeRemote { request, expect, name, remote } => {
-            let is_target = remote.as_ref().is_some_and(|remote| !remote.is_store());
-            if let Some(refused) = refuse_before_upgrade(coordinator, if is_target { feed::FORMAT } else { 2 })? {
+            if let Some(refused) = refuse_before_upgrade(coordinator, remote.as_ref().map_or(2, Remote::form))? {
                 return Ok(refused);
             }
             let command = RootCommand::ChangeRemote { expect, name, remote };
             let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
-            if is_target {
-                // A change of `strict` changes the buckets that use the target.
+            if outcome == CommandOutcome::Done {
+                // A change of `strict` changes the buckets that use the remote.
                 let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
                 for bucket in buckets.iter().filter(|bucket| bucket.document(Document::Feed).is_some()) {
                     if !coordinator.is_installed(bucket) {
@@ -149,6 +154,14 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             }
             respond(coordinator, outcome)
         }
+        RootRequest::Replications(selection) => {
+            fresh(coordinator, deadline).await?;
+            let root = coordinator.member.group(GroupId::ROOT)?;
+            root.index().reader().replications(selection).map(Response::Replications).map_err(CallError::unavailable)
+        }
+        RootRequest::ChangeReplication { request, bucket, change } => {
+            change_replication(coordinator, request, bucket, change, deadline).await
+        }
         RootRequest::RemoveNode { request, node } => {
             living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;
             let outcome =
@@ -164,6 +177,54 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             respond(coordinator, outcome)
         }
     }
+}
+
+async fn change_replication(
+    coordinator: &Coordinator,
+    request: RequestId,
+    bucket: BucketId,
+    change: ReplicationChange,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    match (root.index().bucket(bucket).filter(|bucket| SiteRole::of(bucket).is_some()), &change) {
+        (Some(_), _) => {}
+        (None, ReplicationChange::Start { .. }) => {
+            if let Some(refused) = refuse_replication_before_upgrade(coordinator)? {
+                return Ok(refused);
+            }
+        }
+        // Proposing it would raise the format version although nothing is replicated.
+        (None, _) => {
+            fresh(coordinator, deadline).await?;
+            match root.index().bucket(bucket) {
+                Some(found) if SiteRole::of(&found).is_some() => {}
+                Some(found) if matches!(change, ReplicationChange::Stop { .. }) => {
+                    install_everywhere(coordinator, &found, deadline).await?;
+                    return Ok(Response::Bucket(Box::new((*found).clone())));
+                }
+                Some(_) => return Ok(replication_refused(ReplicationRefusal::NotReplicated)),
+                None => return Ok(Response::RootRefused(RootRefusal::NoSuchBucket)),
+            }
+        }
+    }
+    let command = RootCommand::ChangeReplication { bucket, change };
+    let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+    if let CommandOutcome::Bucket(bucket) = &outcome
+        && !coordinator.is_installed(bucket)
+    {
+        install_everywhere(coordinator, bucket, deadline).await?;
+    }
+    respond(coordinator, outcome)
+}
+
+fn refuse_replication_before_upgrade(coordinator: &Coordinator) -> Result<Option<Response>, CallError> {
+    let older = upgrade_needed(coordinator, feed::FORMAT)?;
+    Ok(older.map(|older| replication_refused(ReplicationRefusal::TooEarly(older.to_string()))))
+}
+
+fn replication_refused(refusal: ReplicationRefusal) -> Response {
+    Response::RootRefused(RootRefusal::Replication(refusal))
 }
 
 /// Refuses a change of remotes in format `form` that a connected process could not read.

@@ -75,9 +75,10 @@ impl Feeds {
         }
     }
 
-    /// The state of a shard's feeds.
-    pub fn status(&self, group: &RaftGroup) -> Result<ShardFeeds, CallError> {
-        let mut feeds = group.index().feed_statuses(self.member.now_ms()).map_err(CallError::unavailable)?;
+    /// The state of a shard's feeds, or of `only` one.
+    pub fn status(&self, group: &RaftGroup, only: Option<BucketId>) -> Result<ShardFeeds, CallError> {
+        let (range, mut feeds) =
+            group.index().feed_statuses(only, self.member.now_ms()).map_err(CallError::unavailable)?;
         for feed in &mut feeds {
             for status in &mut feed.readers {
                 let reader = ReaderRef { group: group.id(), bucket: feed.bucket, name: status.name.clone() };
@@ -85,7 +86,7 @@ impl Feeds {
                 status.error = self.leases.lock().error(&reader).filter(|_| waiting);
             }
         }
-        Ok(ShardFeeds { group: group.id(), limit: self.limit(), feeds })
+        Ok(ShardFeeds { group: group.id(), range, limit: self.limit(), feeds })
     }
 }
 

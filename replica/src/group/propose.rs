@@ -6,6 +6,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, NodeId, RequestId, Seq};
 use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::placement;
+use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
@@ -199,6 +200,7 @@ impl RaftGroup {
                 bucket.state == BucketState::Active
                     && bucket.versioning() == Versioning::Off
                     && bucket.configuration.quota.is_none()
+                    && !Era::is_used_by(&bucket)
                     && ShardBucketState::of(&bucket) == ShardBucketState::Here
             })
     }

@@ -22,6 +22,7 @@ use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
+use holdfast_wire::replication::{Era, ReplicationChange};
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
@@ -155,6 +156,8 @@ pub enum Command {
     /// Aborts a limited number of the open uploads of a bucket that is about to be removed (shards). Returns
     /// [`CommandOutcome::None`] unless the bucket is frozen and empty.
     AbortUploads { bucket: BucketId },
+    /// Removes a limited number of a standby's marks and staged uploads that have expired (shards).
+    ClearMarks,
 }
 
 /// A change to a feed, other than recording a change.
@@ -209,12 +212,21 @@ impl Command {
             Placement::Nested { .. } => 2,
         };
         match self {
-            Self::AbortUploads { .. } => 3,
+            Self::AbortUploads { .. }
+            | Self::ClearMarks
+            | Self::Write(Write::Replicate(_) | Write::Differs(_))
+            | Self::Root(RootCommand::ChangeReplication { .. }) => 3,
+            Self::InstallBucket(bucket) if Era::is_used_by(bucket) => 3,
+            Self::Root(RootCommand::CreateBucket { documents, .. })
+                if documents.iter().any(|(kind, _)| *kind == Document::Link) =>
+            {
+                3
+            }
             Self::AttributedWrite(..)
             | Self::Feed(..)
             | Self::Root(RootCommand::ChangeBucket { change: BucketChange::Feed(_), .. }) => feed::FORMAT,
             Self::InstallBucket(bucket) if bucket.document(Document::Feed).is_some() => feed::FORMAT,
-            Self::Root(RootCommand::ChangeRemote { remote: Some(remote), .. }) if !remote.is_store() => feed::FORMAT,
+            Self::Root(RootCommand::ChangeRemote { remote: Some(remote), .. }) => remote.form(),
             Self::InstallBucket(bucket) if bucket.document(Document::Origin).is_some() => 2,
             Self::Write(Write::Bring(_)) | Self::ClearMove { .. } | Self::Root(RootCommand::ChangeMove(_)) => 2,
             Self::InstallBucket(bucket) => newest(&bucket.placement, bucket.document(Document::Elsewhere).is_some()),
@@ -333,6 +345,8 @@ pub enum RootCommand {
     EndSplit { child: GroupId },
     /// Changes the migration record of a bucket.
     ChangeMove(MigrationChange),
+    /// Changes the link or the progress of a bucket's replication.
+    ChangeReplication { bucket: BucketId, change: ReplicationChange },
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -44,6 +44,9 @@
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
 //! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes
 //! 63  Parked       bucket u64 | reader u64 | key escaped | index u64 | number u16   change, last error
+//! 64  Marks        bucket u64 | key                                the key's latest read point (standby), expiry time
+//! 65  MarksAt      as in Expiry, with a sequence number of 0       (empty)
+//! 66  Replications bucket u64                                      the progress of the bucket's replication (root)
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,
@@ -51,6 +54,7 @@
 //! which preserves the order even for keys that contain NUL.
 
 pub mod feed;
+pub mod replication;
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 
@@ -131,10 +135,16 @@ pub enum Table {
     Cursors = 0x62,
     /// Changes that a reader's cursor has passed although they are not delivered.
     Parked = 0x63,
+    /// The latest state of each key that a standby has been sent.
+    Marks = 0x64,
+    /// Marks, and a standby's staged uploads, by the time at which they expire.
+    MarksAt = 0x65,
+    /// The progress of each replicated bucket.
+    Replications = 0x66,
 }
 
 impl Table {
-    const ALL: [Self; 37] = [
+    const ALL: [Self; 40] = [
         Self::Applied,
         Self::Membership,
         Self::Shard,
@@ -172,6 +182,9 @@ impl Table {
         Self::Feeds,
         Self::Cursors,
         Self::Parked,
+        Self::Marks,
+        Self::MarksAt,
+        Self::Replications,
     ];
 
     /// The table of a key without group and generation.

@@ -25,6 +25,7 @@ mod reader;
 mod rebootstrap;
 mod reconcile;
 mod record;
+mod replication;
 mod requests;
 mod resident;
 mod rows;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::replication::ProgressSelection;
 
 use super::apply::{Draft, EntryChanges, EntryContext, offline};
 use super::engine::{Durability, KeySpace, Mutation};
@@ -12,13 +13,13 @@ use super::key::{self, Table};
 use super::record::{self, ApplyProgress, RootRecord};
 use super::rows::GroupRows;
 use super::transplant::without_secrets;
-use super::{Index, IndexError, chunk};
+use super::{Index, IndexError, chunk, replication};
 use crate::position::Position;
 
 impl Index {
     /// Moves the group to a later `position` with new `members`. In the root group, it applies `change`, cancels any
-    /// split in progress and clears the secrets of remotes. Quota shares are dropped, to be distributed again, and
-    /// feeds get a gap. Atomic, idempotent and durable on return.
+    /// split in progress and clears the secrets of remotes. Quota shares are dropped, to be distributed again, feeds
+    /// get a gap, and replication is suspended. Atomic, idempotent and durable on return.
     pub fn take_over(
         &self,
         position: Position,
@@ -47,6 +48,16 @@ impl Index {
         }
         for (suffix, value) in self.feeds().into_iter().flat_map(|(id, feed)| feed.restored(position.index).rows(id)) {
             batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), value));
+        }
+        for mut bucket in self.buckets().iter().map(|bucket| (**bucket).clone()) {
+            if replication::suspend(&mut bucket) {
+                let suffix = key::bucket(Table::Buckets, bucket.id);
+                batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&bucket)));
+            }
+        }
+        for progress in self.reader().replications(ProgressSelection::All)?.into_iter().map(replication::restored) {
+            let suffix = key::bucket(Table::Replications, progress.bucket);
+            batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&progress)));
         }
         for mut moving in self.reader().moves(None)? {
             moving.start_over();
@@ -104,8 +115,9 @@ impl Index {
         installer.push(rows.freeze())?;
         installer.finish()?;
         self.edit(now_ms, |draft| {
-            for bucket in buckets {
-                offline::install_bucket(draft, bucket)?;
+            for mut bucket in buckets.iter().map(|bucket| (**bucket).clone()) {
+                replication::suspend(&mut bucket);
+                offline::install_bucket(draft, &bucket)?;
                 if let Some(feed) = draft.feed(bucket.id) {
                     draft.put_feed(bucket.id, feed.restored(position.index));
                 }

@@ -20,6 +20,7 @@ mod model;
 mod moving;
 mod objects;
 mod quotas;
+mod replication;
 mod root;
 mod split;
 mod support;

@@ -2,6 +2,7 @@
 //!
 //! - the membership, the cluster's identity and the applied position, which are replaced;
 //! - change feeds, which get a gap for the lost time;
+//! - replication, which is suspended;
 //! - quota shares, which the new cluster distributes itself;
 //! - the credentials of remotes, which are removed so that a test restore cannot reach production stores or targets.
 
@@ -19,7 +20,7 @@ use super::feed::Feed;
 use super::key::{self, Table};
 use super::record::{self, ApplyProgress, BlobRow, RootRecord, ShardRecord};
 use super::rows::read;
-use super::{Index, IndexError, Installer};
+use super::{Index, IndexError, Installer, replication};
 use crate::position::Position;
 
 /// The blobs that a chunk's rows reference, with their lengths.
@@ -115,6 +116,13 @@ impl Transplant {
                 let mut moving: Migration = read(&suffix, record::decode(&value))?;
                 moving.start_over();
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&moving));
+            } else if space == KeySpace::Records && suffix[0] == Table::Buckets as u8 {
+                let mut bucket = read(&suffix, record::decode(&value))?;
+                let value = if replication::suspend(&mut bucket) { record::encode(&bucket) } else { value };
+                chunk::put_row(&mut kept, space, &suffix, &value);
+            } else if space == KeySpace::Records && suffix[0] == Table::Replications as u8 {
+                let progress = replication::restored(read(&suffix, record::decode(&value))?);
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&progress));
             } else if let Some(table @ (Table::Feeds | Table::Cursors)) = Table::of(&suffix) {
                 let feed = self.feeds.entry(key::read_bucket(&suffix).ok_or(IndexError::BrokenSnapshot)?).or_default();
                 match table {

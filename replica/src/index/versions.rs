@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, GroupId, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
+use holdfast_wire::replication::{ListRecords, ListedRecord, RecordPage};
 use holdfast_wire::request::{GetObject, ListFrom, ListVersions, ListedVersion, NotRead, VersionPage};
 
 use super::IndexError;
@@ -45,21 +46,37 @@ pub fn find(rows: GroupRows<'_>, get: &GetObject) -> Result<Result<Object, NotRe
     {
         return Ok(Ok(current));
     }
-    let seq = match id {
-        VersionId::Of(seq) => Some(seq),
-        VersionId::Null => rows.record::<Seq>(&key::null(get.bucket, bytes))?,
-    };
-    let found = match seq {
-        Some(seq) => at(seq)?.filter(|object| object.summary.version() == id),
-        None => None,
-    };
-    Ok(match found {
+    Ok(match noncurrent(rows, get.bucket, bytes, id)? {
         None => Err(NotRead::NoSuchVersion),
         Some(found) if found.summary.marker => {
             Err(NotRead::DeleteMarker { summary: Box::new(found.summary), named: true })
         }
         Some(found) => Ok(found),
     })
+}
+
+/// Finds a noncurrent version or a delete marker.
+pub fn noncurrent(
+    rows: GroupRows<'_>,
+    bucket: BucketId,
+    key: &[u8],
+    id: VersionId,
+) -> Result<Option<Object>, IndexError> {
+    let seq = match id {
+        VersionId::Of(seq) => Some(seq),
+        VersionId::Null => rows.record::<Seq>(&key::null(bucket, key))?,
+    };
+    let Some(seq) = seq else { return Ok(None) };
+    Ok(object(rows, &key::version(bucket, key, seq))?.filter(|object| object.summary.version() == id))
+}
+
+/// The newest version of a key, which may be a delete marker.
+pub fn newest(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Object>, IndexError> {
+    if let Some(current) = object(rows, &key::object(bucket, key))? {
+        return Ok(Some(current));
+    }
+    let marker = rows.under(&key::versions_of(bucket, key)).next().transpose()?;
+    marker.map(|(suffix, value)| read(&suffix, record::decode_object(&value))).transpose()
 }
 
 fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
@@ -96,6 +113,31 @@ pub fn page(rows: GroupRows<'_>, list: &ListVersions) -> Result<VersionPage, Ind
                 last = Some(key);
             }
         }
+    }
+    Ok(page)
+}
+
+/// Lists a page of versions with the digests of their records.
+pub fn records(rows: GroupRows<'_>, list: &ListRecords) -> Result<RecordPage, IndexError> {
+    let (after, after_version) = match &list.after {
+        Some((key, seq)) => (ListFrom::After(key.clone()), Some(VersionId::Of(*seq))),
+        None => (ListFrom::Start, None),
+    };
+    let (bucket, limit) = (list.bucket, list.limit);
+    let versions = ListVersions { bucket, prefix: String::new(), delimiter: None, after, after_version, limit };
+    let (mut walk, mut page) = (MergedVersions::new(rows, &versions)?, RecordPage::default());
+    while let Some((key, table, value)) = walk.next_row()? {
+        let object = read(&[table as u8], record::decode_object(&value))?;
+        if walk.after.as_ref().is_some_and(|(text, seq)| key == *text && object.summary.seq >= *seq) {
+            continue;
+        }
+        if page.records.len() == limit as usize {
+            page.more = true;
+            break;
+        }
+        let key = key.try_into().map_err(|_| IndexError::Corrupt { table: table as u8 })?;
+        let (digest, lock) = (object.digest(), object.detail.lock);
+        page.records.push(ListedRecord { key, summary: object.summary, lock, digest });
     }
     Ok(page)
 }
@@ -151,6 +193,11 @@ impl<'a> MergedVersions<'a> {
     }
 
     fn next(&mut self) -> Result<Option<(String, Summary)>, IndexError> {
+        let Some((key, table, value)) = self.next_row()? else { return Ok(None) };
+        Ok(Some((key, read(&[table as u8], record::decode_summary(&value))?)))
+    }
+
+    fn next_row(&mut self) -> Result<Option<(String, Table, Bytes)>, IndexError> {
         let from_objects = match (&self.object, &self.version) {
             (Some((object, _)), Some((version, _))) => object <= version,
             (object, _) => object.is_some(),
@@ -159,8 +206,7 @@ impl<'a> MergedVersions<'a> {
             true => (std::mem::replace(&mut self.object, object_row(self.objects.next())?), Table::Objects),
             false => (std::mem::replace(&mut self.version, version_row(self.versions.next())?), Table::Versions),
         };
-        let Some((key, value)) = shown else { return Ok(None) };
-        Ok(Some((key, read(&[table as u8], record::decode_summary(&value))?)))
+        Ok(shown.map(|(key, value)| (key, table, value)))
     }
 
     /// Skips all keys that start with `common`.

@@ -61,7 +61,9 @@ pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedRespo
             propose(&group, reader.bucket, drop).await
         }
         FeedRequest::Pull { group, pull } => self::pull(&*confirmed(handler, group).await?, &pull, until).await,
-        FeedRequest::Status { group } => feeds.status(&*confirmed(handler, group).await?).map(FeedResponse::Status),
+        FeedRequest::Status { group, bucket } => {
+            feeds.status(&*confirmed(handler, group).await?, bucket).map(FeedResponse::Status)
+        }
     }
 }
 

@@ -13,7 +13,8 @@ use holdfast_wire::moving::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response};
+use holdfast_wire::replication::{Era, SiteRole};
+use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response, TrailingField};
 use holdfast_wire::sealed;
 use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
@@ -46,6 +47,8 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::ListVersions(list) => Some(list.bucket),
         Read::ListUploads(list) => Some(list.bucket),
         Read::ListParts { bucket, .. } | Read::Due { bucket, .. } | Read::KeyStates { bucket, .. } => Some(*bucket),
+        Read::KeyView { bucket, .. } => Some(*bucket),
+        Read::Records(list) => Some(list.bucket),
         Read::Deleted(list) => Some(list.bucket),
         Read::Usage { bucket } => *bucket,
     }
@@ -107,6 +110,17 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             }
             done(Response::KeyStates(reader.key_states(bucket, &keys).map_err(CallError::unavailable)?))
         }
+        Read::KeyView { bucket, key, named } => {
+            if !home.is_some_and(|home| reader.holds(&home, &key)) {
+                return Err(moved(group));
+            }
+            let view = reader.key_view(bucket, &key, &named).map_err(CallError::unavailable)?;
+            done(Response::KeyView(Box::new(view)))
+        }
+        Read::Records(list) => match reader.records(&list).map_err(CallError::unavailable)? {
+            Some(page) => done(Response::Records(page)),
+            None => Err(CallError::unavailable("the shard does not have the bucket's replication settings yet")),
+        },
         Read::Get(get) => get_object(handler, group, home.as_deref(), get).await,
         Read::List(list) => done(Response::Listed(reader.list(&list).map_err(CallError::unavailable)?)),
         Read::ListVersions(list) => {
@@ -200,9 +214,18 @@ async fn get_object(
             // The lookup may have seen a write that was applied after `applied` was read. The result is the state of
             // this key at the later of the two indexes.
             let seen = object.summary.seq;
-            let applied = if seen.group == group.id() { applied.max(seen.index) } else { applied };
-            let object = Box::new(object);
-            return Ok((Response::Object { object, range, applied }, body));
+            let applied = match home.is_some_and(Era::is_used_by) {
+                // The version may have been written in another cluster's log.
+                true => reader.applied().map_err(CallError::unavailable)?,
+                false if seen.group == group.id() => applied.max(seen.index),
+                false => applied,
+            };
+            let delivery = match home.and_then(SiteRole::of) {
+                Some(_) => reader.delivery(get.bucket, &get.key, seen).map_err(CallError::unavailable)?,
+                None => None,
+            };
+            let (object, delivery) = (Box::new(object), TrailingField(delivery));
+            return Ok((Response::Object { object, range, applied, delivery }, body));
         }
     }
     Err(CallError::NotHeld)

@@ -8,6 +8,7 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
@@ -45,7 +46,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     }
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);
     let actor = request.actor.0.filter(|_| feed.is_some());
-    let bounded = bucket.configuration.quota.is_some();
+    let bounded = bucket.configuration.quota.is_some() && SiteRole::of(&bucket) != Some(SiteRole::Standby);
     let mut full = false;
     if bounded {
         let need = quota::need(&group, &write).map_err(CallError::unavailable)?;

@@ -77,7 +77,7 @@ impl FeedTrimmer {
             let bytes = strict.map(|reader| reader.backlog_bytes).max().unwrap_or(0);
             StrictBacklog { bucket: feed.bucket, bytes, paused: feed.refusing }
         };
-        Ok(self.feeds.status(group)?.feeds.into_iter().map(backlog).collect())
+        Ok(self.feeds.status(group, None)?.feeds.into_iter().map(backlog).collect())
     }
 }
 

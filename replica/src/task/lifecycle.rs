@@ -23,8 +23,8 @@ const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(50));
 const EXPIRE_BATCH_SIZE: u32 = 100;
 /// The number of rows that one command reindexes after the rules have changed.
 const REINDEX_BATCH_SIZE: u32 = 500;
-/// The maximum number of commands per round that clean up after migrations, so that expiry does not wait for all of
-/// them.
+/// The maximum number of commands per round that clean up after migrations or a standby, so that expiry does not wait
+/// for all of them.
 const CLEANUP_COMMANDS_MAX: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -79,6 +79,14 @@ impl LifecycleWorker {
             propose(group, Command::ClearMove { bucket }).await?;
             THROTTLE.pause().await;
         }
+        for _ in 0..CLEANUP_COMMANDS_MAX {
+            if !group.index().reader().has_expired_marks(self.member.now_ms()).map_err(CallError::unavailable)? {
+                break;
+            }
+            report("removing a standby's expired marks");
+            propose(group, Command::ClearMarks).await?;
+            THROTTLE.pause().await;
+        }
         while let Some(bucket) = group.index().reader().unindexed().map_err(CallError::unavailable)? {
             report("indexing changed rules");
             propose(group, Command::Reindex { bucket, limit: REINDEX_BATCH_SIZE }).await?;
@@ -123,7 +131,10 @@ impl Worker for LifecycleWorker {
             }
             match self.apply_rules(&group, activity).await {
                 Ok(()) => {
-                    let nothing_due_by = |ms| matches!(group.index().reader().expiry_batch(ms, 1), Ok(0));
+                    let nothing_due_by = |ms| {
+                        let reader = group.index().reader();
+                        matches!((reader.expiry_batch(ms, 1), reader.has_expired_marks(ms)), (Ok(0), Ok(false)))
+                    };
                     self.idle.scanned(id, applied, now_ms, nothing_due_by);
                 }
                 Err(error) => {

@@ -26,7 +26,7 @@ pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Resul
     let pieces = share(draft, &source.detail.pieces)?;
     let object = Object {
         summary: Summary {
-            seq: draft.place.seq(),
+            seq: draft.version_seq(bucket),
             modified_ms: modified_ms(draft, current.as_ref()),
             storage_class: copy.attributes.storage_class,
             owner: copy.owner,
@@ -84,7 +84,7 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
     let lock = lock::of_new(bucket, ObjectLock::default(), draft.place.now_ms)?;
     let pieces = share(draft, &source.detail.pieces)?;
     let object = Object {
-        summary: Summary { seq: draft.place.seq(), ..source.summary.clone() },
+        summary: Summary { seq: draft.version_seq(bucket), ..source.summary.clone() },
         detail: Detail { pieces, lock, noncurrent_ms: None, ..source.detail.clone() },
     };
     let object = version::put(draft, bucket, &rename.key, object, current)?;

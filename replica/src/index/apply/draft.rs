@@ -11,6 +11,7 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
+use holdfast_wire::replication::Era;
 use holdfast_wire::split::Split;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -38,7 +39,7 @@ pub struct EntryContext {
 }
 
 impl EntryContext {
-    /// The version number of the entry's write.
+    /// The entry's shard and log index.
     pub fn seq(&self) -> Seq {
         Seq { group: self.group, index: self.position.index }
     }
@@ -122,6 +123,11 @@ impl<'a> Draft<'a> {
     /// Discards all changes.
     pub fn start_over(&mut self) {
         *self = Self::new(self.place, self.rows, self.resident);
+    }
+
+    /// The sequence number of a version that the entry writes to `bucket`.
+    pub fn version_seq(&self, bucket: &Bucket) -> Seq {
+        self.place.seq().in_era(Era::of(bucket))
     }
 
     /// The rows as they were before the entry.

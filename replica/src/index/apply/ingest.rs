@@ -14,12 +14,12 @@ use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::moving::{IngestContent, IngestVersion, KeyState, STAGING, ShardBucketState, VersionRank};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Amendment, Refusal, Write, WriteOutcome};
 
 use super::draft::Draft;
 use super::object::{modified_ms, stored, take_body};
-use super::version::{self, LocatedVersion};
-use super::{ApplyError, feed, held, multipart, undelete};
+use super::{ApplyError, feed, held, multipart, undelete, version};
 use crate::index::command::CommandOutcome;
 use crate::index::moving::key_state;
 use crate::index::record::{self, UploadPosition};
@@ -67,7 +67,7 @@ pub fn ingest_version(
                 Some(object) if PlantedBug::BroughtNewest.is_planted() => {
                     version::put(draft, bucket, &key, object, current)?
                 }
-                Some(object) => version::put_behind(draft, bucket.id, &key, object)?,
+                Some(object) => version::put_in_order(draft, bucket.id, &key, object)?,
                 None => Object::default(),
             }
         }
@@ -114,6 +114,8 @@ pub fn may_be_in_source(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey) -> 
 pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
     let current = |key: &ObjectKey| (key.clone(), Touch::Current);
     match write {
+        // A paired bucket is not being migrated, and its staging uploads are those of replication.
+        _ if Era::is_used_by(bucket) => Vec::new(),
         // Also recorded after the migration has ended, so that a late staging upload is cleaned up.
         Write::CreateUpload { upload, .. } if upload.owner == STAGING => vec![(upload.key.clone(), Touch::Upload)],
         _ if ShardBucketState::of(bucket) == ShardBucketState::Here => Vec::new(),
@@ -132,6 +134,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
             Amendment::Retention { .. } | Amendment::LegalHold(_) => vec![(amend.key.clone(), Touch::Lock)],
         },
         Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } | Write::Bring(_) => Vec::new(),
+        Write::Replicate(_) | Write::Differs(_) => Vec::new(),
     }
 }
 
@@ -194,10 +197,6 @@ pub fn clear(draft: &mut Draft<'_>, bucket: BucketId) -> Result<CommandOutcome, 
 
 /// Removes the newest version of a key. Returns whether there was one.
 fn remove_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<bool, IndexError> {
-    let found = match (draft.object(bucket, key)?, draft.newest_version(bucket, key)?) {
-        (Some(object), _) => LocatedVersion { object, current: true },
-        (None, Some(object)) => LocatedVersion { object, current: false },
-        (None, None) => return Ok(false),
-    };
+    let Some(found) = version::newest(draft, bucket, key)? else { return Ok(false) };
     version::remove(draft, bucket, key, &found).map(|()| true)
 }

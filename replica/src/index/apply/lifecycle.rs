@@ -14,6 +14,7 @@ use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::object::{Object, Upload};
+use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
@@ -25,7 +26,7 @@ use crate::index::key::{self, ExpiryKey, ExpiryKind, Suffix, Table};
 use crate::index::record::{self, Reindex, UploadPosition};
 use crate::index::rows::read;
 
-/// The delay before a row is checked again while its bucket is being deleted or its feed is paused.
+/// The delay before a row is checked again while its bucket takes no writes.
 const LATER_MS: u64 = 60_000;
 
 /// The tables that hold entries which can expire, in the order in which they are reindexed.
@@ -36,9 +37,12 @@ fn rules(draft: &Draft<'_>, bucket: BucketId) -> Option<std::sync::Arc<Bucket>> 
 }
 
 /// The rules that apply to a bucket. They are suspended during a migration, because a delete marker that has no local
-/// versions may have versions that are not yet ingested.
+/// versions may have versions that are not yet ingested. In a pair, only the primary applies them.
 pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
-    bucket.configuration.lifecycle.as_ref().filter(|_| ShardBucketState::of(bucket) == ShardBucketState::Here)
+    bucket.configuration.lifecycle.as_ref().filter(|_| {
+        ShardBucketState::of(bucket) == ShardBucketState::Here
+            && !matches!(SiteRole::of(bucket), Some(SiteRole::Standby))
+    })
 }
 
 /// When a version is due for a lifecycle check, in Unix milliseconds.
@@ -143,7 +147,8 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
         let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
         let ExpiryKey { bucket, what, .. } = key::read_expiry(&suffix).ok_or(corrupt)?;
         let Some(home) = rules(draft, bucket) else { continue };
-        if home.state == BucketState::Deleting || feed::is_paused(draft, bucket) {
+        let is_frozen = home.state == BucketState::Deleting || SiteRole::of(&home).is_some_and(|it| !it.takes_writes());
+        if is_frozen || feed::is_paused(draft, bucket) {
             draft.mark(key::expiry(draft.place.now_ms + LATER_MS, bucket, &what));
             continue;
         }

@@ -24,6 +24,12 @@ pub fn check_deletable(object: &Object, now_ms: u64, bypass: bool) -> Result<(),
     if object.detail.lock.holds(now_ms, bypass) { Err(Refusal::Locked) } else { Ok(()) }
 }
 
+/// Checks that no compliance retention holds a version.
+pub fn check_not_in_compliance(object: &Object, now_ms: u64) -> Result<(), Refusal> {
+    let retention_only = ObjectLock { legal_hold: None, ..object.detail.lock };
+    if retention_only.holds(now_ms, true) { Err(Refusal::Locked) } else { Ok(()) }
+}
+
 /// Returns `lock` with a new retention, if the change is allowed.
 pub fn with_retention(
     bucket: &Bucket,

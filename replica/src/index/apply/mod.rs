@@ -19,6 +19,7 @@ pub(super) mod offline;
 mod overlay;
 mod quota;
 mod remote;
+mod replication;
 mod root;
 mod split;
 mod undelete;
@@ -28,9 +29,10 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
-use holdfast_wire::moving::{MigrationStage, ShardBucketState};
+use holdfast_wire::moving::{MigrationStage, STAGING, ShardBucketState};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 
 use super::IndexError;
@@ -46,12 +48,12 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
     name_blobs(draft, &command)?;
     match command {
         Command::Write(write) => {
-            let brought = brought(&write);
+            let (brought, is_replica) = (brought(&write), matches!(write, Write::Replicate(_)));
             match self::write(draft, write) {
                 Ok(outcome) => Ok(CommandOutcome::Written(outcome)),
                 Err(ApplyError::Refused(refusal)) => {
-                    if matches!(refusal, Refusal::ShareUsedUp { .. }) {
-                        // A quota violation is detected only after all changes have been drafted.
+                    if is_replica || matches!(refusal, Refusal::ShareUsedUp { .. }) {
+                        // These are detected only after changes have been drafted.
                         draft.start_over();
                         brought.map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))?;
                     }
@@ -71,6 +73,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
         Command::Root(command) => root::apply(draft, command),
         Command::ClearMove { bucket } => ingest::clear(draft, bucket),
+        Command::ClearMarks => replication::marks::clear(draft),
         Command::Expire { limit } => lifecycle::expire(draft, limit),
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
         Command::Collect { before_ms } => gc::collect(draft, before_ms),
@@ -89,13 +92,7 @@ pub fn name_blobs(draft: &mut Draft<'_>, command: &Command) -> Result<(), IndexE
 
 /// The blob that a write carries, and its length in bytes.
 fn brought(write: &Write) -> Option<(BlobId, u64)> {
-    let body = match write {
-        Write::Put(put) => &put.body,
-        Write::PutPart(part) => &part.body,
-        Write::Bring(bring) => bring.body()?,
-        _ => return None,
-    };
-    match body {
+    match write.new_body()? {
         NewBody::Blob { id, len } => Some((*id, *len)),
         NewBody::Inline(_) => None,
     }
@@ -121,13 +118,14 @@ impl From<IndexError> for ApplyError {
 
 fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError> {
     let bucket = writable(draft, write.bucket())?;
+    replication::admit(draft, &bucket, &write)?;
     if feed::is_paused(draft, bucket.id) && feed::may_record(&write) {
         return Err(Refusal::BacklogFull.into());
     }
     let before = draft.usage(bucket.id).weight();
     let touched = ingest::touched(&bucket, &write);
-    // Quotas never block a delete, even if it creates a delete marker.
-    let removes = matches!(write, Write::Delete { .. });
+    // Quotas never block a delete, even if it creates a delete marker, nor what a primary has accepted.
+    let is_unlimited = matches!(write, Write::Delete { .. }) || SiteRole::of(&bucket) == Some(SiteRole::Standby);
     let outcome = match write {
         Write::Put(put) => object::put(draft, &bucket, put),
         Write::Delete { keys, bypass_governance, .. } => object::delete(draft, &bucket, keys, bypass_governance),
@@ -135,14 +133,21 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::CopyPart(part) => copy::part(draft, &bucket, part),
         Write::Rename(rename) => copy::rename(draft, &bucket, rename),
         Write::Amend(amend) => object::amend(draft, &bucket, amend),
-        Write::CreateUpload { upload, .. } => multipart::create(draft, &bucket, upload),
+        Write::CreateUpload { upload, .. } => {
+            let staging = (upload.owner == STAGING && Era::is_used_by(&bucket)).then_some(upload.id);
+            let created = multipart::create(draft, &bucket, upload)?;
+            staging.into_iter().for_each(|id| replication::marks::limit_staging(draft, bucket.id, id));
+            Ok(created)
+        }
         Write::PutPart(part) => multipart::put_part(draft, &bucket, part),
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
         Write::Bring(version) => ingest::ingest_version(draft, &bucket, *version),
+        Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
+        Write::Differs(differences) => replication::differs(draft, &bucket, differences),
     }?;
-    if !removes {
+    if !is_unlimited {
         quota::check_quota(draft, &bucket, before)??;
     }
     ingest::note(draft, &bucket, touched, &outcome)?;

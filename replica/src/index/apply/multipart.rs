@@ -7,7 +7,7 @@ use holdfast_wire::configuration::Versioning;
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::object::{Detail, Object, ObjectPart, Part, Summary, Upload};
+use holdfast_wire::object::{Detail, Object, ObjectPart, Part, Piece, Summary, Upload};
 use holdfast_wire::request::{CompleteUpload, Deleted, PutPart, Refusal, WriteOutcome};
 
 use super::draft::Draft;
@@ -119,7 +119,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
     }
     let object = Object {
         summary: Summary {
-            seq: draft.place.seq(),
+            seq: draft.version_seq(bucket),
             size: chosen.iter().map(|part| part.size).sum(),
             modified_ms: modified_ms(draft, current.as_ref()),
             etag: complete.etag,
@@ -189,6 +189,47 @@ pub fn hand_over(
         object.detail.pieces.extend(pieces);
     }
     Ok(())
+}
+
+/// Ends an upload and returns the data of all its parts, which must be numbered from 1 without a gap.
+pub fn take_pieces(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    upload: UploadId,
+) -> Result<Vec<Piece>, ApplyError> {
+    let (place, mut pieces) = (open(draft, bucket, key, upload)?, Vec::new());
+    for (number, part) in (1..).zip(parts(draft, upload)?.into_values()) {
+        if part.number != number {
+            return Err(Refusal::InvalidPart { number }.into());
+        }
+        draft.remove(key::part(upload, number));
+        draft.recount(bucket.id, |usage| usage.part_bytes -= part.size);
+        pieces.extend(part.pieces);
+    }
+    drop_upload(draft, upload, &place)?;
+    Ok(pieces)
+}
+
+/// The owner of an open upload.
+pub fn owner_of(draft: &Draft<'_>, bucket: &Bucket, key: &ObjectKey, id: UploadId) -> Result<String, ApplyError> {
+    let place = open(draft, bucket, key, id)?;
+    let upload: Option<Upload> = draft.record(&key::upload(bucket.id, key.as_str(), place.initiated_ms, id))?;
+    Ok(upload.ok_or(IndexError::Corrupt { table: Table::Uploads as u8 })?.owner)
+}
+
+/// Drops an upload of this key and its parts, unless it has ended.
+pub fn abandon_if_open(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    id: UploadId,
+) -> Result<(), IndexError> {
+    match open(draft, bucket, key, id) {
+        Ok(place) => abandon(draft, id, &place),
+        Err(ApplyError::Refused(_)) => Ok(()),
+        Err(ApplyError::Failed(error)) => Err(error),
+    }
 }
 
 /// The Object Lock settings of the new version. They were validated when the upload was created; a retention that has

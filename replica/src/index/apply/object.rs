@@ -22,7 +22,7 @@ pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<Wri
     let pieces = take_body(draft, put.body)?;
     let object = Object {
         summary: Summary {
-            seq: draft.place.seq(),
+            seq: draft.version_seq(bucket),
             size,
             modified_ms: modified_ms(draft, current.as_ref()),
             etag: put.etag,
@@ -93,7 +93,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     }
     // A key that is listed twice in one request gets one delete marker, because the entry has one sequence number.
     let marker = match draft.newest_version(bucket.id, key)? {
-        Some(newest) if current.is_none() && newest.summary.seq == draft.place.seq() => newest.summary,
+        Some(newest) if current.is_none() && newest.summary.seq == draft.version_seq(bucket) => newest.summary,
         _ => version::cover(draft, bucket, key, current, DeletionCause::Deleted)?,
     };
     Ok(Deleted { version: Some(marker.version()), marker: true })

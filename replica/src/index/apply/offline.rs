@@ -22,12 +22,7 @@ pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &Blob
             let found = version::find(draft, *bucket, key, summary.version())?;
             found.map_or(Ok(()), |found| version::remove(draft, *bucket, key, &found))
         }
-        ReferenceKind::Deleted(summary) => {
-            let found = draft.deleted_at(&key::deleted(*bucket, key.as_str().as_bytes(), summary.seq))?;
-            let Some((leaving, object)) = found else { return Ok(()) };
-            undelete::remove(draft, *bucket, key, leaving, &object);
-            draft.release(&object.detail.pieces)
-        }
+        ReferenceKind::Deleted(summary) => undelete::forget_one(draft, *bucket, key, summary.seq),
         ReferenceKind::Upload(upload) => {
             let place = draft.record(&key::by_upload(Table::UploadIds, *upload))?;
             place.map_or(Ok(()), |place| multipart::abandon(draft, *upload, &place))

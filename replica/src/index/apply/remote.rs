@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{REMOTES_MAX, Remote, RemoteBucket, RemoteRefusal};
+use holdfast_wire::elsewhere::{REMOTES_MAX, Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::request::RootRefusal;
 
 use super::draft::Draft;
-use super::feed;
+use super::{feed, replication};
+use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 
 /// Sets a remote, or removes it if `remote` is `None`.
@@ -17,34 +18,43 @@ pub fn change(
     expect: u64,
     name: String,
     remote: Option<Remote>,
-) -> Result<CommandOutcome, RootRefusal> {
-    let mut remotes = draft.remotes().clone();
-    if remotes.version != expect {
-        return Err(RootRefusal::Remote(RemoteRefusal::Moved));
-    }
-    let stays_a_store = remote.as_ref().is_some_and(Remote::is_store);
-    let uses_it = |bucket: &&Arc<Bucket>| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name);
-    if !stays_a_store && let Some(bucket) = draft.buckets().find(uses_it) {
-        return Err(RootRefusal::Remote(RemoteRefusal::InUse { bucket: bucket.name.to_string() }));
-    }
-    let changed = feed::settings::follow_target(draft, &name, remote.as_ref()).map_err(RootRefusal::Remote)?;
+) -> Result<CommandOutcome, IndexError> {
+    let changed = match check(draft, expect, &name, remote.as_ref()) {
+        Ok(changed) => changed,
+        Err(refusal) => return Ok(CommandOutcome::RootRefused(RootRefusal::Remote(refusal))),
+    };
+    changed.into_iter().for_each(|bucket| draft.put_bucket(bucket));
+    let mut remotes = Remotes { version: draft.place.position.index, ..draft.remotes().clone() };
     match remote {
         Some(remote) => {
-            remotes.stores.insert(name, remote);
-            if remotes.stores.len() > REMOTES_MAX {
-                return Err(RootRefusal::Remote(RemoteRefusal::TooMany));
-            }
+            replication::link::follow_remote(draft, &name, &remote)?;
+            remotes.stores.insert(name, remote)
         }
-        None => {
-            if remotes.stores.remove(&name).is_none() {
-                return Err(RootRefusal::Remote(RemoteRefusal::NoSuch(name)));
-            }
-        }
-    }
-    changed.into_iter().for_each(|bucket| draft.put_bucket(bucket));
-    remotes.version = draft.place.position.index;
+        None => remotes.stores.remove(&name),
+    };
     draft.put_remotes(remotes);
     Ok(CommandOutcome::Done)
+}
+
+/// Checks that the change is allowed, and returns the buckets whose notifications change with it.
+fn check(draft: &Draft<'_>, expect: u64, name: &str, remote: Option<&Remote>) -> Result<Vec<Bucket>, RemoteRefusal> {
+    let Remotes { version, stores } = draft.remotes();
+    if *version != expect {
+        return Err(RemoteRefusal::Moved);
+    }
+    let uses_it = |bucket: &&Arc<Bucket>| RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name);
+    if !remote.is_some_and(Remote::is_store)
+        && let Some(bucket) = draft.buckets().find(uses_it)
+    {
+        return Err(RemoteRefusal::InUse { bucket: bucket.name.to_string() });
+    }
+    replication::link::check_remote(draft, name, remote)?;
+    let changed = feed::settings::follow_target(draft, name, remote)?;
+    match (remote, stores.contains_key(name)) {
+        (Some(_), false) if stores.len() >= REMOTES_MAX => Err(RemoteRefusal::TooMany),
+        (None, false) => Err(RemoteRefusal::NoSuch(name.to_owned())),
+        _ => Ok(changed),
+    }
 }
 
 /// Checks that a remote bucket refers to a known store.

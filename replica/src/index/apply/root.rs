@@ -11,11 +11,12 @@ use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::moving::MigrationStage;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::replication::{ReplicationLink, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
 use super::layout::{change_layout, moved};
-use super::{feed, migration, remote, split};
+use super::{feed, migration, remote, replication, split};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::key::{self, Table};
@@ -25,8 +26,10 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
-            // Only `BucketChange::Feed` sets these, after it has checked the targets.
-            let is_plain = |(kind, _): &(Document, String)| !matches!(kind, Document::Feed | Document::Notification);
+            // Only changes that check the targets and destinations set these.
+            let is_plain = |(kind, _): &(Document, String)| {
+                !matches!(kind, Document::Feed | Document::Notification | Document::Replication | Document::Era)
+            };
             let documents = documents.into_iter().filter(is_plain).collect();
             let configuration = match lock {
                 true => Configuration {
@@ -49,6 +52,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
             Some(bucket) if MigrationStage::of(&bucket).is_some_and(|stage| !stage.has_ended()) => {
                 Err(RootRefusal::BucketNotEmpty)
             }
+            Some(bucket) if SiteRole::of(&bucket).is_some_and(SiteRole::is_paired) => {
+                Err(RootRefusal::Replication(ReplicationRefusal::Paired))
+            }
             Some(bucket) => by_id(draft, bucket.id, |state| match state {
                 BucketState::Active | BucketState::Deleting => Ok(BucketState::Deleting),
                 BucketState::Creating => Err(RootRefusal::BucketBusy),
@@ -65,13 +71,14 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::UpdateNode { node } => update_node(draft, node),
         RootCommand::DrainNode { node, drain } => drain_node(draft, node, drain),
         RootCommand::ChangeIdentities { expect, changes } => change_identities(draft, expect, changes),
-        RootCommand::ChangeRemote { expect, name, remote } => remote::change(draft, expect, name, remote),
+        RootCommand::ChangeRemote { expect, name, remote } => Ok(remote::change(draft, expect, name, remote)?),
         RootCommand::BeginRound => Ok(CommandOutcome::Round(draft.place.position.index)),
         RootCommand::PlanSplit { group, at } => split::begin(draft, group, at),
         RootCommand::CutSplit { child } => Ok(split::cut(draft, child)),
         RootCommand::DropSplit { child } => Ok(split::give_up(draft, child)),
         RootCommand::EndSplit { child } => Ok(split::end(draft, child)),
         RootCommand::ChangeMove(change) => Ok(migration::change(draft, change)?),
+        RootCommand::ChangeReplication { bucket, change } => Ok(replication::link::change(draft, bucket, change)?),
     };
     Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }
@@ -122,6 +129,10 @@ fn create(
         configuration,
     };
     remote::check_remote_exists(draft, &bucket)?;
+    let bucket = match ReplicationLink::of(&bucket) {
+        Some(link) => replication::link::create_standby(draft, bucket, link)?,
+        None => bucket,
+    };
     root.next_bucket = BucketId(id.0 + 1);
     draft.put_root(root);
     draft.put_bucket(bucket.clone());
@@ -174,6 +185,7 @@ fn change_bucket(
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
     let elsewhere = bucket.document(Document::Elsewhere).is_some();
     let moving = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
+    let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes());
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
@@ -182,12 +194,21 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         {
             return Err(StateConflict::Elsewhere);
         }
+        BucketChange::Versioning(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Lifecycle(_)
+        | BucketChange::Document(Document::Encryption, _)
+            if follows =>
+        {
+            return Err(StateConflict::NotPrimary);
+        }
         // A new quota could reject objects that are still to be migrated.
         BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Moving),
         // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Elsewhere | Document::Origin, _) => return Err(StateConflict::Elsewhere),
-        // Feed settings are derived, never stored as they are given.
-        BucketChange::Document(Document::Feed, _) | BucketChange::Feed(_) => {}
+        // These are derived or checked elsewhere, and never stored as they are given.
+        BucketChange::Document(Document::Feed | Document::Replication | Document::Link | Document::Era, _)
+        | BucketChange::Feed(_) => {}
         BucketChange::Versioning(Versioning::Off) if configuration.versioning != Versioning::Off => {
             return Err(StateConflict::VersioningOff);
         }
@@ -214,6 +235,9 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, 
             // Members that run a release without migrations must compute the same changes.
             if draft.form() > 1 {
                 draft.remove(key::bucket(Table::Moves, id));
+            }
+            if draft.form() > 2 {
+                draft.remove(key::bucket(Table::Replications, id));
             }
             draft.remove_bucket(id);
         }

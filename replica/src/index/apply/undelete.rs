@@ -7,7 +7,7 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{DeletionCause, Undelete};
 use holdfast_wire::feed::ChangeKind;
-use holdfast_wire::id::{BucketId, ObjectKey};
+use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Summary};
 use holdfast_wire::request::{Refusal, WriteOutcome};
@@ -55,7 +55,7 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
     }
     let lock = lock::of_new(bucket, ObjectLock::default(), draft.place.now_ms)?;
     remove(draft, bucket.id, &key, leaving, &object);
-    let seq = draft.place.seq();
+    let seq = draft.version_seq(bucket);
     let object = Object {
         // The new modification time keeps the lifecycle rule that expired the object from expiring it again at once.
         summary: Summary { seq, modified_ms: modified_ms(draft, current.as_ref()), ..object.summary },
@@ -92,8 +92,16 @@ pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -
     draft.release(&object.detail.pieces).map(|()| true)
 }
 
+/// Purges the retained object with this sequence number, if there is one.
+pub fn forget_one(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<(), IndexError> {
+    let found = draft.deleted_at(&key::deleted(bucket, key.as_str().as_bytes(), seq))?;
+    let Some((leaving, object)) = found else { return Ok(()) };
+    remove(draft, bucket, key, leaving, &object);
+    draft.release(&object.detail.pieces)
+}
+
 /// The inverse of [`keep`].
-pub fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: DeletionRecord, object: &Object) {
+fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: DeletionRecord, object: &Object) {
     let (bytes, seq) = (key.as_str().as_bytes(), object.summary.seq);
     draft.remove(key::deleted(bucket, bytes, seq));
     draft.remove(key::deleted_at(leaving.since_ms, bucket, bytes, seq));

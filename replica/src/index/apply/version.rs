@@ -49,6 +49,27 @@ pub fn find(
         .map(|object| LocatedVersion { object, current: false }))
 }
 
+/// Looks up a version by its sequence number, which a `null` version has too.
+pub fn find_by_seq(
+    draft: &Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    seq: Seq,
+) -> Result<Option<LocatedVersion>, IndexError> {
+    Ok(match draft.object(bucket, key)?.filter(|object| object.summary.seq == seq) {
+        Some(object) => Some(LocatedVersion { object, current: true }),
+        None => draft.object_at(&row(bucket, key, seq, false))?.map(|object| LocatedVersion { object, current: false }),
+    })
+}
+
+/// The newest version, which may be a delete marker.
+pub fn newest(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<Option<LocatedVersion>, IndexError> {
+    Ok(match draft.object(bucket, key)? {
+        Some(object) => Some(LocatedVersion { object, current: true }),
+        None => draft.newest_version(bucket, key)?.map(|object| LocatedVersion { object, current: false }),
+    })
+}
+
 /// Makes `object` the newest version of the key. Depending on the bucket's versioning state, the previous version is
 /// replaced or becomes noncurrent.
 pub fn put(
@@ -64,16 +85,23 @@ pub fn put(
     Ok(object)
 }
 
-/// Adds a version whose sequence number is lower than that of every existing version of the key.
-pub fn put_behind(
+/// Adds a version that was written elsewhere, at the place that its sequence number gives it. The key must have no
+/// version with the same ID, and lifecycle rules must not be in force.
+pub fn put_in_order(
     draft: &mut Draft<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     mut object: Object,
 ) -> Result<Object, IndexError> {
-    let alone = draft.object(bucket, key)?.is_none() && draft.newest_version(bucket, key)?.is_none();
-    object.detail.noncurrent_ms = (!alone).then(|| object.detail.noncurrent_ms.unwrap_or(draft.place.now_ms));
-    insert(draft, bucket, key, &object, alone && !object.summary.marker);
+    let newest = newest(draft, bucket, key)?;
+    let is_behind = newest.as_ref().is_some_and(|newest| newest.object.summary.seq > object.summary.seq);
+    if let Some(LocatedVersion { object: mut before, current }) = newest.filter(|_| !is_behind) {
+        take(draft, bucket, key, &before, current);
+        before.detail.noncurrent_ms = Some(object.summary.modified_ms);
+        insert(draft, bucket, key, &before, false);
+    }
+    object.detail.noncurrent_ms = is_behind.then(|| object.detail.noncurrent_ms.unwrap_or(draft.place.now_ms));
+    insert(draft, bucket, key, &object, !is_behind && !object.summary.marker);
     Ok(object)
 }
 
@@ -87,7 +115,7 @@ pub fn cover(
 ) -> Result<Summary, IndexError> {
     make_way(draft, bucket, key, current, why)?;
     let summary = Summary {
-        seq: draft.place.seq(),
+        seq: draft.version_seq(bucket),
         versioned: bucket.versioning() == Versioning::Enabled,
         marker: true,
         modified_ms: draft.place.now_ms,
@@ -122,6 +150,24 @@ pub fn remove(
 ) -> Result<(), IndexError> {
     take(draft, bucket, key, &found.object, found.current);
     draft.release(&found.object.detail.pieces)?;
+    uncover(draft, bucket, key)
+}
+
+/// Like [`remove`], but retains the version for undelete.
+pub fn remove_and_retain(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    found: &LocatedVersion,
+    why: DeletionCause,
+) -> Result<(), IndexError> {
+    take(draft, bucket, key, &found.object, found.current);
+    undelete::keep(draft, bucket, key, &found.object, why);
+    uncover(draft, bucket, key)
+}
+
+/// Lets the next version take the place of a newest one that was removed.
+fn uncover(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<(), IndexError> {
     if draft.object(bucket, key)?.is_none()
         && let Some(mut next) = draft.newest_version(bucket, key)?
     {

@@ -97,7 +97,8 @@ impl IndexReader {
         }
         let range = HashRange { first: pull.range.first, last: pull.range.last.min(held.last) };
         let wanted = |change: &Change| {
-            change.key.as_str().starts_with(&pull.prefix)
+            !change.kind.is_difference()
+                && change.key.as_str().starts_with(&pull.prefix)
                 && range.contains(placement::hash(bucket.id, bucket.placement, &change.key))
         };
         let Page { changes, upto } = self.page(bucket.id, &feed, after, pull.limit, wanted)?;
@@ -131,7 +132,11 @@ impl IndexReader {
         Ok(bucket.zip(Feed::load(self.rows(), id)?.filter(|feed| feed.extent.enabled)))
     }
 
-    fn feed_reader(&self, id: BucketId, name: &str) -> Result<Option<(Bucket, Feed, Cursor)>, IndexError> {
+    pub(in crate::index) fn feed_reader(
+        &self,
+        id: BucketId,
+        name: &str,
+    ) -> Result<Option<(Bucket, Feed, Cursor)>, IndexError> {
         let Some((bucket, feed)) = self.enabled_feed(id)? else { return Ok(None) };
         let cursor = feed.readers.cursors.get(name).copied();
         Ok(cursor.map(|cursor| (bucket, feed, cursor)))

@@ -39,6 +39,17 @@ pub struct FeedExtent {
     /// The number of changes that this shard and its ancestors have recorded.
     pub recorded: u64,
     pub stored: Amount,
+    /// The position of the last finding of a replication pass.
+    pub last_difference: u64,
+    /// The time of the oldest such finding since replication's cursor last passed all of them, in Unix milliseconds.
+    pub difference_ms: u64,
+}
+
+impl FeedExtent {
+    /// A time that no finding of a pass beyond the cursor precedes; `None` if there is no such finding.
+    pub fn oldest_difference_after(&self, cursor: &Cursor) -> Option<u64> {
+        (cursor.index < self.last_difference).then_some(self.difference_ms)
+    }
 }
 
 /// A row of [`Table::Cursors`].
@@ -63,6 +74,12 @@ pub struct Cursor {
     pub index: u64,
     /// When the reader last went from no parked changes to some, in Unix milliseconds.
     pub parked_since_ms: u64,
+    /// The time of the oldest change that has been parked since then.
+    pub parked_oldest_ms: u64,
+    /// For replication, the link's round and the log index at which the shard learned of it. Only that round's pass
+    /// covers what was written before.
+    pub round: u64,
+    pub round_index: u64,
     /// The number of times that an operator has asked for parked changes to be retried.
     pub retries: u64,
     /// The number of changes in all gaps.

@@ -58,10 +58,14 @@ impl Placements {
             | Table::Reindex
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
-            Table::Trash | Table::Root | Table::Identities | Table::Remotes | Table::Splits | Table::Moves => {
-                Ok(RowOwner::Parent)
-            }
-            Table::Objects | Table::Nulls | Table::KeyStates => {
+            Table::Trash
+            | Table::Root
+            | Table::Identities
+            | Table::Remotes
+            | Table::Splits
+            | Table::Moves
+            | Table::Replications => Ok(RowOwner::Parent),
+            Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks => {
                 let name = suffix.get(key::BEFORE_KEY..).ok_or_else(corrupt)?;
                 self.point(rows, bucket()?, name.to_vec())
             }
@@ -89,7 +93,7 @@ impl Placements {
                 let parked: ParkedChange = read(suffix, record::decode(value))?;
                 self.point_of(rows, bucket()?, &parked.change.key)
             }
-            Table::DeletedAt | Table::Expiry => {
+            Table::DeletedAt | Table::Expiry | Table::MarksAt => {
                 let expiry = key::read_expiry(suffix).ok_or_else(corrupt)?;
                 match expiry.what {
                     ExpiryKind::Version(name, _) => self.point(rows, expiry.bucket, name),

@@ -21,7 +21,7 @@ pub fn advance(
     let to = to.min(feed.extent.last);
     let mut parked = feed.parked(cursor.id);
     if parked.rows == 0 {
-        cursor.parked_since_ms = draft.place.now_ms;
+        (cursor.parked_since_ms, cursor.parked_oldest_ms) = (draft.place.now_ms, draft.place.now_ms);
     }
     for Parking { key, id, mut error } in park {
         let row = key::feed::parked(bucket, cursor.id, &key, id);
@@ -41,6 +41,7 @@ pub fn advance(
                 Some(_) | None => continue,
             },
         };
+        cursor.parked_oldest_ms = cursor.parked_oldest_ms.min(change.time_ms);
         error.truncate(error.floor_char_boundary(ERROR_MAX));
         parked = parked.plus(draft.put_measured(row, &ParkedChange { change, error }));
     }

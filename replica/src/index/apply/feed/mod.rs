@@ -11,12 +11,13 @@ use holdfast_wire::feed::{Change, ChangeId, ChangeKind, FeedSettings, GapCause, 
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::moving::{ShardBucketState, VersionRank};
 use holdfast_wire::object::Summary;
+use holdfast_wire::replication::{Difference, Era, READER, ReplicationLink};
 use holdfast_wire::request::Write;
 
 use super::draft::Draft;
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, FeedCommand};
-use crate::index::feed::{Cursor, ReaderId, StoredChange};
+use crate::index::feed::{Cursor, Feed, ReaderId, StoredChange};
 use crate::index::key;
 
 pub fn apply(draft: &mut Draft<'_>, bucket: BucketId, command: FeedCommand) -> Result<CommandOutcome, IndexError> {
@@ -41,26 +42,44 @@ pub fn apply(draft: &mut Draft<'_>, bucket: BucketId, command: FeedCommand) -> R
 
 /// Adds a change to the bucket's feed, if it has one. `summary` is the version that was created, changed or removed.
 pub fn record(draft: &mut Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey, summary: &Summary) {
-    let Some(mut feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
-    let (id, time_ms) = (ChangeId { index: draft.place.position.index, number: draft.recorded }, draft.place.now_ms);
-    draft.recorded += 1;
+    let Some(feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
     let change = Change {
-        id,
-        kind,
-        time_ms,
-        key: key.clone(),
         version: (bucket.versioning() != Versioning::Off).then(|| summary.version()),
         size: summary.size,
         etag: summary.etag.clone(),
         actor: draft.actor.clone(),
+        ..next_change(draft, bucket, kind, key)
     };
-    let extent = &mut feed.extent;
+    append(draft, bucket.id, feed, change);
+}
+
+/// Adds a finding of a replication pass to the bucket's feed.
+pub fn record_difference(draft: &mut Draft<'_>, bucket: &Bucket, key: &ObjectKey, difference: Difference) {
+    let Some(mut feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
+    let kind = if difference.damaged { ChangeKind::Damaged } else { ChangeKind::Differs };
+    let time_ms = difference.modified_ms.min(draft.place.now_ms);
+    let change = Change { version: Some(difference.version), time_ms, ..next_change(draft, bucket, kind, key) };
+    let earlier_ms = feed.readers.cursors.get(READER).and_then(|cursor| feed.extent.oldest_difference_after(cursor));
+    feed.extent.difference_ms = earlier_ms.map_or(time_ms, |earlier_ms| earlier_ms.min(time_ms));
+    feed.extent.last_difference = change.id.index;
+    append(draft, bucket.id, feed, change);
+}
+
+fn next_change(draft: &Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey) -> Change {
+    let (id, time_ms) = (ChangeId { index: draft.place.position.index, number: draft.recorded }, draft.place.now_ms);
+    let (era, key) = (Era::of(bucket), key.clone());
+    Change { id, kind, era, time_ms, key, version: None, size: 0, etag: String::new(), actor: None }
+}
+
+fn append(draft: &mut Draft<'_>, bucket: BucketId, mut feed: Feed, change: Change) {
+    let (id, extent) = (change.id, &mut feed.extent);
+    draft.recorded += 1;
     if extent.stored.rows == 0 {
-        (extent.first, extent.first_ms) = (id.index, time_ms);
+        (extent.first, extent.first_ms) = (id.index, change.time_ms);
     }
-    let row = draft.put_measured(key::feed::change(bucket.id, id), &StoredChange { ordinal: extent.recorded, change });
+    let row = draft.put_measured(key::feed::change(bucket, id), &StoredChange { ordinal: extent.recorded, change });
     (extent.last, extent.recorded, extent.stored) = (id.index, extent.recorded + 1, extent.stored.plus(row));
-    draft.put_feed(bucket.id, feed);
+    draft.put_feed(bucket, feed);
 }
 
 /// Brings a feed in line with a bucket that is about to be installed. New readers start at this entry.
@@ -79,8 +98,14 @@ pub fn configure(draft: &mut Draft<'_>, bucket: &Bucket) {
     let cursors = &mut feed.readers_mut().cursors;
     cursors.retain(|name, _| settings.readers.contains_key(name));
     for (number, (name, reader)) in settings.readers.into_iter().enumerate() {
-        let id = ReaderId(index * READERS_MAX as u64 + number as u64);
+        // Replication is a reader in addition to the targets.
+        let id = ReaderId(index * (READERS_MAX as u64 + 1) + number as u64);
         cursors.entry(name).or_insert(Cursor { id, index, ..Cursor::default() }).strict = reader.strict;
+    }
+    if let (Some(cursor), Some(link)) = (cursors.get_mut(READER), ReplicationLink::of(bucket))
+        && cursor.round != link.round
+    {
+        (cursor.round, cursor.round_index) = (link.round, index);
     }
     draft.put_feed(bucket.id, feed);
 }
@@ -107,8 +132,10 @@ pub fn is_paused(draft: &Draft<'_>, bucket: BucketId) -> bool {
 pub fn may_record(write: &Write) -> bool {
     match write {
         Write::CreateUpload { .. } | Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } => false,
+        // A pass has its own limit.
+        Write::Differs(_) => false,
         Write::Bring(bring) => matches!(bring.rank, VersionRank::Newest { .. }),
         Write::Put(_) | Write::Delete { .. } | Write::Copy(_) | Write::Rename(_) | Write::Amend(_) => true,
-        Write::CompleteUpload(_) | Write::Undelete(_) => true,
+        Write::CompleteUpload(_) | Write::Undelete(_) | Write::Replicate(_) => true,
     }
 }

@@ -5,6 +5,7 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::feed::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX, ReaderSettings};
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication;
 
 use crate::index::apply::Draft;
 
@@ -16,7 +17,7 @@ pub fn change(draft: &Draft<'_>, bucket: &mut Bucket, change: FeedChange) -> Res
         FeedChange::EndListening => settings.listen_until_ms = settings.listen_until_ms.filter(|ms| *ms > now_ms),
         FeedChange::Notify { targets, .. } if targets.len() > READERS_MAX => return Err(FeedRefusal::TooManyTargets),
         FeedChange::Notify { document, targets } => {
-            settings.readers.clear();
+            settings.readers.retain(|name, _| name == replication::READER);
             for name in targets {
                 let open = |remote: &&Remote| {
                     remote.accepts_events_of(bucket.name.as_str()) || PlantedBug::TargetUnchecked.is_planted()

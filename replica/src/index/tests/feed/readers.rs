@@ -203,7 +203,7 @@ fn the_status_counts_the_backlog_and_dates_its_oldest_change() {
     let [stuck, oldest, _] = ["a", "b", "c"].map(|name| shard.put(name));
     shard.advance(THUMBS, &stuck, &[&stuck]);
     let parked_ms = shard.log.index;
-    let status = shard.index.feed_statuses(1000).unwrap().remove(0);
+    let status = shard.index.feed_statuses(None, 1000).unwrap().1.remove(0);
     let reader = &status.readers[0];
     assert_eq!((status.changes, reader.backlog, reader.parked), (3, 2, 1));
     assert_eq!((reader.lag_ms, reader.parked_for_ms), (1000 - oldest.time_ms, 1000 - parked_ms));

@@ -1,0 +1,275 @@
+//! Root group: makes and removes a bucket's link, and keeps its progress. [`switch`](super::switch) changes roles.
+
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::Document;
+use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal};
+use holdfast_wire::feed::{FeedSettings, ReaderSettings};
+use holdfast_wire::id::BucketId;
+use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::{
+    Era, PassCause, READER, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress,
+    ReplicationRefusal, SiteId, SiteReport, SiteRole,
+};
+use holdfast_wire::request::RootRefusal;
+
+use crate::index::IndexError;
+use crate::index::apply::Draft;
+use crate::index::command::CommandOutcome;
+use crate::index::key::{self, Table};
+
+/// A replicated bucket while an entry changes it.
+pub(super) struct LinkedBucket {
+    pub bucket: Bucket,
+    pub link: ReplicationLink,
+    pub era: Era,
+    pub progress: ReplicationProgress,
+    /// This bucket, as its partner knows it.
+    pub id: SiteId,
+    /// The log index of the entry.
+    pub index: u64,
+    pub now_ms: u64,
+}
+
+/// Applies a change and returns the updated bucket.
+pub fn change(draft: &mut Draft<'_>, id: BucketId, change: ReplicationChange) -> Result<CommandOutcome, IndexError> {
+    let stored = draft.record(&key::bucket(Table::Replications, id))?;
+    let changed = match draft.bucket(id) {
+        None => Err(RootRefusal::NoSuchBucket),
+        Some(bucket) if bucket.state != BucketState::Active => Err(RootRefusal::BucketBusy),
+        Some(bucket) => decide(draft, (*bucket).clone(), stored, change),
+    };
+    Ok(changed.map_or_else(CommandOutcome::RootRefused, CommandOutcome::Bucket))
+}
+
+fn decide(
+    draft: &mut Draft<'_>,
+    bucket: Bucket,
+    stored: Option<ReplicationProgress>,
+    change: ReplicationChange,
+) -> Result<Bucket, RootRefusal> {
+    let link = match (ReplicationLink::of(&bucket), &change) {
+        (Some(link), _) => link,
+        (None, ReplicationChange::Start { to, .. }) => {
+            ReplicationLink::new(SiteRole::Source, to.clone(), draft.place.now_ms)
+        }
+        (None, ReplicationChange::Stop { .. }) => return Ok(bucket),
+        (None, _) => return Err(RootRefusal::Replication(ReplicationRefusal::NotReplicated)),
+    };
+    let mut linked = LinkedBucket::new(draft, bucket, link, stored);
+    let (role, progress) = (linked.link.role, linked.progress.clone());
+    match change {
+        ReplicationChange::Stop { force } => return linked.stop(draft, force).map_err(RootRefusal::Replication),
+        ReplicationChange::Save(next) => {
+            linked.save(*next)?;
+            return Ok(linked.store(draft));
+        }
+        ReplicationChange::Start { to, document, standby, resume } => {
+            linked.check_start(draft, &to, resume).and_then(|()| linked.start(to, document, standby))
+        }
+        ReplicationChange::RequestPass { cause, bytes_ppm } => linked.request_pass(cause, bytes_ppm),
+        ReplicationChange::Allow { key } => linked.allow(key),
+        ReplicationChange::Hear(announcement) => linked.hear(*announcement),
+        ReplicationChange::Meet(report) => linked.meet(report),
+        ReplicationChange::BeginDemote => linked.begin_demote(),
+        ReplicationChange::CancelDemote { until_ms } => linked.cancel_demote(until_ms),
+        ReplicationChange::EndDemote { until_ms } => linked.end_demote(until_ms),
+        ReplicationChange::Grant { to, era } => linked.grant(to, era),
+        ReplicationChange::Promote { from, to, granted } => linked.promote(from, to, granted),
+        ReplicationChange::Fence => linked.fence(),
+        ReplicationChange::Rejoin(report) => linked.rejoin(report),
+    }
+    .map_err(RootRefusal::Replication)?;
+    if linked.link.role != role || linked.progress != progress {
+        let progress = &mut linked.progress;
+        (progress.revision, progress.worker, progress.due_ms) = (progress.revision + 1, None, 0);
+    }
+    Ok(linked.store(draft))
+}
+
+impl LinkedBucket {
+    fn new(draft: &Draft<'_>, bucket: Bucket, link: ReplicationLink, stored: Option<ReplicationProgress>) -> Self {
+        let (index, now_ms) = (draft.place.position.index, draft.place.now_ms);
+        // The revision starts at the log index, so a worker of an earlier link cannot save into this one.
+        let fresh = || ReplicationProgress { revision: index << 16, ..ReplicationProgress::new(&bucket, now_ms) };
+        let id = SiteId { cluster: draft.root().cluster.unwrap_or_default(), bucket: bucket.id };
+        Self { era: Era::of(&bucket), progress: stored.unwrap_or_else(fresh), bucket, link, id, index, now_ms }
+    }
+
+    fn check_start(&self, draft: &Draft<'_>, to: &RemoteBucket, resume: bool) -> Result<(), ReplicationRefusal> {
+        if RemoteBucket::of(&self.bucket).is_some() {
+            return Err(ReplicationRefusal::Elsewhere);
+        }
+        if MigrationStage::of(&self.bucket).is_some_and(|stage| !stage.has_ended()) {
+            return Err(ReplicationRefusal::Moving);
+        }
+        let offered =
+            draft.remotes().stores.get(&to.remote).and_then(|it| it.destination_of(self.bucket.name.as_str()));
+        match self.link.role {
+            SiteRole::Primary if self.link.other == *to => Ok(()),
+            SiteRole::Primary => Err(ReplicationRefusal::Paired),
+            SiteRole::Suspended if !resume => Err(ReplicationRefusal::Suspended),
+            SiteRole::Source | SiteRole::Suspended if offered == Some(&to.bucket) => Ok(()),
+            SiteRole::Source | SiteRole::Suspended => Err(ReplicationRefusal::NoDestination(to.bucket.clone())),
+            role @ (SiteRole::Demoting | SiteRole::Standby | SiteRole::Fenced) => Err(ReplicationRefusal::Role(role)),
+        }
+    }
+
+    fn start(
+        &mut self,
+        to: RemoteBucket,
+        document: String,
+        standby: Option<SiteReport>,
+    ) -> Result<(), ReplicationRefusal> {
+        let before = (self.link.role, self.link.other.clone(), self.link.partner);
+        let old_rules = self.bucket.configuration.documents.insert(Document::Replication, document.clone());
+        match standby {
+            Some(report) => self.pair(report)?,
+            None if self.link.role.is_paired() => return Err(ReplicationRefusal::Paired),
+            None => self.link.role = SiteRole::Source,
+        }
+        if self.link.other != to {
+            (self.link.other, self.link.since_ms) = (to, self.now_ms);
+        }
+        // A standby gets everything, whatever the rules say.
+        let has_new_rules = !self.link.role.is_paired() && old_rules != Some(document);
+        if has_new_rules || before != (self.link.role, self.link.other.clone(), self.link.partner) {
+            self.start_over();
+            self.begin_round(PassCause::Start);
+        }
+        Ok(())
+    }
+
+    /// Forgets everything about the other side.
+    pub fn start_over(&mut self) {
+        let revision = self.progress.revision;
+        self.progress = ReplicationProgress { revision, ..ReplicationProgress::new(&self.bucket, self.now_ms) };
+    }
+
+    /// Records that the other side may lack anything, until a pass has ended.
+    pub fn begin_round(&mut self, cause: PassCause) {
+        (self.link.round, self.link.complete) = (self.index, PlantedBug::CompletedEarly.is_planted());
+        self.progress.pass = Some(ReplicationPass::new(cause, self.index, self.now_ms, 0));
+    }
+
+    fn request_pass(&mut self, cause: PassCause, bytes_ppm: u32) -> Result<(), ReplicationRefusal> {
+        if !self.link.role.sends() {
+            return Err(ReplicationRefusal::Role(self.link.role));
+        }
+        if cause.is_repair() {
+            self.begin_round(cause);
+        } else if self.progress.pass.is_some() {
+            return Err(ReplicationRefusal::PassRunning);
+        } else {
+            self.progress.pass = Some(ReplicationPass::new(cause, self.link.round, self.now_ms, bytes_ppm));
+        }
+        Ok(())
+    }
+
+    fn save(&mut self, mut next: ReplicationProgress) -> Result<(), RootRefusal> {
+        if next.revision != self.progress.revision + 1 || next.bucket != self.bucket.id || !self.link.role.sends() {
+            return Err(RootRefusal::Changed);
+        }
+        let ends_round = |pass: &ReplicationPass| pass.round == self.link.round && pass.ended_ms.is_some();
+        self.link.complete |= next.pass.is_none() && next.last_pass.as_ref().is_some_and(ends_round);
+        if !self.link.complete {
+            next.complete_ms = next.complete_ms.min(self.progress.complete_ms);
+        }
+        self.progress = next;
+        Ok(())
+    }
+
+    fn stop(self, draft: &mut Draft<'_>, force: bool) -> Result<Bucket, ReplicationRefusal> {
+        let Self { mut bucket, link, era, .. } = self;
+        if !link.role.takes_writes() {
+            if !force {
+                return Err(ReplicationRefusal::Role(link.role));
+            }
+            era.next(link.odd).ok_or(ReplicationRefusal::NoEraLeft)?.store_in(&mut bucket);
+        }
+        bucket.configuration.documents.retain(|kind, _| !matches!(kind, Document::Link | Document::Replication));
+        set_reader(&mut bucket, None);
+        bucket.revision += 1;
+        draft.remove(key::bucket(Table::Replications, bucket.id));
+        draft.put_bucket(bucket.clone());
+        Ok(bucket)
+    }
+
+    fn store(self, draft: &mut Draft<'_>) -> Bucket {
+        let remote = draft.remotes().stores.get(&self.link.other.remote);
+        self.store_with(draft, remote)
+    }
+
+    fn store_with(self, draft: &mut Draft<'_>, remote: Option<&Remote>) -> Bucket {
+        let Self { mut bucket, link, era, progress, .. } = self;
+        link.store_in(&mut bucket);
+        if link.role.is_paired() {
+            era.store_in(&mut bucket);
+        }
+        set_reader(&mut bucket, reader_of(&link, remote));
+        draft.put(key::bucket(Table::Replications, bucket.id), &progress);
+        let before = draft.bucket(bucket.id);
+        if before.as_deref() != Some(&bucket) {
+            bucket.revision += u64::from(before.is_some());
+            draft.put_bucket(bucket.clone());
+        }
+        bucket
+    }
+}
+
+fn reader_of(link: &ReplicationLink, remote: Option<&Remote>) -> Option<ReaderSettings> {
+    (link.role != SiteRole::Standby).then(|| ReaderSettings { strict: remote.is_some_and(Remote::is_strict) })
+}
+
+fn set_reader(bucket: &mut Bucket, reader: Option<ReaderSettings>) {
+    let mut settings = FeedSettings::of(bucket).unwrap_or_default();
+    settings.readers.remove(READER);
+    settings.readers.extend(reader.map(|reader| (READER.to_owned(), reader)));
+    settings.store_in(bucket);
+}
+
+/// Stores a new bucket that has a link. Only a standby can be created so.
+pub fn create_standby(draft: &mut Draft<'_>, bucket: Bucket, asked: ReplicationLink) -> Result<Bucket, RootRefusal> {
+    if asked.role != SiteRole::Standby {
+        return Err(RootRefusal::Replication(ReplicationRefusal::Role(asked.role)));
+    }
+    if RemoteBucket::of(&bucket).is_some() {
+        return Err(RootRefusal::Replication(ReplicationRefusal::Elsewhere));
+    }
+    if !draft.remotes().stores.get(&asked.other.remote).is_some_and(Remote::is_store) {
+        return Err(RootRefusal::Remote(RemoteRefusal::NoSuch(asked.other.remote)));
+    }
+    let link = ReplicationLink::new(SiteRole::Standby, asked.other, draft.place.now_ms);
+    let link = ReplicationLink { key: asked.key, odd: true, ..link };
+    Ok(LinkedBucket::new(draft, bucket, link, None).store(draft))
+}
+
+/// Checks that every bucket which replicates with the remote `name` may go on doing so with `remote`.
+pub fn check_remote(draft: &Draft<'_>, name: &str, remote: Option<&Remote>) -> Result<(), RemoteRefusal> {
+    for bucket in draft.buckets() {
+        let Some(link) = ReplicationLink::of(bucket).filter(|link| link.other.remote == name) else { continue };
+        // An operator has named the partner of a paired bucket, so it needs no offer.
+        let is_offered = |remote: &Remote| remote.destination_of(bucket.name.as_str()) == Some(&link.other.bucket);
+        if !remote.is_some_and(|remote| remote.is_store() && (link.role.is_paired() || is_offered(remote))) {
+            return Err(RemoteRefusal::Replicates { bucket: bucket.name.to_string() });
+        }
+    }
+    Ok(())
+}
+
+/// Adapts the buckets that replicate with a remote which the entry replaces. Another endpoint may be another store.
+pub fn follow_remote(draft: &mut Draft<'_>, name: &str, remote: &Remote) -> Result<(), IndexError> {
+    let has_moved = draft.remotes().stores.get(name).is_some_and(|before| before.endpoint != remote.endpoint);
+    for bucket in draft.buckets() {
+        let Some(link) = ReplicationLink::of(bucket).filter(|link| link.other.remote == name) else { continue };
+        let stored = draft.record(&key::bucket(Table::Replications, bucket.id))?;
+        let mut linked = LinkedBucket::new(draft, (**bucket).clone(), link, stored);
+        if has_moved && linked.link.role == SiteRole::Source {
+            linked.start_over();
+            linked.begin_round(PassCause::Start);
+            linked.progress.revision += 1;
+        }
+        linked.store_with(draft, Some(remote));
+    }
+    Ok(())
+}
