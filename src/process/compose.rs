@@ -12,6 +12,7 @@ use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::migrate::MigrationJob;
 use holdfast_gateway::outbound::proxy::ProxySettings;
+use holdfast_gateway::replicate::job::ReplicationJob;
 use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
@@ -45,6 +46,7 @@ use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::initial::{apply_provision, create_buckets, renew_keys};
+use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
@@ -80,6 +82,7 @@ pub struct Process {
     stop: CancellationToken,
     cluster: Cluster,
     activity: Arc<AuditExchange>,
+    replication: ReplicationSampler,
     /// `dev` has none, because all its nodes start and stop together.
     startup: Option<Startup>,
     ops: Arc<Ops>,
@@ -220,9 +223,11 @@ impl Process {
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             if config.background {
                 tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
-                if let Some(targets) = service.targets().cloned() {
-                    let region = config.region.clone();
-                    let delivery = Delivery::new(router.clone(), targets, region, counters.clone(), seams.clone());
+                if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
+                    let job = ReplicationJob::new(replicator.clone()).run(seams.clone());
+                    tasks.spawn(stop.clone().run_until_cancelled_owned(job));
+                    let (region, counters) = (config.region.clone(), counters.clone());
+                    let delivery = Delivery::new(router.clone(), targets, replicator, region, counters, seams.clone());
                     tasks.spawn(stop.clone().run_until_cancelled_owned(delivery.run()));
                 }
             }
@@ -241,6 +246,9 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
+        let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
+        let sampler = replication.clone();
+        registry.register(move |page| sampler.collect(page));
         let startup = (config.role != CommandRole::Dev).then(|| {
             let others = config.peers.iter().filter(|peer| peer.name != config.name);
             let announcer = Announcer {
@@ -324,6 +332,7 @@ impl Process {
             stop,
             cluster,
             activity,
+            replication,
             startup,
             ops,
             servers,
@@ -356,11 +365,17 @@ impl Process {
         }
     }
 
-    /// Runs forever: announces addresses, reloads rotated certificates, forwards audit records, and tracks how long
-    /// cluster problems have lasted.
+    /// Runs forever: announces addresses, reloads rotated certificates, forwards audit records, tracks how long
+    /// cluster problems have lasted, and samples the metrics of replication.
     pub async fn supervise(&self) {
         let announcing = join_all(self.startup.iter().map(Startup::run));
-        tokio::join!(announcing, self.tls.watch(), self.cluster.watch(), self.activity.watch());
+        tokio::join!(
+            announcing,
+            self.tls.watch(),
+            self.cluster.watch(),
+            self.activity.watch(),
+            self.replication.watch()
+        );
     }
 
     /// Resolves with the reason when a replica fails fatally. The process must then exit immediately.

@@ -44,13 +44,13 @@ enum EventContent {
 }
 
 impl Event {
-    /// The event for a change that the rule with this ID has selected.
-    pub fn of_change(source: &EventSource, change: &Change, rule: &str, format: EventFormat) -> Self {
+    /// The event for a change that the rule with this ID has selected; `None` if the change is not an event.
+    pub fn of_change(source: &EventSource, change: &Change, rule: &str, format: EventFormat) -> Option<Self> {
         let style = RecordStyle { rule, format, encodes_key: true, shows_actor: true };
         // Shards count their indexes independently, so the key is part of the identity. So is the rule, or a stream
         // that serves two targets would discard the second target's event as a duplicate.
         let id = id(source, &change.sequencer(), &format!("{rule}\n{}", change.key));
-        Self::of_record(source, id, change.key.as_str(), &Record::of_change(source, change, style))
+        Some(Self::of_record(source, id, change.key.as_str(), &Record::of_change(source, change, style)?))
     }
 
     /// `holdfast:ChangesLost`, which tells a target that it will never get some changes of one shard.
@@ -137,14 +137,15 @@ mod tests {
                 "object": {"key": "a+b/%C3%BC%2B%22.jpg", "size": 3, "eTag": "e", "sequencer": "000000000000001F0002"},
             },
         }]});
-        let event = Event::of_change(&source(&bucket), &change, "thumbs", EventFormat::Aws);
+        let event = Event::of_change(&source(&bucket), &change, "thumbs", EventFormat::Aws).unwrap();
         assert_eq!(sent(event, EventFormat::Aws), expected);
     }
 
     #[test]
     fn the_minio_format_names_the_event_and_the_key_on_top() {
         let (bucket, change) = (bucket(), change(ChangeKind::Expired, "a/\"b"));
-        let body = sent(Event::of_change(&source(&bucket), &change, "r", EventFormat::Minio), EventFormat::Minio);
+        let body =
+            sent(Event::of_change(&source(&bucket), &change, "r", EventFormat::Minio).unwrap(), EventFormat::Minio);
         assert_eq!((&body["EventName"], &body["Key"]), (&json!("s3:ObjectRemoved:Delete"), &json!("photos/a/\"b")));
         let record = &body["Records"][0];
         assert_eq!((&record["eventSource"], &record["eventName"]), (&json!("minio:s3"), &body["EventName"]));
@@ -154,8 +155,9 @@ mod tests {
     #[test]
     fn only_repeats_share_an_id() {
         let bucket = bucket();
-        let id =
-            |key, rule| Event::of_change(&source(&bucket), &change(ChangeKind::Put, key), rule, EventFormat::Aws).id;
+        let id = |key, rule| {
+            Event::of_change(&source(&bucket), &change(ChangeKind::Put, key), rule, EventFormat::Aws).unwrap().id
+        };
         assert_eq!(id("a. b", "r"), id("a. b", "r"));
         assert!(!id("a. b", "r").contains(['.', ' ']));
         assert!(id("a", "r") != id("b", "r") && id("a", "r") != id("a", "s"));

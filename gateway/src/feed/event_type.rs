@@ -56,9 +56,10 @@ impl EventType {
         Self::PutLegalHold,
     ];
 
-    pub fn of(change: &Change) -> Self {
+    /// Returns `None` for a finding of a replication pass, which is not an event.
+    pub fn of(change: &Change) -> Option<Self> {
         let action = change.actor.as_ref().map_or(ClientAction::Other, |actor| actor.action);
-        match (change.kind, action) {
+        Some(match (change.kind, action) {
             (ChangeKind::Put | ChangeKind::Completed, ClientAction::Form) => Self::Post,
             (ChangeKind::Put | ChangeKind::Completed, ClientAction::Copy) | (ChangeKind::Copied, _) => Self::Copy,
             (ChangeKind::Put, ClientAction::Other) => Self::Put,
@@ -72,7 +73,8 @@ impl EventType {
             (ChangeKind::AclChanged, _) => Self::PutAcl,
             (ChangeKind::RetentionChanged, _) => Self::PutRetention,
             (ChangeKind::LegalHoldChanged, _) => Self::PutLegalHold,
-        }
+            (ChangeKind::Differs | ChangeKind::Damaged, _) => return None,
+        })
     }
 
     /// The name without `s3:`. MinIO reports changed metadata as a creation and an expiration as a removal. AWS has no

@@ -14,6 +14,7 @@ use holdfast_wire::feed::{
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::{HashRange, Placement, hash};
+use holdfast_wire::replication::Era;
 use holdfast_wire::seam::{Clock, SystemClock};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -40,6 +41,7 @@ pub fn change(kind: ChangeKind, key: &str) -> Change {
     Change {
         id: ChangeId { index: 31, number: 2 },
         kind,
+        era: Era::default(),
         time_ms: 784_111_777_012,
         key: key.parse().unwrap(),
         version: None,

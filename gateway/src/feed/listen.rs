@@ -136,7 +136,7 @@ impl Listener {
     fn lines(&mut self, page: &PulledPage) -> String {
         self.pulls.request(page.range, page.upto, SHARD_WAIT);
         let changes = page.changes.iter().filter(|change| self.filter.matches(change));
-        changes.map(|change| line(&self.watch.record(change, EventFormat::Minio, false))).collect()
+        changes.filter_map(|change| Some(line(&self.watch.record(change, EventFormat::Minio, false)?))).collect()
     }
 
     fn report_loss(&mut self) -> String {

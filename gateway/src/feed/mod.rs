@@ -1,4 +1,4 @@
-//! The users of the [change feed](holdfast_wire::feed): event notifications, and clients that pull.
+//! The users of the [change feed](holdfast_wire::feed): event notifications, replication, and clients that pull.
 //!
 //! [`rules`] select the changes that a target gets, and [`event`] turns a change into JSON. [`delivery`] moves the
 //! cursors, and [`target`] speaks the protocols. `pull` and `listen` serve clients that read the feed themselves.

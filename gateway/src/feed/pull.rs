@@ -35,7 +35,8 @@ pub async fn respond(service: &Arc<WatchService>, call: &Arc<Call>, text: &[u8])
             (cursor, changes)
         }
     };
-    let records: Vec<String> = changes.iter().map(|change| watch.record(change, EventFormat::Aws, true)).collect();
+    let records: Vec<String> =
+        changes.iter().filter_map(|change| watch.record(change, EventFormat::Aws, true)).collect();
     let json = format!(r#"{{"Records":[{}],"cursor":"{}"}}"#, records.join(","), cursor.encode());
     let mut response = Response::new(Body::from(json));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -119,8 +119,9 @@ struct ChangesLost {
 }
 
 impl<'a> Record<'a> {
-    pub fn of_change(source: &EventSource<'a>, change: &'a Change, style: RecordStyle<'a>) -> Self {
-        let (kind, format) = (EventType::of(change), style.format);
+    /// Returns `None` if the change is not an event.
+    pub fn of_change(source: &EventSource<'a>, change: &'a Change, style: RecordStyle<'a>) -> Option<Self> {
+        let (kind, format) = (EventType::of(change)?, style.format);
         let name = match format {
             EventFormat::Aws => kind.name(format).into(),
             EventFormat::Minio => format!("s3:{}", kind.name(format)).into(),
@@ -147,7 +148,7 @@ impl<'a> Record<'a> {
             version_id: change.version.map(|version| version.to_string()),
             sequencer: Some(change.sequencer()),
         };
-        record
+        Some(record)
     }
 
     /// The record has an object with an empty key, so that code which expects an object can parse it.
@@ -233,7 +234,9 @@ mod tests {
     fn json(kind: ChangeKind, format: EventFormat, shows_actor: bool) -> String {
         let (bucket, change) = (bucket(), change(kind, "a b"));
         let source = EventSource { bucket: &bucket, region: "", cluster: ClusterId(1) };
-        Record::of_change(&source, &change, RecordStyle { rule: "", format, encodes_key: false, shows_actor }).to_json()
+        Record::of_change(&source, &change, RecordStyle { rule: "", format, encodes_key: false, shows_actor })
+            .unwrap()
+            .to_json()
     }
 
     #[test]

@@ -133,9 +133,9 @@ impl Watch {
     }
 
     /// The JSON record of a change, without what the caller may not see.
-    pub fn record(&self, change: &Change, format: EventFormat, encodes_key: bool) -> String {
+    pub fn record(&self, change: &Change, format: EventFormat, encodes_key: bool) -> Option<String> {
         let style = RecordStyle { rule: "", format, encodes_key, shows_actor: self.grant.sees_writers };
-        Record::of_change(&self.event_source(), change, style).to_json()
+        Some(Record::of_change(&self.event_source(), change, style)?.to_json())
     }
 
     /// The bucket's current record. Fails if the bucket has been deleted or recreated.

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use crate::feed::target::TargetError;
+use super::outcome::{SendError, SendFault};
 
 const DOWN_AFTER: u32 = 3;
 const CLOSED_AFTER: u32 = 32;
@@ -110,6 +110,11 @@ impl Health {
         turn
     }
 
+    /// Makes the next probe due by `at`, even if the last one has not ended by then.
+    pub fn probe_by(&mut self, at: Duration) {
+        self.probe_at = self.probe_at.min(at);
+    }
+
     /// Whether another gateway should get the chance to do better.
     pub fn should_hand_back(&self, now: Duration) -> bool {
         let limit = if self.responds { HAND_BACK_REJECTED } else { HAND_BACK_UNANSWERED };
@@ -121,11 +126,11 @@ impl Health {
         *self = Self { successes: self.successes + 1, changed_at, ..Self::default() };
     }
 
-    pub fn failed(&mut self, error: &TargetError, attempt: Attempt, probe: bool, now: Duration, random: u64) {
+    pub fn failed(&mut self, error: &SendError, attempt: Attempt, probe: bool, now: Duration, random: u64) {
         let was_down = self.is_down();
-        (self.unreachable, self.error) = (is_unreachable(error), Some(error.to_string()));
+        (self.unreachable, self.error) = (error.fault == SendFault::Outage, Some(error.to_string()));
         self.failures = self.failures.saturating_add(u32::from(attempt != Attempt::Suspect || self.unreachable));
-        self.responds = matches!(error, TargetError::Rejected(_));
+        self.responds = error.fault == SendFault::Rejected;
         if attempt == Attempt::First {
             self.first_failures = self.first_failures.saturating_add(if self.responds { 1 } else { UNANSWERED_WEIGHT });
         }
@@ -136,11 +141,6 @@ impl Health {
             self.probe_at = now + probe_delay(self.probes.saturating_sub(QUICK_PROBES), random);
         }
     }
-}
-
-/// Whether the error says nothing about the events that were sent.
-pub fn is_unreachable(error: &TargetError) -> bool {
-    matches!(error, TargetError::Unreachable(_) | TargetError::Unconfigured(_))
 }
 
 /// The delay after `probes` failed probes: from 1 to 30 s, with jitter. `random` must be uniform.
@@ -157,6 +157,7 @@ pub fn doubled(first: Duration, times: u32) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::feed::target::TargetError;
 
     #[test]
     fn probes_are_1_to_30_seconds_apart() {
@@ -183,7 +184,7 @@ mod tests {
             (&TargetError::TimedOut, Repeat, 100, [true, false, true]),
         ] {
             let mut health = Health::default();
-            (0..times).for_each(|_| health.failed(error, attempt, false, Duration::ZERO, 0));
+            (0..times).for_each(|_| health.failed(&error.clone().into(), attempt, false, Duration::ZERO, 0));
             assert_eq!([First, Repeat, Suspect].map(|it| health.admits(it)), admitted, "{error} {attempt:?} {times}");
             health.succeeded(Duration::ZERO);
             assert_eq!([First, Repeat, Suspect].map(|it| health.admits(it)), [true; 3]);

@@ -6,8 +6,9 @@ use std::time::Duration;
 use holdfast_wire::feed::{Change, ChangeId};
 use holdfast_wire::id::ObjectKey;
 
-use super::health::{Attempt, Health, doubled, is_unreachable};
-use crate::feed::target::TargetError;
+use super::health::{Attempt, Health, doubled};
+use super::outcome::SendFault;
+use super::policy::SendPolicy;
 
 /// A change is parked when it has failed this often while others succeed.
 const STRIKES_MAX: u32 = 5;
@@ -17,6 +18,8 @@ const FAILING_MAX: Duration = Duration::from_secs(30);
 const CROWDING: usize = 1000;
 /// The delay before the first retry. Each further strike doubles it.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// No further send is detached while this many are running. The backlog then waits, which bounds the memory.
+const DETACHED_MAX: usize = 256;
 
 /// A change in a lane.
 #[derive(Debug)]
@@ -41,8 +44,12 @@ struct Lane {
     resumed: bool,
     /// When the send in flight began.
     sent_at: Option<Duration>,
+    /// The length of the queue at that time.
+    queued_at_send: usize,
     /// Whether the change in flight has been removed from the queue.
     abandoned: bool,
+    /// The change in flight, if it was removed in order to be parked. The send's result then still counts.
+    detached: Option<Change>,
     failures: Failures,
 }
 
@@ -159,14 +166,24 @@ impl Lanes {
     fn begin(&mut self, key: &ObjectKey, now: Duration) -> Option<Change> {
         let lane = self.lanes.get_mut(key)?;
         let change = lane.queue.front()?.change.clone();
-        lane.sent_at = Some(now);
+        (lane.sent_at, lane.queued_at_send) = (Some(now), lane.queue.len());
         Some(change)
     }
 
-    /// Ends a send that succeeded. Returns its change, unless that was abandoned.
-    pub fn confirmed(&mut self, key: &ObjectKey) -> Option<Queued> {
-        let lane = self.lanes.get_mut(key)?;
-        let done = if lane.abandoned { None } else { lane.queue.pop_front() };
+    /// Ends a send that succeeded. Returns its change and those that it covers, unless it was abandoned.
+    pub fn confirmed(&mut self, key: &ObjectKey, policy: SendPolicy) -> Vec<Queued> {
+        let mut done = Vec::new();
+        if let Some(lane) = self.lanes.get_mut(key).filter(|lane| !lane.abandoned)
+            && let Some(sent) = lane.queue.pop_front()
+        {
+            let earlier = lane.queued_at_send - 1;
+            if lane.queue.iter().take(earlier).any(|queued| policy.covers(&sent.change, &queued.change)) {
+                let mut queue = Vec::from(std::mem::take(&mut lane.queue));
+                done.extend(queue.extract_if(..earlier, |queued| policy.covers(&sent.change, &queued.change)));
+                lane.queue = queue.into();
+            }
+            done.push(sent);
+        }
         self.parked -= count_parked(&done);
         self.restart(key, false);
         done
@@ -189,20 +206,46 @@ impl Lanes {
         }
     }
 
+    /// Empties the lanes whose send is overdue, judged by its start and their first change, and returns their changes,
+    /// which must be parked. The keys stay busy until their sends have ended.
+    pub fn detach(&mut self, is_overdue: impl Fn(Duration, &Change) -> bool) -> Vec<VecDeque<Queued>> {
+        let room = DETACHED_MAX.saturating_sub(self.lanes.values().filter(|lane| lane.abandoned).count());
+        let stalls = |lane: &Lane| Some(is_overdue(lane.sent_at?, &lane.queue.front()?.change));
+        let mut overdue: Vec<_> = self.lanes.values_mut().filter(|lane| stalls(lane) == Some(true)).collect();
+        overdue.sort_by_key(|lane| lane.queue.front().map(|first| first.change.id));
+        let mut queues = Vec::new();
+        for lane in overdue.into_iter().take(room) {
+            if !lane.abandoned {
+                lane.detached = lane.queue.front().map(|first| first.change.clone());
+            }
+            (lane.abandoned, lane.resumed) = (true, false);
+            self.parked -= count_parked(&lane.queue);
+            queues.push(std::mem::take(&mut lane.queue));
+        }
+        queues
+    }
+
+    /// Ends the key's send if that was detached, and returns its change.
+    pub fn end_detached(&mut self, key: &ObjectKey) -> Option<Change> {
+        let change = self.lanes.get_mut(key)?.detached.take()?;
+        self.restart(key, false);
+        Some(change)
+    }
+
     /// Ends a send of one key that failed.
-    pub fn failed(&mut self, key: &ObjectKey, error: &TargetError, health: &Health, now: Duration) -> Verdict {
+    pub fn failed(&mut self, key: &ObjectKey, fault: SendFault, health: &Health, now: Duration) -> Verdict {
         let Some(lane) = self.lanes.get_mut(key).filter(|lane| !lane.abandoned) else {
             self.restart(key, false);
             return Verdict::Retry(Attempt::Repeat);
         };
         let (sent_at, failures) = (lane.sent_at.take().unwrap_or(now), &mut lane.failures);
         let before = failures.strikes;
-        let suspect = before > 0 && health.successes() > failures.successes || before > 1 && !is_unreachable(error);
+        let suspect = before > 0 && health.successes() > failures.successes || before > 1 && fault != SendFault::Outage;
         failures.successes = health.successes();
         (failures.strikes, failures.since) = if suspect { (before + 1, failures.since) } else { (1, sent_at) };
         let overdue = now >= failures.since.max(health.changed_at()) + FAILING_MAX;
         let hopeless = suspect && (failures.strikes >= STRIKES_MAX || overdue || lane.queue.len() >= CROWDING);
-        if hopeless || lane.queue.front().is_some_and(|first| first.parked.is_some()) {
+        if hopeless || fault == SendFault::Change || lane.queue.front().is_some_and(|first| first.parked.is_some()) {
             let queue = self.lanes.remove(key).unwrap_or_default().queue;
             self.parked -= count_parked(&queue);
             return Verdict::Park(queue);

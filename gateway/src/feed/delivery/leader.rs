@@ -4,44 +4,36 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
-use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Assignment, BacklogPage, FeedRequest, FeedResponse, ParkedPage, SenderId};
-use holdfast_wire::id::ClusterId;
 use holdfast_wire::planted::PlantedBug;
 use tokio::time::{Instant, sleep};
 
+use super::outlet::{BucketRules, Outlet};
 use super::window::Request;
-use crate::feed::rules::NotificationRules;
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// A sender ends if one request fails for this long. Its lease has then expired, and the reader is assigned again.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(20);
 
 /// The connection between a sender and its reader.
-pub struct Leader<'a> {
+pub struct Leader<'a, O> {
     pub router: &'a Router,
     pub sender: SenderId,
     pub assignment: &'a Assignment,
-}
-
-/// What is needed to select changes and to turn them into events.
-pub struct BucketRules {
-    pub bucket: Arc<Bucket>,
-    pub rules: NotificationRules,
-    pub cluster: ClusterId,
+    pub outlet: &'a O,
 }
 
 /// The outcome of a [`Request`]. A page comes with rules that are at least as new as its changes.
-pub enum Reply {
+pub enum Reply<O: Outlet> {
     Backlog {
         after: u64,
         page: BacklogPage,
-        rules: Arc<BucketRules>,
+        rules: Arc<BucketRules<O>>,
     },
     Parked {
         page: ParkedPage,
-        rules: Arc<BucketRules>,
+        rules: Arc<BucketRules<O>>,
     },
     Advanced,
     /// The reader is released, gone, out of reach, or has another sender.
@@ -56,9 +48,9 @@ enum RequestError {
     Bucket(#[from] RouteError),
 }
 
-impl Leader<'_> {
+impl<O: Outlet> Leader<'_, O> {
     /// Repeats a request until its outcome is known. `known` are the rules that came with the last page.
-    pub async fn complete(&self, request: Request, known: Option<Arc<BucketRules>>) -> Reply {
+    pub async fn complete(&self, request: Request, known: Option<Arc<BucketRules<O>>>) -> Reply<O> {
         let (request, began) = (self.to_wire(request), Instant::now());
         loop {
             let error = match self.attempt(&request, known.as_ref()).await {
@@ -90,7 +82,11 @@ impl Leader<'_> {
         }
     }
 
-    async fn attempt(&self, request: &FeedRequest, known: Option<&Arc<BucketRules>>) -> Result<Reply, RequestError> {
+    async fn attempt(
+        &self,
+        request: &FeedRequest,
+        known: Option<&Arc<BucketRules<O>>>,
+    ) -> Result<Reply<O>, RequestError> {
         Ok(match (request, self.router.ask_feed(self.assignment.reader.group, request).await?) {
             (FeedRequest::Backlog { after, .. }, FeedResponse::Backlog(page)) => {
                 Reply::Backlog { after: *after, rules: self.rules(known, page.revision).await?, page }
@@ -104,7 +100,11 @@ impl Leader<'_> {
     }
 
     /// Returns `known`, unless the shard has a newer revision of the bucket.
-    async fn rules(&self, known: Option<&Arc<BucketRules>>, revision: u64) -> Result<Arc<BucketRules>, RouteError> {
+    async fn rules(
+        &self,
+        known: Option<&Arc<BucketRules<O>>>,
+        revision: u64,
+    ) -> Result<Arc<BucketRules<O>>, RouteError> {
         let current = known.filter(|known| known.bucket.revision >= revision || PlantedBug::StaleRules.is_planted());
         if let Some(current) = current {
             return Ok(current.clone());
@@ -115,8 +115,6 @@ impl Leader<'_> {
         }
         let unknown = || RouteError::SlowDown("the cluster's ID is not known yet".to_owned());
         let cluster = self.router.cluster().ok_or_else(unknown)?;
-        // Without its rules the backlog must wait, because it would otherwise match nothing and be passed.
-        let rules = NotificationRules::of(&bucket).map_err(|error| RouteError::SlowDown(error.to_string()))?;
-        Ok(Arc::new(BucketRules { rules, bucket, cluster }))
+        Ok(Arc::new(BucketRules { rules: self.outlet.rules(&bucket), bucket, cluster }))
     }
 }

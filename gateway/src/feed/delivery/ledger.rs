@@ -63,6 +63,10 @@ impl Ledger {
         self.parking.contains_key(key)
     }
 
+    pub fn is_unparking(&self, id: ChangeId) -> bool {
+        self.unparking.iter().any(|(_, unparking)| *unparking == id)
+    }
+
     pub fn has_unparked(&self) -> bool {
         !self.unparking.is_empty()
     }
@@ -109,12 +113,21 @@ impl Ledger {
         changes
     }
 
+    /// Confirms a change that is parked, or about to be.
     pub fn unpark(&mut self, change: Change) {
-        self.unparking.push((change.key, change.id));
+        if self.parking_ids.contains(&change.id) {
+            self.remove_parking(|id| id == change.id);
+        } else {
+            self.unparking.push((change.key, change.id));
+        }
     }
 
+    /// Replaces the error of a change that is parked, or about to be.
     pub fn update_error(&mut self, change: Change, error: String) {
-        if self.errors.len() < PAGE_MAX as usize {
+        let mut unreported = self.parking.get_mut(&change.key).into_iter().flatten();
+        if let Some((_, stored)) = unreported.find(|(parking, _)| parking.id == change.id) {
+            *stored = error;
+        } else if self.errors.len() < PAGE_MAX as usize {
             self.errors.push(Parking { key: change.key, id: change.id, error });
         }
     }

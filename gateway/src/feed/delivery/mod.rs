@@ -1,7 +1,9 @@
-//! Delivers the changes of buckets to their notification targets: at least once, and in order for each key.
+//! Delivers the changes of buckets to their notification targets and to the destination of replication, which are both
+//! called *target* here: at least once, and in order for each key.
 //!
 //! This file claims readers from all nodes and runs one `sender` for each. A sender is a thin shell: it talks to the
-//! shard's `leader`, and to the target within the gateway's `slots`. All decisions are made by the pure `window`:
+//! shard's `leader`, and through an `outlet` to the target, within the gateway's `slots`. All decisions are made by the
+//! pure `window`, from the `outcome` of each send and the `policy` for its kind of reader:
 //!
 //! | part | decides |
 //! |---|---|
@@ -16,6 +18,9 @@ mod health;
 mod lanes;
 mod leader;
 mod ledger;
+mod outcome;
+mod outlet;
+mod policy;
 mod rounds;
 mod scout;
 mod sender;
@@ -42,6 +47,7 @@ pub(crate) use self::counters::DeliveryCounters;
 use self::slots::SlotRegistry;
 use super::target::TargetRegistry;
 use crate::metrics::GatewayMetrics;
+use crate::replicate::Replicator;
 
 /// How long a node may hold a claim. It is also the longest time for which a dead connection goes unnoticed.
 const CLAIM_WAIT: Duration = Duration::from_secs(5);
@@ -51,10 +57,11 @@ const OLD_NODE_DELAY: Duration = Duration::from_secs(10);
 /// The interval between checks for nodes that have come up.
 const NODES_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A gateway's share in the delivery of events.
+/// A gateway's share in the delivery of events and in replication.
 pub struct Delivery {
     router: Router,
     targets: Arc<TargetRegistry>,
+    replicator: Replicator,
     region: String,
     metrics: Arc<GatewayMetrics>,
     seams: Seams,
@@ -67,6 +74,7 @@ impl Delivery {
     pub fn new(
         router: Router,
         targets: Arc<TargetRegistry>,
+        replicator: Replicator,
         region: String,
         metrics: Arc<GatewayMetrics>,
         seams: Seams,
@@ -74,6 +82,7 @@ impl Delivery {
         Self {
             router,
             targets,
+            replicator,
             region,
             metrics,
             seams,
@@ -82,7 +91,7 @@ impl Delivery {
         }
     }
 
-    /// Sends the events of the readers that no other gateway holds, until the future is dropped.
+    /// Sends the changes of the readers that no other gateway holds, until the future is dropped.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(Arc::new(self).claim_from_all())
     }
@@ -120,7 +129,7 @@ impl Delivery {
             Ok(assignments) => return (node, assignments),
             Err(error) => error,
         };
-        tracing::debug!(%node, %error, "failed to ask a node for events to deliver; will retry");
+        tracing::debug!(%node, %error, "failed to ask a node for changes to deliver; will retry");
         sleep(if matches!(error, CallError::Malformed { .. }) { OLD_NODE_DELAY } else { CLAIM_RETRY_DELAY }).await;
         (node, Vec::new())
     }

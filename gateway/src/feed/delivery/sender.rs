@@ -11,15 +11,19 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use holdfast_wire::feed::{Assignment, Change, SenderId};
 use holdfast_wire::id::ObjectKey;
+use holdfast_wire::replication::READER;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use super::Delivery;
 use super::counters::ReaderCounters;
-use super::leader::{BucketRules, Leader, Reply};
+use super::leader::{Leader, Reply};
+use super::outcome::{SendError, SendFault, SendReceipt, SendResult};
+use super::outlet::{BucketRules, EventOutlet, Outlet, OutletLimits, ReplicationOutlet};
+use super::policy::{SMALL_MAX, SendPolicy};
 use super::slots::{Slot, Slots};
-use super::window::{Class, Job, Load, Window};
-use crate::feed::event::{Event, EventSource};
-use crate::feed::target::{TargetError, TargetLimits};
+use super::window::{Class, Job, Window};
+use crate::feed::target::TargetLimits;
 
 /// The interval at which a sender checks whether the target's limits have changed.
 const LIMITS_INTERVAL: Duration = Duration::from_secs(2);
@@ -28,32 +32,48 @@ const FALLBACK_LIMITS: TargetLimits = TargetLimits { in_flight: 1, batch: 1 };
 
 /// Delivers until the reader is idle, gone, or has another sender.
 pub async fn run(delivery: Arc<Delivery>, id: SenderId, assignment: Assignment) {
-    let leader = Leader { router: &delivery.router, sender: id, assignment: &assignment };
-    let outlet = Outlet { delivery: &delivery, assignment: &assignment };
-    let limits = outlet.limits(Duration::ZERO).await.unwrap_or(FALLBACK_LIMITS);
-    let slots = outlet.slots(limits);
+    let Delivery { router, targets, replicator, region, .. } = &*delivery;
+    if assignment.reader.name == READER {
+        let outlet = ReplicationOutlet { router, replicator, requests_max: targets.requests_per_remote() };
+        serve(&delivery, &Leader { router, sender: id, assignment: &assignment, outlet: &outlet }).await;
+    } else {
+        let outlet = EventOutlet { targets, region, reader: &assignment.reader };
+        serve(&delivery, &Leader { router, sender: id, assignment: &assignment, outlet: &outlet }).await;
+    }
+}
+
+async fn serve<O: Outlet>(delivery: &Delivery, leader: &Leader<'_, O>) {
+    let Assignment { reader, bucket_name } = leader.assignment;
+    let fallback = OutletLimits { remote: reader.name.clone(), limits: FALLBACK_LIMITS };
+    let limits = leader.outlet.limits(None).await.unwrap_or(fallback);
+    let slots = delivery.slots.slots(&limits.remote, limits.limits.in_flight, reader.bucket, O::POLICY);
     let sender = Sender {
-        outlet,
-        counters: delivery.metrics.deliveries().of(assignment.bucket_name.as_str(), &assignment.reader.name),
-        window: Window::default(),
+        delivery,
+        leader,
+        counters: delivery.metrics.deliveries().of(bucket_name.as_str(), &reader.name),
+        window: Window::new(O::POLICY),
         began: Instant::now(),
         rules: None,
+        outdated: CancellationToken::new(),
         limits,
         successes: slots.successes(),
         slots,
         logged_down: false,
     };
-    sender.run(&leader).await;
+    sender.run().await;
 }
 
-struct Sender<'a> {
-    outlet: Outlet<'a>,
+struct Sender<'a, O: Outlet> {
+    delivery: &'a Delivery,
+    leader: &'a Leader<'a, O>,
     counters: Arc<ReaderCounters>,
     window: Window,
     began: Instant,
     /// `None` before the first page.
-    rules: Option<Arc<BucketRules>>,
-    limits: TargetLimits,
+    rules: Option<Arc<BucketRules<O>>>,
+    /// Cancelled when the rules change, which withdraws the transfers that still wait for their turn.
+    outdated: CancellationToken,
+    limits: OutletLimits,
     slots: Slots,
     /// The number of the target's successes that the window knows of.
     successes: u64,
@@ -61,17 +81,17 @@ struct Sender<'a> {
 }
 
 /// The reason why a sender wakes up.
-enum Wakeup {
-    Replied(Reply),
-    Sent(Job, Result<(), TargetError>),
+enum Wakeup<O: Outlet> {
+    Replied(Reply<O>),
+    Sent(Job, SendResult),
     Admitted(Class, Slot),
-    Limits(Option<TargetLimits>),
+    Limits(Option<OutletLimits>),
     Timer,
 }
 
-impl Sender<'_> {
-    async fn run(mut self, leader: &Leader<'_>) {
-        let outlet = self.outlet;
+impl<'a, O: Outlet> Sender<'a, O> {
+    async fn run(mut self) {
+        let leader = self.leader;
         let (mut request, mut regular, mut retry, mut limits) = (None, None, None, None);
         let mut sends = FuturesUnordered::new();
         let mut timer = pin!(sleep(Duration::ZERO));
@@ -88,7 +108,7 @@ impl Sender<'_> {
                 }
             }
             if limits.is_none() {
-                limits = Some(boxed(outlet.limits(LIMITS_INTERVAL)));
+                limits = Some(self.read_limits(LIMITS_INTERVAL));
             }
             timer.as_mut().reset(self.began + self.window.wake_at(now));
             let wakeup = tokio::select! {
@@ -102,34 +122,46 @@ impl Sender<'_> {
             };
             let now = self.began.elapsed();
             self.note_other_senders(now);
+            if let Wakeup::Replied(Reply::Backlog { rules, .. } | Reply::Parked { rules, .. }) = &wakeup
+                && self.adopt(rules, now)
+            {
+                limits = Some(self.read_limits(Duration::ZERO));
+            }
+            let wants = |rules: &BucketRules<O>, change: &Change| {
+                rules.rules.as_ref().is_ok_and(|rules| leader.outlet.wants(rules, change))
+            };
             match wakeup {
                 Wakeup::Replied(Reply::Ended) => return,
                 Wakeup::Replied(Reply::Backlog { after, page, rules }) => {
-                    self.adopt(&rules, now);
-                    self.window.accept_backlog(after, page, |change| outlet.wants(&rules, change), now);
+                    self.window.accept_backlog(after, page, |change| wants(&rules, change), now);
                 }
                 Wakeup::Replied(Reply::Parked { page, rules }) => {
-                    self.adopt(&rules, now);
-                    self.window.accept_parked(page, |change| outlet.wants(&rules, change), now);
+                    self.window.accept_parked(page, |change| wants(&rules, change), now);
                 }
                 Wakeup::Sent(job, result) => self.settle(job, &result, now),
-                Wakeup::Admitted(class, slot) => {
-                    if let Some(rules) = self.rules.clone()
-                        && let Some(job) = self.window.take(class, self.limits.batch.max(1), now)
-                    {
-                        sends.push(outlet.send(job, rules, slot));
-                    }
-                }
+                Wakeup::Admitted(class, slot) => sends.extend(self.start(class, slot, now)),
                 Wakeup::Limits(Some(limits)) if limits != self.limits => {
-                    (self.limits, self.slots) = (limits, outlet.slots(limits));
-                    (self.successes, regular, retry) = (self.slots.successes(), None, None);
+                    let bucket = leader.assignment.reader.bucket;
+                    self.slots = self.delivery.slots.slots(&limits.remote, limits.limits.in_flight, bucket, O::POLICY);
+                    (self.limits, self.successes, regular, retry) = (limits, self.slots.successes(), None, None);
                 }
                 Wakeup::Replied(Reply::Advanced) | Wakeup::Limits(_) | Wakeup::Timer => {}
             }
         }
     }
 
-    /// A success in another shard or bucket shows just as well that the target is up.
+    fn read_limits(&self, delay: Duration) -> BoxFuture<'a, Option<OutletLimits>> {
+        let (outlet, known) = (self.leader.outlet, self.rules.clone());
+        boxed(async move {
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            let rules = known.as_ref().and_then(|known| known.rules.as_ref().ok());
+            outlet.limits(rules).await
+        })
+    }
+
+    /// A success in another shard shows just as well that the target is up.
     fn note_other_senders(&mut self, now: Duration) {
         let successes = self.slots.successes();
         if successes != self.successes {
@@ -138,95 +170,83 @@ impl Sender<'_> {
         }
     }
 
-    fn adopt(&mut self, rules: &Arc<BucketRules>, now: Duration) {
+    /// Takes the rules that came with a page, and returns whether they differ from the last ones.
+    fn adopt(&mut self, rules: &Arc<BucketRules<O>>, now: Duration) -> bool {
         let before = self.rules.replace(rules.clone());
-        if before.is_some_and(|before| !Arc::ptr_eq(&before, rules) && before.rules != rules.rules) {
-            self.window.rewind(now);
+        let differ = before.is_none_or(|before| !Arc::ptr_eq(&before, rules) && before.rules != rules.rules);
+        if differ {
+            std::mem::take(&mut self.outdated).cancel();
+            self.window.change_rules(rules.rules.as_ref().err().cloned(), now);
         }
+        differ
     }
 
-    fn settle(&mut self, job: Job, result: &Result<(), TargetError>, now: Duration) {
+    /// Takes the window's next job, and returns its send.
+    fn start(&mut self, class: Class, slot: Slot, now: Duration) -> Option<BoxFuture<'a, (Job, SendResult)>> {
+        let (outlet, known) = (self.leader.outlet, self.rules.clone()?);
+        let job = self.window.take(class, self.limits.limits.batch.max(1), now)?;
+        let size: u64 = job.load.changes().iter().map(|change| O::POLICY.data_size(change)).sum();
+        let (slots, outdated) = (self.slots.clone(), self.outdated.clone());
+        let small = (size <= SMALL_MAX).then_some(slot);
+        Some(boxed(async move {
+            let slot = match small {
+                Some(slot) => Some(slot),
+                None => outdated.run_until_cancelled(slots.acquire_transfer(size)).await,
+            };
+            let result = match (slot, &known.rules) {
+                (Some(_slot), Ok(rules)) => outlet.send(&job.load, &known.bucket, known.cluster, rules).await,
+                // The window has abandoned the change, and reads it again.
+                _ => Err(SendError { fault: SendFault::Change, message: "the rules have changed".to_owned() }),
+            };
+            (job, result)
+        }))
+    }
+
+    fn settle(&mut self, job: Job, result: &SendResult, now: Duration) {
         let mut random = 0;
         if result.is_ok() {
             self.counters.sent.fetch_add(job.load.events() as u64, Ordering::Relaxed);
-            self.slots.count_success();
-            self.successes += 1;
         } else {
             self.counters.failures.fetch_add(1, Ordering::Relaxed);
-            random = self.outlet.delivery.seams.random.next_u64();
+            random = self.delivery.seams.random.next_u64();
+        }
+        if *result == Ok(SendReceipt::Confirmed) {
+            self.slots.count_success();
+            self.successes += 1;
         }
         let parked = self.window.settle(job, result, now, random);
         self.log(result, parked);
     }
 
-    fn log(&mut self, result: &Result<(), TargetError>, parked: Option<ObjectKey>) {
-        let Assignment { reader, bucket_name: bucket } = self.outlet.assignment;
-        let remote = reader.name.as_str();
-        let is_news = |what| self.outlet.delivery.throttle.is_news(&format!("{bucket} {remote} {what}"), what);
+    fn log(&mut self, result: &SendResult, parked: Option<ObjectKey>) {
+        let [on_parked, on_down, on_up] = match O::POLICY {
+            SendPolicy::Events => [
+                "parked a key whose event keeps failing; will retry",
+                "a notification target is failing; its events wait",
+                "a notification target accepts events again",
+            ],
+            SendPolicy::Replication => [
+                "parked a key that cannot be replicated; will retry",
+                "a replication destination is failing; the changes wait",
+                "a replication destination accepts changes again",
+            ],
+        };
+        let (bucket, remote) = (&self.leader.assignment.bucket_name, self.limits.remote.as_str());
+        let is_news = |what| self.delivery.throttle.is_news(&format!("{bucket} {remote} {what}"), what);
         match (result, parked) {
             (Err(error), Some(key)) if is_news("parked") => {
-                let key = key.as_str();
-                tracing::warn!(%bucket, remote, key, %error, "parked a key whose event keeps failing; will retry");
+                tracing::warn!(%bucket, remote, key = key.as_str(), %error, "{on_parked}");
             }
             (Err(error), _) if !self.logged_down && self.window.is_down() && is_news("down") => {
                 self.logged_down = true;
-                tracing::warn!(%bucket, remote, %error, "a notification target is failing; its events wait");
+                tracing::warn!(%bucket, remote, %error, "{on_down}");
             }
-            (Ok(()), _) if self.logged_down => {
+            (Ok(SendReceipt::Confirmed), _) if self.logged_down => {
                 self.logged_down = false;
-                tracing::info!(%bucket, remote, "a notification target accepts events again");
+                tracing::info!(%bucket, remote, "{on_up}");
             }
             _ => {}
         }
-    }
-}
-
-/// The connection between a sender and its target.
-#[derive(Clone, Copy)]
-struct Outlet<'a> {
-    delivery: &'a Delivery,
-    assignment: &'a Assignment,
-}
-
-impl Outlet<'_> {
-    fn wants(self, rules: &BucketRules, change: &Change) -> bool {
-        rules.rules.matching(&self.assignment.reader.name, change).is_some()
-    }
-
-    async fn limits(self, delay: Duration) -> Option<TargetLimits> {
-        sleep(delay).await;
-        Some(self.delivery.targets.get(&self.assignment.reader.name).await.ok()?.limits())
-    }
-
-    fn slots(self, limits: TargetLimits) -> Slots {
-        let reader = &self.assignment.reader;
-        self.delivery.slots.slots(&reader.name, limits.in_flight, reader.bucket)
-    }
-
-    async fn send(self, job: Job, rules: Arc<BucketRules>, slot: Slot) -> (Job, Result<(), TargetError>) {
-        let result = self.call(&job.load, &rules).await;
-        drop(slot);
-        (job, result)
-    }
-
-    async fn call(self, load: &Load, rules: &BucketRules) -> Result<(), TargetError> {
-        let reader = &self.assignment.reader;
-        let target = self.delivery.targets.get(&reader.name).await?;
-        let source = EventSource { bucket: &rules.bucket, region: &self.delivery.region, cluster: rules.cluster };
-        let event_of = |change: &Change| {
-            let rule = rules.rules.matching(&reader.name, change)?;
-            Some(Event::of_change(&source, change, rule, target.format()))
-        };
-        let events: Vec<Event> = match load {
-            Load::Changes(changes) => changes.iter().filter_map(event_of).collect(),
-            Load::Scouted(change) => event_of(change).into_iter().collect(),
-            Load::Gap(gap) => vec![Event::of_gap(&source, reader.group, gap, target.format())],
-        };
-        // An operator may have lowered the limit since the job was taken.
-        for batch in events.chunks(target.limits().batch.max(1)) {
-            target.send(batch).await?;
-        }
-        Ok(())
     }
 }
 

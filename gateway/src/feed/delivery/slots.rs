@@ -1,7 +1,8 @@
 //! Limits a gateway's concurrent calls to each target, however many shards it sends for.
 //!
 //! Each bucket has one slot of its own, so that it makes progress while another bucket's events hang. The target's other
-//! slots are shared in order of arrival, and retries may use only half of them.
+//! slots are shared in order of arrival, and retries may use only half of them. Transfers of larger objects exchange their
+//! slot for one of a few others, so that they neither fill the memory nor delay small objects.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +12,13 @@ use holdfast_wire::id::BucketId;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::policy::{SMALL_MAX, SendPolicy};
 use super::window::Class;
+
+/// A transfer of at most this many bytes is of medium size.
+const MEDIUM_MAX: u64 = 16 << 20;
+const MEDIUM_TRANSFERS: usize = 16;
+const LARGE_TRANSFERS: usize = 4;
 
 /// The slots that are in use, by the target's name and limit.
 #[derive(Default)]
@@ -20,8 +27,11 @@ pub struct SlotRegistry(Mutex<BTreeMap<(String, usize), Weak<TargetSlots>>>);
 struct TargetSlots {
     shared: Arc<Semaphore>,
     retries: Arc<Semaphore>,
+    medium: Arc<Semaphore>,
+    large: Arc<Semaphore>,
     reserved: Mutex<BTreeMap<BucketId, Weak<Semaphore>>>,
-    successes: AtomicU64,
+    /// The number of successes of one bucket, or of all.
+    successes: Mutex<BTreeMap<Option<BucketId>, Weak<AtomicU64>>>,
 }
 
 /// One bucket's access to a target.
@@ -29,6 +39,7 @@ struct TargetSlots {
 pub struct Slots {
     target: Arc<TargetSlots>,
     reserved: Arc<Semaphore>,
+    successes: Arc<AtomicU64>,
 }
 
 /// Permission for one call.
@@ -38,14 +49,18 @@ pub struct Slot {
 }
 
 impl SlotRegistry {
-    pub fn slots(&self, target: &str, in_flight: usize, bucket: BucketId) -> Slots {
+    pub fn slots(&self, target: &str, in_flight: usize, bucket: BucketId, policy: SendPolicy) -> Slots {
         let target = shared_entry(&self.0, (target.to_owned(), in_flight), || TargetSlots {
             shared: Arc::new(Semaphore::new(in_flight.saturating_sub(1))),
             retries: Arc::new(Semaphore::new((in_flight / 2).max(1))),
+            medium: Arc::new(Semaphore::new(MEDIUM_TRANSFERS.min(in_flight.div_ceil(2)))),
+            large: Arc::new(Semaphore::new(LARGE_TRANSFERS.min(in_flight.div_ceil(2)))),
             reserved: Mutex::default(),
-            successes: AtomicU64::new(0),
+            successes: Mutex::default(),
         });
-        Slots { reserved: shared_entry(&target.reserved, bucket, || Semaphore::new(1)), target }
+        let scope = (!policy.buckets_share_health()).then_some(bucket);
+        let successes = shared_entry(&target.successes, scope, AtomicU64::default);
+        Slots { reserved: shared_entry(&target.reserved, bucket, || Semaphore::new(1)), successes, target }
     }
 }
 
@@ -63,13 +78,20 @@ impl Slots {
         Slot { _call: call, _retry: retry }
     }
 
+    /// Waits for permission to transfer `size` bytes, which is more than [`SMALL_MAX`].
+    pub async fn acquire_transfer(self, size: u64) -> Slot {
+        debug_assert!(size > SMALL_MAX);
+        let transfers = if size <= MEDIUM_MAX { &self.target.medium } else { &self.target.large };
+        Slot { _call: permit(transfers).await, _retry: None }
+    }
+
     /// The number of successful calls of all senders, which shows whether the target is up.
     pub fn successes(&self) -> u64 {
-        self.target.successes.load(Ordering::Relaxed)
+        self.successes.load(Ordering::Relaxed)
     }
 
     pub fn count_success(&self) {
-        self.target.successes.fetch_add(1, Ordering::Relaxed);
+        self.successes.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -101,14 +123,33 @@ mod tests {
     #[test]
     fn shards_share_the_limit_and_no_bucket_starves() {
         let registry = SlotRegistry::default();
-        let [first_shard, second_shard, other_bucket] = [1, 1, 2].map(|id| registry.slots("hook", 8, BucketId(id)));
+        let [first_shard, second_shard, other_bucket] =
+            [1, 1, 2].map(|id| registry.slots("hook", 8, BucketId(id), SendPolicy::Events));
         let retries = take_all(&first_shard, Class::Retry);
         let regular = take_all(&second_shard, Class::Regular);
         assert_eq!((retries.len(), regular.len()), (4, 4));
         assert!(take_all(&first_shard, Class::Regular).is_empty());
         assert_eq!(take_all(&other_bucket, Class::Regular).len(), 1);
-        assert_eq!(take_all(&registry.slots("queue", 8, BucketId(1)), Class::Regular).len(), 8);
+        assert_eq!(take_all(&registry.slots("queue", 8, BucketId(1), SendPolicy::Events), Class::Regular).len(), 8);
         drop(regular);
         assert_eq!(take_all(&first_shard, Class::Regular).len(), 4);
+    }
+
+    #[test]
+    fn large_transfers_are_few_and_leave_room_for_smaller_ones() {
+        let slots = SlotRegistry::default().slots("west", 64, BucketId(1), SendPolicy::Replication);
+        let take = |size| Vec::from_iter(std::iter::from_fn(|| slots.clone().acquire_transfer(size).now_or_never()));
+        let (large, medium) = (take(100 << 30), take(1 << 20));
+        assert_eq!((large.len(), medium.len(), take_all(&slots, Class::Regular).len()), (4, 16, 64));
+    }
+
+    #[test]
+    fn a_replicated_bucket_does_not_count_the_successes_of_another() {
+        for (policy, in_other_bucket) in [(SendPolicy::Events, 1), (SendPolicy::Replication, 0)] {
+            let registry = SlotRegistry::default();
+            let [own, other_shard, other_bucket] = [1, 1, 2].map(|id| registry.slots("west", 8, BucketId(id), policy));
+            own.count_success();
+            assert_eq!((other_shard.successes(), other_bucket.successes()), (1, in_other_bucket));
+        }
     }
 }

@@ -10,6 +10,7 @@ mod model;
 mod output;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use holdfast_wire::id::ObjectKey;
 use super::health::{Attempt, Health};
 use super::lanes::Lanes;
 use super::ledger::Ledger;
+use super::policy::SendPolicy;
 use super::rounds::Rounds;
 use super::scout::Scout;
 
@@ -26,7 +28,7 @@ use super::scout::Scout;
 const CAPACITY: usize = 3000;
 /// The number of parked changes that are read at a time.
 const PARKED_PAGE: u32 = 500;
-/// The interval between reports, and the longest time between two requests, which renew the lease.
+/// The longest time between two requests, which renew the lease.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a read of the backlog may delay the next page of parked changes.
 const WAIT_IN_ROUND: Duration = Duration::from_millis(100);
@@ -84,6 +86,14 @@ pub enum Load {
 }
 
 impl Load {
+    pub fn changes(&self) -> &[Change] {
+        match self {
+            Self::Changes(changes) => changes,
+            Self::Scouted(change) => std::slice::from_ref(change),
+            Self::Gap(_) => &[],
+        }
+    }
+
     /// The number of events.
     pub fn events(&self) -> usize {
         match self {
@@ -96,6 +106,9 @@ impl Load {
 /// The state of one sender.
 #[derive(Debug, Default)]
 pub struct Window {
+    policy: SendPolicy,
+    /// Why nothing may be sent at present.
+    halted: Option<String>,
     ledger: Ledger,
     lanes: Lanes,
     health: Health,
@@ -108,6 +121,10 @@ pub struct Window {
     read_at_success: u64,
     /// The same at the last probe from the window.
     read_at_probe: u64,
+    /// The time of the target's last success.
+    succeeded_at: Duration,
+    /// When to look for long transfers next.
+    detach_at: Duration,
     /// Whether the shard has shown a cursor behind the reported one, so that its pages cannot be trusted.
     diverged: bool,
     reported_error: Option<String>,
@@ -133,6 +150,10 @@ struct GapNotice {
 }
 
 impl Window {
+    pub fn new(policy: SendPolicy) -> Self {
+        Self { policy, ..Self::default() }
+    }
+
     pub fn is_down(&self) -> bool {
         self.health.is_down()
     }
@@ -142,8 +163,9 @@ impl Window {
         if self.diverged {
             return Some(Request::Release { failing: false });
         }
+        self.detach_long_transfers(now);
         let has_work = self.has_work();
-        let error = self.health.error().filter(|_| has_work);
+        let error = self.halted.as_deref().or(self.health.error()).filter(|_| has_work);
         let remind = error.is_some() && now >= self.report_at + ERROR_INTERVAL;
         let has_news = self.ledger.has_progress() || error != self.reported_error.as_deref() || remind;
         if has_work || has_news {
@@ -160,7 +182,8 @@ impl Window {
             return Some(Request::Release { failing: hand_back });
         }
         // The two kinds of pages take turns, so that a long round neither delays the backlog nor loses the lease.
-        if !self.lanes.has_parked()
+        if self.halted.is_none()
+            && !self.lanes.has_parked()
             && !self.rounds.has_just_read()
             && let Some(after) = self.rounds.next_page(now)
         {
@@ -172,13 +195,15 @@ impl Window {
     fn report(&mut self, error: Option<String>, now: Duration) -> Request {
         // The pages after this report no longer show the drained keys as parked.
         self.lanes.sweep();
-        (self.report_at, self.reported_error) = (now + INTERVAL, error.clone());
+        (self.report_at, self.reported_error) = (now + self.policy.report_interval(), error.clone());
         Request::Advance { progress: self.ledger.report(), error }
     }
 
     fn read_backlog(&mut self, now: Duration) -> Option<Request> {
         let (mut after, mut limit) = (self.ledger.read(), PAGE_MAX);
-        let mut wait = if self.report_at > now { self.report_at - now } else { INTERVAL };
+        // The results of the sends in flight cannot be reported while this request waits.
+        let longest = if self.lanes.is_empty() { INTERVAL } else { self.policy.report_interval() };
+        let mut wait = if self.report_at > now { self.report_at - now } else { longest };
         if self.lanes.has_parked() {
             wait = wait.min(WAIT_IN_ROUND);
         } else if self.rounds.has_parked() {
@@ -187,7 +212,9 @@ impl Window {
         if now < self.read_at {
             return None;
         }
-        if self.is_full() && self.health.is_down() && !self.health.is_cut_off() {
+        if self.halted.is_some() {
+            (limit, wait) = (1, Duration::ZERO);
+        } else if self.is_full() && self.health.is_down() && !self.health.is_cut_off() {
             after = self.scout.get_or_insert_with(|| Scout::new(after)).read;
         } else if self.is_full() {
             if now < self.poll_at && !self.rounds.has_just_read() {
@@ -212,6 +239,7 @@ impl Window {
     }
 
     fn has_work(&self) -> bool {
-        !self.lanes.is_empty() || self.ledger.held() > 0 || self.rounds.has_parked() || self.gap.pending.is_some()
+        let has_changes = !self.lanes.is_empty() || self.ledger.held() > 0 || self.rounds.has_parked();
+        has_changes || self.gap.pending.is_some() || self.halted.is_some()
     }
 }

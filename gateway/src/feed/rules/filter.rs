@@ -37,7 +37,9 @@ impl ChangeFilter {
 
     pub fn matches(&self, change: &Change) -> bool {
         let key = change.key.as_str();
-        self.types.contains(EventType::of(change)) && key.starts_with(&self.prefix) && key.ends_with(&self.suffix)
+        EventType::of(change).is_some_and(|kind| self.types.contains(kind))
+            && key.starts_with(&self.prefix)
+            && key.ends_with(&self.suffix)
     }
 }
 

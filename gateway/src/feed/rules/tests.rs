@@ -49,6 +49,7 @@ fn queues_topics_and_functions_name_remotes() {
     assert_eq!(matching("thumbs", ChangeKind::AclChanged), Some("f"));
     assert_eq!(matching("audit", ChangeKind::Covered), Some("t"));
     assert_eq!((matching("thumbs", ChangeKind::Removed), matching("audit", ChangeKind::Expired)), (None, None));
+    assert_eq!((matching("thumbs", ChangeKind::Differs), matching("thumbs", ChangeKind::Damaged)), (None, None));
 }
 
 #[test]

@@ -47,9 +47,15 @@ impl TargetRegistry {
         Ok(client)
     }
 
-    /// Waits until at least one target exists. An idle cluster gets no requests from this.
+    /// Waits until there is a target, or a store that a bucket could replicate to. An idle cluster gets no requests from
+    /// this.
     pub async fn until_any(&self) {
-        self.remotes.until_any_target().await;
+        self.remotes.until_any().await;
+    }
+
+    /// The number of requests that may be in flight to one store.
+    pub fn requests_per_remote(&self) -> u64 {
+        self.remotes.shared().requests_per_remote()
     }
 }
 

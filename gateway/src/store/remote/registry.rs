@@ -69,6 +69,12 @@ struct RegistrySnapshot {
     targets: Arc<BTreeMap<String, Remote>>,
 }
 
+impl RegistrySnapshot {
+    fn is_empty(&self) -> bool {
+        self.stores.is_empty() && self.targets.is_empty()
+    }
+}
+
 impl RemoteRegistry {
     /// The cluster's `secret` decrypts the remotes' credentials.
     pub fn new(source: Arc<dyn RemotesSource>, secret: &ClusterSecret, shared: Arc<RemoteShared>) -> Self {
@@ -91,14 +97,14 @@ impl RemoteRegistry {
         self.find(|known| known.targets.contains_key(name).then(|| known.targets.clone())).await
     }
 
-    /// Waits until there is a target of events. It queries the root group only after that has applied an entry.
-    pub async fn until_any_target(&self) {
+    /// Waits until there is a remote of any kind. It queries the root group only after that has applied an entry.
+    pub async fn until_any(&self) {
         loop {
             let progress = self.source.progress();
             if progress.is_none() || progress != self.known.lock().progress {
                 self.refresh(Instant::now(), true).await;
             }
-            if !self.known.lock().targets.is_empty() {
+            if !self.known.lock().is_empty() {
                 return;
             }
             sleep(CACHE_TTL).await;

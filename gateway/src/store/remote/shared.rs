@@ -74,6 +74,11 @@ impl RemoteShared {
         Self { read_timeout, ..self }
     }
 
+    /// The number of requests that may be in flight to one remote.
+    pub fn requests_per_remote(&self) -> u64 {
+        (self.limits.max_in_flight / 4).max(1)
+    }
+
     pub fn nets(&self) -> &dyn RemoteNets {
         &*self.nets
     }

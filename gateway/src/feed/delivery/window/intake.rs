@@ -8,13 +8,20 @@ use holdfast_wire::planted::PlantedBug;
 
 use super::Window;
 use crate::feed::delivery::lanes::Queued;
+use crate::feed::delivery::policy::{SMALL_MAX, SendPolicy};
 
 /// The pause after a small page, which lets the next one collect several changes.
 const LINGER: Duration = Duration::from_millis(15);
+/// The interval at which a halted sender asks whether the bucket has changed.
+const HALTED_POLL: Duration = Duration::from_secs(1);
 
 impl Window {
     /// Takes the page that was requested with `after`. `wanted` says whether a rule takes a change.
     pub fn accept_backlog(&mut self, after: u64, page: BacklogPage, wanted: impl Fn(&Change) -> bool, now: Duration) {
+        if self.halted.is_some() {
+            self.read_at = now + HALTED_POLL;
+            return;
+        }
         self.read_at = now + LINGER;
         if page.cursor < self.ledger.cursor() {
             self.diverged = true;
@@ -43,7 +50,9 @@ impl Window {
         } else if let Some(scout) = self.scout.as_mut().filter(|scout| scout.read == start) {
             for (change, parked) in changes {
                 let blocked = parked || self.lanes.contains(&change.key) || self.ledger.is_parking(&change.key);
-                scout.pass(change, blocked);
+                // A scouted change is sent twice, which is too expensive for a large one.
+                let is_large = self.policy.data_size(&change) > SMALL_MAX;
+                scout.pass(change, blocked || is_large);
             }
             scout.read = page.upto.max(start);
         }
@@ -61,8 +70,14 @@ impl Window {
 
     /// Takes a page of parked changes, and queues one attempt for each key.
     pub fn accept_parked(&mut self, page: ParkedPage, wanted: impl Fn(&Change) -> bool, now: Duration) {
+        if self.halted.is_some() {
+            return;
+        }
         let cut = self.rounds.read(&page);
-        let mut changes = page.changes.into_iter().peekable();
+        // A detached transfer may have ended while the page was being read.
+        let mut changes = page.changes;
+        changes.retain(|parked| !self.ledger.is_unparking(parked.change.id));
+        let mut changes = changes.into_iter().peekable();
         while let Some(key) = changes.peek().map(|parked| parked.change.key.clone()) {
             let of_key: Vec<_> = std::iter::from_fn(|| changes.next_if(|parked| parked.change.key == key)).collect();
             // Only another sender can have parked a change beyond the cursor, and it may also be in this window.
@@ -91,8 +106,20 @@ impl Window {
         }
     }
 
+    /// Starts over after a change of rules. While there is a reason to be `halted`, the backlog is left untouched and
+    /// the reason is reported as the error.
+    pub fn change_rules(&mut self, halted: Option<String>, now: Duration) {
+        self.rewind(now);
+        self.halted = halted;
+        // The destination may be another one now, or a demotion may be waiting.
+        if self.policy == SendPolicy::Replication {
+            self.health.probe_by(now);
+            self.rounds.hurry(now);
+        }
+    }
+
     /// Forgets all changes that wait to be sent, so that they are read and judged again.
-    pub fn rewind(&mut self, now: Duration) {
+    fn rewind(&mut self, now: Duration) {
         if self.lanes.has_parked() {
             self.rounds.expect_newcomer(now);
         }

@@ -2,6 +2,8 @@
 //!
 //! * *told*: a change leaves the backlog or the parked ones only if it is confirmed, lost in a gap, or not wanted;
 //! * *told in order*: a change arrives only after all earlier ones of its key that are wanted and not lost.
+//!
+//! With replication, a send confirms all changes that its key had when it began, and only once it has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,15 +14,24 @@ use holdfast_wire::feed::{
 use holdfast_wire::id::ObjectKey;
 
 use super::{CAPACITY, Class, Job, Load, Request, Window};
+use crate::feed::delivery::outcome::{SendError, SendFault, SendReceipt, SendResult};
+use crate::feed::delivery::policy::SendPolicy;
 use crate::feed::fixtures;
 use crate::feed::target::{SEND_TIMEOUT, TargetError};
 
 const TICK: Duration = Duration::from_millis(10);
 const IN_FLIGHT: usize = 32;
+/// How long the replication of an object takes, and of one whose key contains `huge`.
+const ROUND_TRIP: Duration = Duration::from_millis(50);
+const LONG_TRANSFER: Duration = Duration::from_secs(45);
 
 /// The rule takes all keys but those that start with `skip`.
 fn wanted(change: &Change) -> bool {
     !change.key.as_str().starts_with("skip")
+}
+
+fn is_huge(change: &Change) -> bool {
+    change.key.as_str().contains("huge")
 }
 
 #[derive(Default)]
@@ -92,6 +103,7 @@ impl Shard {
 }
 
 /// The receiver rejects keys that start with `bad` and hangs on those that start with `slow`, until it is mended.
+/// Until then, keys that start with `sealed` cannot be sent. Those that start with `gone` need no call.
 #[derive(Default)]
 pub struct Receiver {
     /// The result of every call during an outage.
@@ -112,17 +124,13 @@ impl Receiver {
         self.owed.iter().filter(|(key, _)| key.as_str().starts_with(prefix)).map(|(_, ids)| ids.len()).sum()
     }
 
-    fn settle(&mut self, change: &Change) {
-        self.settled.insert(change.id);
-        self.owed.entry(change.key.clone()).or_default().remove(&change.id);
+    fn settle(&mut self, key: &ObjectKey, id: ChangeId) {
+        self.settled.insert(id);
+        self.owed.entry(key.clone()).or_default().remove(&id);
     }
 
-    fn call(&mut self, load: &Load, now: Duration) -> Result<(), TargetError> {
-        let changes = match load {
-            Load::Changes(changes) => &changes[..],
-            Load::Scouted(change) => std::slice::from_ref(change),
-            Load::Gap(_) => &[],
-        };
+    fn call(&mut self, load: &Load, now: Duration) -> SendResult {
+        let changes = load.changes();
         let keys: Vec<_> = changes.iter().map(|change| change.key.as_str().to_owned()).collect();
         assert!(load.events() > 0 && keys.len() == BTreeSet::from_iter(&keys).len() && changes.iter().all(wanted));
         for change in changes {
@@ -131,15 +139,14 @@ impl Receiver {
         }
         let has = |prefix: &str| !self.mended && keys.iter().any(|key| key.starts_with(prefix));
         let result = match self.outage.clone() {
-            Some(error) => Err(error),
-            None if has("slow") => Err(TargetError::TimedOut),
-            None if has("bad") => Err(TargetError::Rejected("status 400".to_owned())),
-            None => Ok(()),
+            _ if has("sealed") => Err(SendError { fault: SendFault::Change, message: "unsendable".to_owned() }),
+            _ if has("gone") => Ok(SendReceipt::Unneeded),
+            Some(error) => Err(error.into()),
+            None if has("slow") => Err(TargetError::TimedOut.into()),
+            None if has("bad") => Err(TargetError::Rejected("status 400".to_owned()).into()),
+            None => Ok(SendReceipt::Confirmed),
         };
-        if result.is_ok() {
-            changes.iter().for_each(|change| self.settle(change));
-            self.gaps += usize::from(changes.is_empty());
-        }
+        self.gaps += usize::from(result.is_ok() && changes.is_empty());
         self.calls.push((now, keys));
         result
     }
@@ -165,7 +172,28 @@ pub struct Sender {
     now: Duration,
     request: Option<(Request, Duration)>,
     response: Option<Response>,
-    sends: Vec<(Duration, Class, Job, Result<(), TargetError>)>,
+    sends: Vec<ModelCall>,
+}
+
+impl Sender {
+    pub fn new(policy: SendPolicy) -> Self {
+        Self { window: Window::new(policy), ..Self::default() }
+    }
+
+    /// Changes the rules, with a reason to halt or without.
+    pub fn change_rules(&mut self, halted: Option<&str>) {
+        self.window.change_rules(halted.map(str::to_owned), self.now);
+    }
+}
+
+/// A send in flight.
+struct ModelCall {
+    ends: Duration,
+    class: Class,
+    job: Job,
+    result: SendResult,
+    /// The changes that have arrived when it ends.
+    covered: Vec<(ObjectKey, ChangeId)>,
 }
 
 #[derive(Default)]
@@ -174,6 +202,7 @@ pub struct World {
     pub receiver: Receiver,
     pub senders: Vec<Sender>,
     pub batch: usize,
+    pub policy: SendPolicy,
     pub now: Duration,
     reports: Vec<Progress>,
 }
@@ -183,14 +212,22 @@ impl World {
         Self { senders: std::iter::repeat_with(Sender::default).take(senders).collect(), batch, ..Self::default() }
     }
 
+    pub fn replicating(senders: usize) -> Self {
+        let policy = SendPolicy::Replication;
+        Self { senders: (0..senders).map(|_| Sender::new(policy)).collect(), batch: 1, policy, ..Self::default() }
+    }
+
     /// Appends one log entry that changes these keys.
     pub fn write(&mut self, keys: &[&str]) {
         let index = self.shard.last() + 2;
         for (number, key) in (0..).zip(keys) {
-            let change = Change { id: ChangeId { index, number }, ..fixtures::change(ChangeKind::Put, key) };
+            let mut change = Change { id: ChangeId { index, number }, ..fixtures::change(ChangeKind::Put, key) };
+            if is_huge(&change) {
+                change.size = 100 << 30;
+            }
             self.receiver.owed.entry(change.key.clone()).or_default().insert(change.id);
             if !wanted(&change) {
-                self.receiver.settle(&change);
+                self.receiver.settle(&change.key, change.id);
             }
             self.shard.changes.push(change);
         }
@@ -205,7 +242,7 @@ impl World {
     pub fn overflow(&mut self, changes: usize) {
         let rest = self.shard.after(self.shard.cursor);
         let Some(to) = rest.iter().take(changes).next_back().map(|change| change.id.index) else { return };
-        rest.iter().take_while(|change| change.id.index <= to).for_each(|change| self.receiver.settle(change));
+        rest.iter().take_while(|change| change.id.index <= to).for_each(|it| self.receiver.settle(&it.key, it.id));
         self.shard.cursor = to;
         self.shard.gap = Some(Gap { index: to, time_ms: 1, lost: 1, cause: GapCause::Overflow, announced: false });
     }
@@ -268,16 +305,39 @@ impl World {
 
     fn talk_to_receiver(&mut self, sender: &mut Sender) {
         let now = sender.now;
-        for (_, _, job, result) in sender.sends.extract_if(.., |(ends, ..)| *ends <= now) {
-            sender.window.settle(job, &result, now, now.as_millis() as u64 * 7919);
+        for call in sender.sends.extract_if(.., |call| call.ends <= now) {
+            call.covered.iter().for_each(|(key, id)| self.receiver.settle(key, *id));
+            sender.window.settle(call.job, &call.result, now, now.as_millis() as u64 * 7919);
         }
         for (class, limit) in [(Class::Retry, IN_FLIGHT / 2), (Class::Regular, IN_FLIGHT)] {
-            while sender.sends.len() < IN_FLIGHT && sender.sends.iter().filter(|send| send.1 == class).count() < limit {
+            while sender.sends.len() < IN_FLIGHT && sender.sends.iter().filter(|it| it.class == class).count() < limit {
                 let Some(job) = sender.window.take(class, self.batch, now) else { break };
-                let result = self.receiver.call(&job.load, self.now);
-                let takes = if result == Err(TargetError::TimedOut) { SEND_TIMEOUT } else { TICK };
-                sender.sends.push((now + takes, class, job, result));
+                assert!(sender.window.halted.is_none(), "a halted sender sends nothing");
+                if let Load::Changes(changes) = &job.load {
+                    let running = sender.sends.iter().filter(|call| matches!(call.job.load, Load::Changes(_)));
+                    let mut running = running.flat_map(|call| call.job.load.changes());
+                    assert!(!running.any(|it| changes.iter().any(|new| new.key == it.key)), "{changes:?} runs twice");
+                }
+                sender.sends.push(self.call(class, job, now));
             }
         }
+    }
+
+    fn call(&mut self, class: Class, job: Job, now: Duration) -> ModelCall {
+        let (result, changes) = (self.receiver.call(&job.load, self.now), job.load.changes());
+        let mut covered = Vec::new();
+        for Change { key, id, .. } in changes.iter().filter(|_| result.is_ok()) {
+            match self.policy {
+                SendPolicy::Events => self.receiver.settle(key, *id),
+                SendPolicy::Replication => covered.extend(self.receiver.owed[key].iter().map(|id| (key.clone(), *id))),
+            }
+        }
+        let takes = match (&result, self.policy) {
+            (Err(SendError { fault: SendFault::Unanswered, .. }), _) => SEND_TIMEOUT,
+            (_, SendPolicy::Events) => TICK,
+            _ if self.receiver.outage.is_none() && changes.iter().any(is_huge) => LONG_TRANSFER,
+            _ => ROUND_TRIP,
+        };
+        ModelCall { ends: now + takes, class, job, result, covered }
     }
 }

@@ -7,10 +7,10 @@ use holdfast_wire::feed::{Change, ERROR_MAX};
 use holdfast_wire::id::ObjectKey;
 
 use super::{Class, GapNotice, Job, Load, Window};
-use crate::feed::delivery::health::{Attempt, is_unreachable, probe_delay};
+use crate::feed::delivery::health::{Attempt, probe_delay};
 use crate::feed::delivery::lanes::{Queued, Verdict};
+use crate::feed::delivery::outcome::{SendError, SendFault, SendReceipt, SendResult};
 use crate::feed::delivery::scout::Scout;
-use crate::feed::target::TargetError;
 
 /// Where the next job comes from.
 enum Source {
@@ -45,6 +45,9 @@ impl Window {
     }
 
     fn source(&self, class: Class, now: Duration) -> Option<Source> {
+        if self.halted.is_some() {
+            return None;
+        }
         if class == Class::Retry {
             let due = |attempt: &Attempt| {
                 self.health.admits(*attempt) && self.lanes.retry_at(*attempt).is_some_and(|due| due <= now)
@@ -69,6 +72,9 @@ impl Window {
     /// Rotates through all kinds of keys, because any run of them may consist of bad events.
     fn take_probe(&mut self, now: Duration) -> Load {
         let turn = self.health.begin_probe(self.has_untried());
+        if let Some(interval) = self.policy.probe_interval() {
+            self.health.probe_by(now + interval);
+        }
         let scout = self.scout.as_mut().filter(|scout| turn % 4 == 3 || turn.is_multiple_of(2) && scout.has_untried());
         if let Some(change) = scout.and_then(Scout::probe) {
             return Load::Scouted(change);
@@ -99,29 +105,46 @@ impl Window {
         if let Some(scout) = &mut self.scout {
             scout.target_succeeded();
         }
-        self.read_at_success = self.ledger.read();
+        (self.read_at_success, self.succeeded_at) = (self.ledger.read(), now);
         self.health.succeeded(now);
     }
 
     /// Records the result of a job. Returns the key that is parked because of it, if any. `random` must be uniform.
-    pub fn settle(
-        &mut self,
-        job: Job,
-        result: &Result<(), TargetError>,
-        now: Duration,
-        random: u64,
-    ) -> Option<ObjectKey> {
-        let Err(error) = result else {
-            self.confirm(job.load);
-            self.target_succeeded(now);
-            return None;
-        };
+    pub fn settle(&mut self, job: Job, result: &SendResult, now: Duration, random: u64) -> Option<ObjectKey> {
+        let (mut attempt, mut parked) = (Attempt::Suspect, None);
+        if !self.settle_detached(&job.load, result, now) {
+            match result {
+                Ok(_) => self.confirm(job.load),
+                Err(error) => (attempt, parked) = self.fail(job.load, error, now, random),
+            }
+        }
+        match result {
+            Ok(SendReceipt::Confirmed) => self.target_succeeded(now),
+            Ok(SendReceipt::Unneeded) | Err(SendError { fault: SendFault::Change, .. }) => {
+                // The probe has shown nothing, so the next one need not wait.
+                if job.probe {
+                    self.health.probe_by(now);
+                }
+            }
+            Err(error) => {
+                let planned = self.health.is_down().then(|| self.health.probe_at());
+                self.health.failed(error, attempt, job.probe, now, random);
+                if let Some(interval) = self.policy.probe_interval() {
+                    self.health.probe_by(planned.unwrap_or(now + interval));
+                }
+            }
+        }
+        parked
+    }
+
+    /// Schedules a retry or parks. Returns what was known about the changes, and the key that is newly parked.
+    fn fail(&mut self, load: Load, error: &SendError, now: Duration, random: u64) -> (Attempt, Option<ObjectKey>) {
         // A success earns every change that was then in the window one attempt, however many of them fail. Otherwise a
         // long run of bad events would be tried at the pace of probes.
-        let earned = !is_unreachable(error)
-            && matches!(&job.load, Load::Changes(sent) if sent.iter().all(|it| it.id.index <= self.read_at_success));
+        let earned = error.fault != SendFault::Outage
+            && matches!(&load, Load::Changes(sent) if sent.iter().all(|it| it.id.index <= self.read_at_success));
         let mut parked = None;
-        let attempt = match job.load {
+        let attempt = match load {
             Load::Scouted(_) => Attempt::First,
             Load::Gap(_) => {
                 self.gap.due = now + probe_delay(self.gap.failures, random);
@@ -129,10 +152,10 @@ impl Window {
                 Attempt::Suspect
             }
             Load::Changes(changes) => match &changes[..] {
-                [Change { key, .. }] => match self.lanes.failed(key, error, &self.health, now) {
+                [Change { key, .. }] => match self.lanes.failed(key, error.fault, &self.health, now) {
                     Verdict::Retry(attempt) => attempt,
                     Verdict::Park(queue) => {
-                        parked = self.park(queue, error, now);
+                        parked = self.park(queue, &error.message, now);
                         Attempt::Suspect
                     }
                 },
@@ -142,9 +165,7 @@ impl Window {
                 }
             },
         };
-        let attempt = if earned && attempt == Attempt::First { Attempt::Repeat } else { attempt };
-        self.health.failed(error, attempt, job.probe, now, random);
-        parked
+        (if earned && attempt == Attempt::First { Attempt::Repeat } else { attempt }, parked)
     }
 
     fn confirm(&mut self, load: Load) {
@@ -156,7 +177,8 @@ impl Window {
                 self.ledger.announce(gap.index);
             }
             Load::Changes(changes) => {
-                for Queued { change, parked } in changes.iter().filter_map(|sent| self.lanes.confirmed(&sent.key)) {
+                let done = changes.iter().flat_map(|sent| self.lanes.confirmed(&sent.key, self.policy));
+                for Queued { change, parked } in done {
                     if parked.is_some() {
                         self.ledger.unpark(change);
                         self.rounds.delivered();
@@ -169,10 +191,9 @@ impl Window {
     }
 
     /// Sets a lane aside. Returns its key unless that was parked already.
-    fn park(&mut self, mut queue: VecDeque<Queued>, error: &TargetError, now: Duration) -> Option<ObjectKey> {
+    pub(super) fn park(&mut self, mut queue: VecDeque<Queued>, error: &str, now: Duration) -> Option<ObjectKey> {
         let Queued { change, parked } = queue.pop_front()?;
-        let (key, mut error) = (change.key.clone(), error.to_string());
-        error.truncate(error.floor_char_boundary(ERROR_MAX));
+        let (key, error) = (change.key.clone(), stored_error(error));
         for behind in queue.into_iter().filter(|queued| queued.parked.is_none()) {
             self.ledger.park(behind.change, String::new());
         }
@@ -187,4 +208,9 @@ impl Window {
         self.rounds.skip(&key);
         None
     }
+}
+
+/// The error as a shard stores it.
+pub(super) fn stored_error(error: &str) -> String {
+    error[..error.floor_char_boundary(ERROR_MAX)].to_owned()
 }

@@ -1,3 +1,5 @@
+mod replication;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -222,6 +224,7 @@ enum Step {
     Crash(usize),
     Pause(usize, bool),
     NewRules(usize),
+    Halt(usize),
     Outage(Option<usize>),
     Mend(bool),
     Retry,
@@ -229,15 +232,14 @@ enum Step {
     Replay(usize),
 }
 
-fn step() -> impl Strategy<Value = Step> {
-    let keys = vec!["good-1", "good-2", "good-3", "bad-1", "bad-2", "slow", "skip"];
+fn step(keys: Vec<&'static str>) -> impl Strategy<Value = Step> {
     prop_oneof![
         10 => proptest::collection::vec(proptest::sample::select(keys), 1..3).prop_map(Step::Write),
         6 => (1..60_u64).prop_map(Step::Run),
         4 => (500..6000_u64).prop_map(Step::Run),
         1 => (0..2_usize).prop_map(Step::Crash),
         3 => (0..2_usize, any::<bool>()).prop_map(|(sender, paused)| Step::Pause(sender, paused)),
-        1 => (0..2_usize).prop_map(Step::NewRules),
+        1 => (0..6_usize).prop_map(|choice| if choice < 2 { Step::Halt(choice) } else { Step::NewRules(choice % 2) }),
         1 => proptest::option::of(0..3_usize).prop_map(Step::Outage),
         2 => any::<bool>().prop_map(Step::Mend),
         1 => Just(Step::Retry),
@@ -248,40 +250,68 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// Replaces the senders that have released the reader, as a claim does.
 fn claim(world: &mut World) {
-    world.senders.iter_mut().filter(|sender| sender.released.is_some()).for_each(|sender| *sender = Sender::default());
+    let released = world.senders.iter_mut().filter(|sender| sender.released.is_some());
+    released.for_each(|sender| *sender = Sender::new(world.policy));
+}
+
+/// Takes the steps, then mends everything and expects the backlog to drain.
+fn play(mut world: World, steps: Vec<Step>) {
+    let mut halted = [false; 2];
+    for step in steps {
+        match step {
+            Step::Write(keys) => world.write(&keys),
+            Step::Run(ms) => world.run_ms(ms),
+            Step::Crash(sender) => world.senders[sender] = Sender::new(world.policy),
+            Step::Pause(sender, paused) => world.senders[sender].paused = paused,
+            Step::NewRules(sender) => world.senders[sender].change_rules(None),
+            Step::Halt(sender) => {
+                halted[sender] = true;
+                world.senders[sender].change_rules(Some("suspended"));
+            }
+            Step::Outage(kind) => world.receiver.outage = kind.map(|kind| outages()[kind].clone()),
+            Step::Mend(mended) => world.receiver.mended = mended,
+            Step::Retry => world.shard.retries += 1,
+            Step::Overflow(changes) => world.overflow(changes),
+            Step::Replay(choice) => world.replay(choice),
+        }
+        claim(&mut world);
+    }
+    (world.receiver.outage, world.receiver.mended) = (None, true);
+    for (sender, halted) in world.senders.iter_mut().zip(halted) {
+        sender.paused = false;
+        if halted {
+            sender.change_rules(None);
+        }
+    }
+    let deadline = world.now + Duration::from_secs(700);
+    while world.shard.cursor < world.shard.last() || !world.shard.parked.is_empty() || world.shard.gap.is_some() {
+        assert!(world.now < deadline, "delivery is stuck");
+        world.run_ms(1000);
+        claim(&mut world);
+    }
+    assert_eq!(world.receiver.owed(""), 0);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn two_senders_that_crash_at_any_point_tell_everything_in_order(
-        steps in proptest::collection::vec(step(), 1..100),
+        steps in proptest::collection::vec(
+            step(vec!["good-1", "good-2", "good-3", "bad-1", "bad-2", "slow", "skip"]),
+            1..100,
+        ),
         batch in 1..4_usize,
     ) {
-        let mut world = World::new(2, batch);
-        for step in steps {
-            match step {
-                Step::Write(keys) => world.write(&keys),
-                Step::Run(ms) => world.run_ms(ms),
-                Step::Crash(sender) => world.senders[sender] = Sender::default(),
-                Step::Pause(sender, paused) => world.senders[sender].paused = paused,
-                Step::NewRules(sender) => world.senders[sender].window.rewind(Duration::ZERO),
-                Step::Outage(kind) => world.receiver.outage = kind.map(|kind| outages()[kind].clone()),
-                Step::Mend(mended) => world.receiver.mended = mended,
-                Step::Retry => world.shard.retries += 1,
-                Step::Overflow(changes) => world.overflow(changes),
-                Step::Replay(choice) => world.replay(choice),
-            }
-            claim(&mut world);
-        }
-        (world.receiver.outage, world.receiver.mended) = (None, true);
-        world.senders.iter_mut().for_each(|sender| sender.paused = false);
-        let deadline = world.now + Duration::from_secs(700);
-        while world.shard.cursor < world.shard.last() || !world.shard.parked.is_empty() || world.shard.gap.is_some() {
-            assert!(world.now < deadline, "delivery is stuck");
-            world.run_ms(1000);
-            claim(&mut world);
-        }
-        assert_eq!(world.receiver.owed(""), 0);
+        play(World::new(2, batch), steps);
+    }
+
+    #[test]
+    fn two_senders_that_crash_at_any_point_replicate_everything(
+        steps in proptest::collection::vec(
+            step(vec!["good-1", "good-2", "huge", "bad-huge", "bad", "slow", "sealed", "gone", "skip"]),
+            1..100,
+        ),
+    ) {
+        play(World::replicating(2), steps);
     }
 }

@@ -44,7 +44,9 @@ fn input(kind: TargetKind, url: &str) -> TargetInput {
 fn events(keys: &[&str]) -> Vec<Event> {
     let bucket = bucket();
     let source = EventSource { bucket: &bucket, region: "us-east-1", cluster: ClusterId(1) };
-    keys.iter().map(|key| Event::of_change(&source, &change(ChangeKind::Put, key), "r", EventFormat::Aws)).collect()
+    keys.iter()
+        .map(|key| Event::of_change(&source, &change(ChangeKind::Put, key), "r", EventFormat::Aws).unwrap())
+        .collect()
 }
 
 /// Opens a target, and listens at `server:1`.

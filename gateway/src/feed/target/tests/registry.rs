@@ -103,14 +103,17 @@ async fn targets_and_stores_cannot_be_used_as_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_for_the_first_target_does_not_poll_the_root_group() {
-    let (root, _, targets) = Root::start();
-    assert!(timeout(60 * SECOND, targets.until_any()).await.is_err());
-    assert_eq!(root.0.lock().requests, 1);
-    let add = async {
-        sleep(10 * SECOND).await;
-        root.set("thumbs", webhook("thumbs", "http://a"));
-    };
-    let (waited, ()) = tokio::join!(timeout(11 * SECOND, targets.until_any()), add);
-    assert!(waited.is_ok());
+async fn waiting_for_the_first_target_or_store_does_not_poll_the_root_group() {
+    let store = Remote { settings: Default::default(), ..webhook("first", "http://a") };
+    for remote in [webhook("first", "http://a"), store] {
+        let (root, _, targets) = Root::start();
+        assert!(timeout(60 * SECOND, targets.until_any()).await.is_err());
+        assert_eq!(root.0.lock().requests, 1);
+        let add = async {
+            sleep(10 * SECOND).await;
+            root.set("first", remote);
+        };
+        let (waited, ()) = tokio::join!(timeout(11 * SECOND, targets.until_any()), add);
+        assert!(waited.is_ok());
+    }
 }

@@ -1,0 +1,47 @@
+//! The result of a send, reduced to what the window needs to know. Pure.
+
+use crate::feed::target::TargetError;
+
+pub type SendResult = Result<SendReceipt, SendError>;
+
+/// What a send that succeeded says about the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SendReceipt {
+    /// The target has confirmed it, and is therefore up.
+    Confirmed,
+    /// Nothing is left to do, but the target may not have been asked to take anything.
+    Unneeded,
+}
+
+/// What a failure says about the target and the changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SendFault {
+    /// The target takes nothing at present, so the failure says nothing about the changes.
+    Outage,
+    /// The target has refused. Only other sends can tell whether it refuses everything.
+    Rejected,
+    /// Like `Rejected`, if there was no response.
+    Unanswered,
+    /// This change cannot be sent, which says nothing about the target.
+    Change,
+}
+
+/// A failed send.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct SendError {
+    pub fault: SendFault,
+    /// The text for operators.
+    pub message: String,
+}
+
+impl From<TargetError> for SendError {
+    fn from(error: TargetError) -> Self {
+        let fault = match error {
+            TargetError::Unreachable(_) | TargetError::Unconfigured(_) => SendFault::Outage,
+            TargetError::Rejected(_) => SendFault::Rejected,
+            TargetError::TimedOut => SendFault::Unanswered,
+        };
+        Self { fault, message: error.to_string() }
+    }
+}
