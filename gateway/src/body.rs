@@ -252,6 +252,13 @@ impl Intake {
         Ok((if all.is_empty() { first } else { all.freeze() }, received))
     }
 
+    /// Reads and verifies the whole body without keeping it.
+    pub async fn digest(self) -> Result<ReceivedBody, IntakeError> {
+        let (stream, verification) = self.stream();
+        stream.for_each(|_| ready(())).await;
+        verification.take().unwrap_or(Err(IntakeError::Incomplete))
+    }
+
     /// Returns the body as a stream for the router, and a handle that holds the result of the verification once the
     /// stream has ended.
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {

@@ -4,6 +4,7 @@ use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::object::Summary;
+use holdfast_wire::replication::ReplicationRefusal;
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal};
 use http::header::{ALLOW, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderName, LAST_MODIFIED, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -87,6 +88,7 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::BucketState(conflict) => custom("InvalidBucketState", StatusCode::CONFLICT, conflict.to_string()),
         RootRefusal::QuotaExceeded => quota_exceeded(),
         RootRefusal::Feed(refusal) => of_feed(&refusal),
+        RootRefusal::Replication(refusal) => of_replication(&refusal),
         RootRefusal::NoSuchNode
         | RootRefusal::TooFewNodes
         | RootRefusal::Identity(_)
@@ -106,6 +108,36 @@ pub fn of_feed(refusal: &FeedRefusal) -> S3Error {
         FeedRefusal::TooEarly(reason) => {
             tracing::warn!(reason, "refused to enable a change feed before the rolling upgrade has finished");
             return s3_error!(InvalidRequest, "Events are not available until every node has been upgraded.");
+        }
+    };
+    S3Error::with_message(code, refusal.to_string())
+}
+
+/// The S3 error for a refused change to a bucket's replication.
+pub fn of_replication(refusal: &ReplicationRefusal) -> S3Error {
+    let code = match refusal {
+        ReplicationRefusal::NoDestination(_) | ReplicationRefusal::AmbiguousDestination(_) => {
+            S3ErrorCode::InvalidRequest
+        }
+        ReplicationRefusal::Elsewhere => S3ErrorCode::NotImplemented,
+        ReplicationRefusal::NotReplicated => S3ErrorCode::ReplicationConfigurationNotFoundError,
+        // The reason names nodes, which only operators may learn.
+        ReplicationRefusal::TooEarly(reason) => {
+            tracing::warn!(reason, "refused to start replication before the rolling upgrade has finished");
+            return s3_error!(InvalidRequest, "Replication is not available until every node has been upgraded.");
+        }
+        ReplicationRefusal::Moving
+        | ReplicationRefusal::Role(_)
+        | ReplicationRefusal::Suspended
+        | ReplicationRefusal::Paired
+        | ReplicationRefusal::NotStandby(_)
+        | ReplicationRefusal::NotPrimary(_)
+        | ReplicationRefusal::OtherPartner
+        | ReplicationRefusal::EraOver(_)
+        | ReplicationRefusal::NoEraLeft
+        | ReplicationRefusal::DemotionOver
+        | ReplicationRefusal::PassRunning => {
+            return custom("InvalidBucketState", StatusCode::CONFLICT, refusal.to_string());
         }
     };
     S3Error::with_message(code, refusal.to_string())
@@ -139,10 +171,19 @@ fn of_shard(refusal: Refusal) -> S3Error {
         Refusal::PartTooSmall { .. } => s3_error!(EntityTooSmall),
         Refusal::QuotaExceeded => quota_exceeded(),
         Refusal::BacklogFull => retry_later(
-            "The bucket has too many undelivered events for a strict notification target. Writes resume when the \
-             target has caught up.",
+            "The bucket has too many undelivered changes for a strict notification target or replication \
+             destination. Writes resume when it has caught up.",
         ),
+        Refusal::Standby => {
+            s3_error!(AccessDenied, "The bucket is a read-only standby. Send writes to its primary site.")
+        }
+        Refusal::Fenced => s3_error!(
+            AccessDenied,
+            "The bucket is fenced after a failover or restore. It takes no writes until an operator promotes it."
+        ),
+        Refusal::Demoting => retry_later("Writes are paused while the bucket is switched to its other site."),
         Refusal::SourceChanged
+        | Refusal::Replica(_)
         | Refusal::WrongShard
         | Refusal::Moved(_)
         | Refusal::Elsewhere
@@ -257,6 +298,7 @@ mod tests {
             RouteError::Refused(Refusal::SourceChanged),
             RouteError::Refused(Refusal::WrongShard),
             RouteError::Refused(Refusal::BacklogFull),
+            RouteError::Refused(Refusal::Demoting),
         ] {
             let error = of_route(error);
             assert_eq!(error.code(), &S3ErrorCode::SlowDown);
@@ -280,6 +322,19 @@ mod tests {
         );
         assert_eq!(answer(of_route(RouteError::Root(RootRefusal::BucketNotEmpty))), ("BucketNotEmpty".into(), 409));
         assert_eq!(answer(of_route(RouteError::Aborted)), ("IncompleteBody".into(), 400));
+    }
+
+    #[test]
+    fn a_bucket_that_is_not_the_primary_says_why_it_refuses() {
+        for (refusal, word) in [(Refusal::Standby, "standby"), (Refusal::Fenced, "fenced")] {
+            let error = of_route(RouteError::Refused(refusal));
+            assert!(error.message().unwrap().contains(word));
+            assert_eq!(answer(error), ("AccessDenied".into(), 403));
+        }
+        let paired = of_route(RouteError::Root(RootRefusal::Replication(ReplicationRefusal::Paired)));
+        assert_eq!(answer(paired), ("InvalidBucketState".into(), 409));
+        let early = of_replication(&ReplicationRefusal::TooEarly("node-7 is too old".to_owned()));
+        assert!(!early.message().unwrap().contains("node-7"));
     }
 
     #[test]

@@ -28,6 +28,6 @@ pub use self::location::Stores;
 pub(crate) use self::location::{LEASE, Location};
 pub use self::object::{
     BYTES_MAX, ByteRange, ByteStream, IMPORT_MARKS, ObjectHead, ObjectIndex, ObjectSink, ObjectStore, PartPlan,
-    PartSize, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers, tagging_header,
+    PartSize, SOURCE_MARK, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers, tagging_header,
 };
 pub use self::remote_error::{RemoteError, RemoteRequestError};

@@ -8,6 +8,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Object};
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListVersions, VersionPage};
+use holdfast_wire::sealed::SealedBy;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::error::StoreError;
@@ -32,6 +33,9 @@ pub const STORAGE_CLASSES: [&str; 10] = [
 
 /// The user metadata with which `holdfast import` marks its copies: the source's ETag, and a hash of its attributes.
 pub const IMPORT_MARKS: [&str; 2] = ["holdfast-origin", "holdfast-origin-state"];
+
+/// The user metadata with which replication marks its copies in an ordinary S3 bucket.
+pub const SOURCE_MARK: &str = "holdfast-source";
 
 /// The characters that a URL must encode. RFC 3986, section 2.3.
 pub(super) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -71,6 +75,16 @@ pub struct ObjectHead {
 }
 
 impl ObjectHead {
+    /// Describes a version of this cluster.
+    pub fn local(key: &str, version: Option<String>, object: Object) -> Self {
+        let encryption = match object.detail.seal.as_ref().map(|seal| &seal.by) {
+            None => ServerEncryption::None,
+            Some(SealedBy::Ring(_)) => ServerEncryption::Managed,
+            Some(SealedBy::Customer) => ServerEncryption::Customer,
+        };
+        Self { key: key.to_owned(), version, object, encryption }
+    }
+
     pub fn whole(&self) -> ByteRange {
         ByteRange { first: 0, len: self.object.summary.size }
     }

@@ -30,7 +30,11 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
     match schema::of(operation) {
         Some(Schema::Xml(known)) => {
             let text = encoding::of_xml(document).map_err(|error| unreadable("MalformedXML", &error))?;
-            reading::plain(&text, known).map_err(|error| refused(&text, error))
+            let plain = match reading::plain(&text, known) {
+                Ok(plain) if operation == Operation::PutBucketReplication => without_delete_replication(&plain),
+                plain => plain,
+            };
+            plain.map_err(|error| refused(&text, error))
         }
         Some(Schema::Json) => {
             let text = encoding::of_json(document).map_err(|error| unreadable("MalformedPolicy", &error))?;
@@ -38,6 +42,21 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
         }
         None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
     }
+}
+
+/// Removes MinIO's `DeleteReplication` from a normalized document, unless it is enabled. MinIO's clients always send
+/// the element, and s3s does not know it.
+fn without_delete_replication(plain: &str) -> Result<String, reading::XmlReadError> {
+    let mut pieces = plain.split("<DeleteReplication>");
+    let mut kept = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (inner, rest) = piece.split_once("</DeleteReplication>").ok_or(reading::XmlReadError::Malformed)?;
+        if !matches!(inner.trim(), "" | "<Status></Status>" | "<Status>Disabled</Status>") {
+            return Err(reading::XmlReadError::Unknown("Rule/DeleteReplication".to_owned()));
+        }
+        kept.push_str(rest);
+    }
+    Ok(kept)
 }
 
 /// The text of a document, as far as its encoding is known.

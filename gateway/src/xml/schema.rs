@@ -91,6 +91,24 @@ documents! {
         EventBridgeConfiguration { ANY }
     }
     PutBucketOwnershipControls { Rule { ObjectOwnership } }
+    PutBucketReplication {
+        Role
+        Rule {
+            ID Priority Status Prefix
+            Filter { Prefix Tag { Key Value } And { Prefix Tag { Key Value } } }
+            DeleteMarkerReplication { Status }
+            DeleteReplication { Status }
+            ExistingObjectReplication { Status }
+            SourceSelectionCriteria { ReplicaModifications { Status } SseKmsEncryptedObjects { Status } }
+            Destination {
+                Bucket Account StorageClass
+                AccessControlTranslation { Owner }
+                EncryptionConfiguration { ReplicaKmsKeyID }
+                Metrics { Status EventThreshold { Minutes } }
+                ReplicationTime { Status Time { Minutes } }
+            }
+        }
+    }
     PutBucketRequestPayment { Payer }
     PutBucketTagging { TagSet { Tag { Key Value } } }
     PutBucketVersioning { Status MfaDelete }

@@ -7,12 +7,12 @@ use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::VersionId;
 use holdfast_wire::request::{GetObject, ListObjects, ListPage, ListVersions, NotRead, RangeSpec, VersionPage};
-use holdfast_wire::sealed::{SealedBy, spans};
+use holdfast_wire::sealed::spans;
 
 use super::LocalStore;
 use crate::seal::{self, CustomerKey};
 use crate::store::error::StoreError;
-use crate::store::object::{ByteRange, ByteStream, ObjectHead, ObjectIndex, ObjectStore, ServerEncryption};
+use crate::store::object::{ByteRange, ByteStream, ObjectHead, ObjectIndex, ObjectStore};
 
 pub struct LocalBucket<'a> {
     pub store: &'a LocalStore,
@@ -43,12 +43,7 @@ impl ObjectStore for LocalBucket<'_> {
     async fn head(&self, key: &str, version: Option<&str>) -> Result<ObjectHead, StoreError> {
         let get = self.lookup(key, version).map_err(RouteError::NotRead)?;
         let object = self.store.router.get(&self.bucket, self.modes, get).await?.object;
-        let encryption = match object.detail.seal.as_ref().map(|seal| &seal.by) {
-            None => ServerEncryption::None,
-            Some(SealedBy::Ring(_)) => ServerEncryption::Managed,
-            Some(SealedBy::Customer) => ServerEncryption::Customer,
-        };
-        Ok(ObjectHead { key: key.to_owned(), version: version.map(str::to_owned), object, encryption })
+        Ok(ObjectHead::local(key, version.map(str::to_owned), object))
     }
 
     async fn get(&self, head: &ObjectHead, range: ByteRange) -> Result<ByteStream, StoreError> {

@@ -1,6 +1,7 @@
 //! The address of a remote: `http://HOST[:PORT]` or `https://HOST[:PORT]`. A host that starts with `{bucket}.` selects
 //! virtual-hosted-style addressing.
 
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use http::Uri;
@@ -51,6 +52,12 @@ impl Endpoint {
         if self.secure { Scheme::HTTPS } else { Scheme::HTTP }
     }
 
+    /// Whether no network carries its requests in plain text: it uses TLS, or is a loopback address.
+    pub fn is_confidential(&self) -> bool {
+        let host = self.host.host().trim_matches(['[', ']']);
+        self.secure || host.parse::<IpAddr>().map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+    }
+
     /// Returns the host and path for the path-style `path`. `region` is the bucket's, if it is not the configured one.
     pub fn locate<'a>(&self, path: &'a str, region: Option<&str>) -> (String, &'a str) {
         let host = region.and_then(|region| regional_host(self.host.as_str(), region));
@@ -92,6 +99,14 @@ mod tests {
             let (host, path) = endpoint.parse::<Endpoint>().unwrap().locate(path, region);
             assert_eq!(format!("{host} {path}"), expected);
         }
+    }
+
+    #[test]
+    fn only_tls_and_loopback_are_confidential() {
+        let is_confidential = |text: &str| text.parse::<Endpoint>().unwrap().is_confidential();
+        let confidential = ["https://s3.test", "http://127.0.0.1:9000", "http://[::1]:9000", "http://localhost"];
+        assert_eq!(confidential.map(is_confidential), [true; 4]);
+        assert_eq!(["http://s3.test", "http://192.0.2.1", "http://localhost.test"].map(is_confidential), [false; 3]);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //!                                                         signature, region, limits, circuit breaker, timeouts
 //! ```
 
+mod amend;
 pub mod description;
 mod directory;
 pub mod download;
@@ -13,12 +14,14 @@ mod exchange;
 pub mod history;
 pub mod listing;
 mod objects;
+mod probe;
 mod progress;
 pub mod registry;
 pub mod request;
 pub mod response;
 mod shared;
 mod sign;
+mod sink;
 pub mod store;
 pub mod upload;
 mod walk;
@@ -28,4 +31,5 @@ pub use self::objects::{RemoteObjects, parse_tags};
 pub use self::registry::RemoteRegistry;
 pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared, TlsClient};
 pub use self::sign::{PayloadSigning, RemoteSecret, RemoteSigner, SignableRequest};
+pub use self::sink::{RemoteSink, metadata_value};
 pub use self::store::{Product, RemoteStore};

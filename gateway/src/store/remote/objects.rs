@@ -42,6 +42,14 @@ impl RemoteObjects {
         OutgoingRequest { headers: HeaderMap::new(), ..self.request(Method::GET, key, version) }.with(name, "")
     }
 
+    /// Describes the current object with one request, and therefore without its tags; `None` if there is none.
+    pub async fn current(&self, key: &str) -> Result<Option<ObjectHead>, RemoteRequestError> {
+        match self.store.read_object(&self.request(Method::HEAD, key, None)).await {
+            Err(error) if error.has_code(&S3ErrorCode::NoSuchKey) => Ok(None),
+            response => Ok(Some(ObjectDescription(&response?.head.headers).head(key, None)?)),
+        }
+    }
+
     /// Reads an object's tags. Their count in its headers is shown only to some access keys.
     pub async fn tags(&self, key: &str, version: Option<&str>) -> Result<Vec<(String, String)>, RemoteRequestError> {
         match self.store.text(&self.subresource(key, version, "tagging")).await {

@@ -4,6 +4,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 use s3s::{S3Result, s3_error};
 
+use crate::checksum;
 use crate::store::object::RESERVED;
 
 const IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
@@ -40,6 +41,12 @@ impl OutgoingRequest {
     pub fn header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.insert(name, value);
         self
+    }
+
+    /// Adds `Content-MD5`.
+    pub fn with_md5(self, digest: &[u8]) -> Self {
+        let value = HeaderValue::try_from(checksum::encode(digest)).expect("base64 makes a header");
+        self.header(HeaderName::from_static("content-md5"), value)
     }
 
     /// The encoded query including its `?`, or the empty string.

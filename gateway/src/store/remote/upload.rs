@@ -23,6 +23,8 @@ use crate::store::{RemoteError, StoreError};
 
 /// Bodies up to this size are buffered, so that their checksum can be sent in a header, which every store understands.
 const SMALL: u64 = 64 << 10;
+/// A [`RemoteSink`](super::RemoteSink) buffers bodies up to this size, which saves the round trip of `100 Continue`.
+pub const BUFFERED_MAX: u64 = 256 << 10;
 /// The chunk size of a body with a trailing checksum.
 const CHUNK: u64 = 1 << 20;
 /// The final chunk, which precedes the trailer.
@@ -53,10 +55,37 @@ pub async fn put(
     trailing: bool,
 ) -> Result<Parts, StoreError> {
     let (payload, sent) = payload(body, trailing, &mut outgoing).await?;
+    Ok(send(store, &outgoing, payload, sent).await?.0)
+}
+
+/// Like [`put`], without the checksum headers and trailers that some stores reject. A body of up to [`BUFFERED_MAX`]
+/// bytes gets a `Content-MD5`. Also returns the digests of the body.
+pub(super) async fn put_plain(
+    store: &RemoteStore,
+    mut outgoing: OutgoingRequest,
+    body: Intake,
+) -> Result<(Parts, ReceivedBody), StoreError> {
+    let (payload, sent) = match body.len <= BUFFERED_MAX {
+        true => {
+            let (bytes, received) = body.collect().await?;
+            outgoing = outgoing.with_md5(&hex::decode(&received.etag).unwrap_or_default());
+            (RequestPayload::Whole(bytes), SentBody::Buffered(received))
+        }
+        false => payload(body, false, &mut outgoing).await?,
+    };
+    send(store, &outgoing, payload, sent).await
+}
+
+async fn send(
+    store: &RemoteStore,
+    outgoing: &OutgoingRequest,
+    payload: RequestPayload,
+    sent: SentBody,
+) -> Result<(Parts, ReceivedBody), StoreError> {
     if matches!(payload, RequestPayload::Streamed { .. }) {
         scheduler::heavy();
     }
-    let problem = match (store.send(&outgoing, payload, RESPONSE_TIMEOUT).await, sent.verdict()) {
+    let problem = match (store.send(outgoing, payload, RESPONSE_TIMEOUT).await, sent.verdict()) {
         // A bad body explains a failure better than the remote's response does.
         (_, Some(Err(error))) => return Err(error.into()),
         (Err(error), _) => return Err(error.into()),
@@ -66,7 +95,7 @@ pub async fn put(
             let stored = ObjectDescription(&head.headers);
             match EtagKind::of(&stored.etag(), stored.encryption()) {
                 EtagKind::Md5(md5) if hex::encode(md5) != received.etag => "the ETag does not match the uploaded data",
-                EtagKind::Md5(_) | EtagKind::Md5OfParts | EtagKind::Opaque => return Ok(head),
+                EtagKind::Md5(_) | EtagKind::Md5OfParts | EtagKind::Opaque => return Ok((head, received)),
             }
         }
     };
@@ -184,7 +213,7 @@ fn chunked(
 }
 
 /// Runs the stall timer while the remote is waited for.
-fn watched(
+pub(super) fn watched(
     stream: BoxStream<'static, Result<Bytes, CallError>>,
     progress: StallTimer,
 ) -> impl Stream<Item = Result<Bytes, CallError>> + Send + 'static {

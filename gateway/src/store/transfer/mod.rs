@@ -1,4 +1,5 @@
-//! Copies objects between stores. `CopyObject`, `UploadPartCopy`, `migrate` and `import` all read through this module.
+//! Copies objects between stores. `CopyObject`, `UploadPartCopy`, `migrate`, `import` and replication all read through
+//! this module.
 //!
 //! Data is streamed and [verified](super::verify) on the way, and nothing is stored unless it matches. Headers,
 //! metadata, tags, locks and the encryption method reach the sink in the [`ObjectHead`].
