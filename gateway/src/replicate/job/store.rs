@@ -1,6 +1,6 @@
 //! Compares one page of current objects with those in an ordinary S3 bucket. What only that bucket has is left alone.
 
-use holdfast_wire::replication::{ListedRecord, ReplicationRefusal};
+use holdfast_wire::replication::{Difference, ListedRecord, ReplicationRefusal};
 
 use super::findings::{self, PassFinding, PassPage};
 use super::pass::{PassError, PassStep};
@@ -76,7 +76,26 @@ impl PassStep {
             let read_data = findings::is_sampled(&self.pass, &objects[at]);
             self.replicator.compare_with_store(&self.bucket, &self.link, rules, &objects[at].key, read_data)
         };
-        self.read_each(objects.len(), compare).await
+        let mut comparisons = self.read_each(objects.len(), compare).await?;
+        for (object, comparison) in objects.iter().zip(&mut comparisons) {
+            if comparison.is_err()
+                && findings::is_sampled(&self.pass, object)
+                && self.is_intact_except_for_copy(rules, object).await
+            {
+                let (version, modified_ms) = (object.summary.version(), object.summary.modified_ms);
+                let difference = Difference { version, modified_ms, damaged: true };
+                *comparison = Ok(StoreComparison::Differs(difference, "the data cannot be read at the destination"));
+            }
+        }
+        Ok(comparisons)
+    }
+
+    /// Whether every part of a comparison succeeds that does not read the destination's data. If the local data is what
+    /// cannot be read, the destination may have the last good copy.
+    async fn is_intact_except_for_copy(&self, rules: &ReplicationRules, object: &ListedRecord) -> bool {
+        let (replicator, key) = (&self.replicator, &object.key);
+        let is_readable = matches!(replicator.data_checksum(&self.bucket, key, object.summary.seq).await, Ok(Some(_)));
+        is_readable && replicator.compare_with_store(&self.bucket, &self.link, rules, key, false).await.is_ok()
     }
 
     fn rules(&self) -> Result<ReplicationRules, ReplicationError> {
