@@ -23,7 +23,7 @@
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
-# make bench             benchmark a local cluster; ARGS=peers, scale, cache or events (docs/performance.md)
+# make bench             benchmark a local cluster; ARGS=peers, scale, cache, events or replication (docs/performance.md)
 # make console-pictures  take the screenshots for docs/console.md
 # make growth            scale from three nodes to six under load; draws docs/growth.svg
 

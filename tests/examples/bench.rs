@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{events, meter, peers, scale, used};
+use holdfast_tests::bench::{events, meter, peers, replication, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -31,7 +31,8 @@ struct Arguments {
     /// Seconds per case.
     #[arg(long, default_value_t = 5.0, default_value_if("figure", "events", "2"))]
     seconds: f64,
-    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`).
+    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`;
+    /// for `replication`: `lag`, `distant`, `large`, `switch`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -84,6 +85,8 @@ enum Figure {
     Events,
     /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
     Peers,
+    /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
+    Replication,
     /// Compare CPU time with a cluster that holds a hundred times as much data.
     Scale,
 }
@@ -213,6 +216,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Some(Figure::Peers) => {
             return peers::table(&choose(peers::cases(span)), arguments.turns, options, arguments.against).await;
         }
+        Some(Figure::Replication) => return replication::table(&options, asked).await,
         Some(Figure::Scale) => {
             println!("{}", scale::HEAD);
             let schedule =

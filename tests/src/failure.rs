@@ -42,6 +42,12 @@ impl<E: std::error::Error> From<E> for Failure {
     }
 }
 
+impl From<Failure> for Box<dyn std::error::Error> {
+    fn from(failure: Failure) -> Self {
+        failure.to_string().into()
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (at {})", self.what, self.at)

@@ -7,18 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use futures::future::try_join_all;
-use hdrhistogram::Histogram;
-use http::Method;
 use parking_lot::Mutex;
 
 use super::compare::quartiles;
 use super::load::{Case, Kind};
+use super::paced::{self, PacedPuts, RATE, TOTAL};
 use super::subject::Subject;
 use super::{Measured, meter};
 use crate::client::checked;
-use crate::client::raw::{Call, Raw};
 use crate::cluster::{Cluster, Options};
 use crate::webhook::{self, ARRIVES_WITHIN, Arrival, Webhook};
 
@@ -26,9 +22,6 @@ use crate::webhook::{self, ARRIVES_WITHIN, Arrival, Webhook};
 const SIZE: u64 = 4096;
 /// The object size of the backlog. An event's cost does not depend on it.
 const SMALL: u64 = 100;
-/// PUTs per second while latency is measured.
-const RATE: u32 = 500;
-const PACED_FOR: Duration = Duration::from_secs(20);
 const CLIENTS: u32 = 32;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -60,13 +53,8 @@ impl Side {
         let side = Self::start(options).await?;
         let bucket = &side.subject.target.bucket;
         webhook.add_to(&side.cluster, "hook", bucket, &[]).await?;
-        checked::send(&mut side.client(0), webhook::all_writes(bucket, "hook")).await?;
+        checked::send(&mut paced::client(&side.cluster, 0), webhook::all_writes(bucket, "hook")).await?;
         Ok(side)
-    }
-
-    fn client(&self, number: usize) -> Raw {
-        let target = &self.subject.target;
-        Raw::new(&target.gateways[number % target.gateways.len()], target.keys.clone(), TIMEOUT)
     }
 
     fn cpu_ms(&self) -> Measured<u64> {
@@ -131,20 +119,7 @@ pub async fn cpu(options: &Options, against: Option<PathBuf>, span: Duration, tu
 pub async fn latency(options: &Options) -> Measured<()> {
     let webhook = Webhook::start().await?;
     let side = Side::notifying(options, &webhook).await?;
-    let (bucket, total) = (&side.subject.target.bucket, RATE * PACED_FOR.as_secs() as u32);
-    let (body, began) = (Bytes::from(vec![7; SIZE as usize]), Instant::now());
-    let put = async |client: u32| -> Measured<Vec<(String, Instant)>> {
-        let (mut raw, mut acknowledged) = (side.client(client as usize), Vec::new());
-        for number in (client..total).step_by(CLIENTS as usize) {
-            tokio::time::sleep_until((began + Duration::from_secs(number.into()) / RATE).into()).await;
-            let key = format!("d{}/{number}", number % 97);
-            checked::send(&mut raw, Call::object(Method::PUT, bucket, &key).body(body.clone())).await?;
-            acknowledged.push((key, Instant::now()));
-        }
-        Ok(acknowledged)
-    };
-    let acknowledged = try_join_all((0..CLIENTS).map(put)).await?.concat();
-    let rate = f64::from(total) / began.elapsed().as_secs_f64();
+    let puts = PacedPuts::run(&side.cluster, &side.subject.target.bucket).await?;
 
     // Of a repeated event, the first arrival counts.
     let arrivals = || -> HashMap<String, Instant> {
@@ -153,15 +128,10 @@ pub async fn latency(options: &Options) -> Measured<()> {
     };
     // Copying the arrivals takes CPU time, so let the last events arrive first.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    until_arrived(total.into(), || arrivals().len() as u64).await?;
-    let (arrivals, mut delays) = (arrivals(), Histogram::<u64>::new(3)?);
-    for (key, time) in &acknowledged {
-        let arrival = arrivals.get(key).ok_or_else(|| format!("the event of {key} did not arrive"))?;
-        delays.record(arrival.saturating_duration_since(*time).as_micros() as u64)?;
-    }
-    let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| delays.value_at_quantile(quantile) as f64 / 1e3);
+    until_arrived(TOTAL.into(), || arrivals().len() as u64).await?;
+    let ([p50, p99, max], rate) = (puts.delays(&arrivals())?, puts.rate);
     println!(
-        "From the 200 to the webhook, {total} PUTs at {rate:.0} a second: p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.1} ms"
+        "From the 200 to the webhook, {TOTAL} PUTs at {rate:.0} a second: p50 {p50:.1} ms, p99 {p99:.1} ms, max {max:.1} ms"
     );
     Ok(())
 }

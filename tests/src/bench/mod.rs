@@ -1,7 +1,7 @@
 //! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
-//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]), caches ([`cache`]) and notifications
-//! ([`events`]).
+//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]), caches ([`cache`]), notifications
+//! ([`events`]) and a second site ([`replication`]).
 
 pub mod cache;
 pub mod compare;
@@ -10,7 +10,9 @@ pub mod floor;
 pub mod least;
 pub mod load;
 pub mod meter;
+mod paced;
 pub mod peers;
+pub mod replication;
 pub mod report;
 pub mod scale;
 pub mod subject;
