@@ -87,7 +87,7 @@ operations! {
         GetBucketOwnershipControls { "ownershipControls" Served: GetBucketOwnershipControls Bucket }
         GetBucketPolicy { "policy" Served: GetBucketPolicy Bucket }
         GetBucketPolicyStatus { "policyStatus" Served: GetBucketPolicyStatus Bucket }
-        GetBucketReplication { "replication" Stub: GetReplicationConfiguration Bucket }
+        GetBucketReplication { "replication" Served: GetReplicationConfiguration Bucket }
         GetBucketRequestPayment { "requestPayment" Stub: GetBucketRequestPayment Bucket }
         GetBucketWebsite { "website" Served: GetBucketWebsite Bucket }
         GetObjectLockConfiguration { "object-lock" Served: GetBucketObjectLockConfiguration Bucket }
@@ -120,7 +120,7 @@ operations! {
         PutBucketNotificationConfiguration { "notification" Served: PutBucketNotification Bucket }
         PutBucketOwnershipControls { "ownershipControls" Served: PutBucketOwnershipControls Bucket }
         PutBucketPolicy { "policy" Served: PutBucketPolicy Bucket }
-        PutBucketReplication { "replication" Refused: PutReplicationConfiguration Bucket }
+        PutBucketReplication { "replication" Served: PutReplicationConfiguration Bucket }
         PutBucketRequestPayment { "requestPayment" Stub: PutBucketRequestPayment Bucket }
         PutBucketVersioning { "versioning" Served: PutBucketVersioning Bucket }
         PutBucketWebsite { "website" Served: PutBucketWebsite Bucket }
@@ -139,6 +139,7 @@ operations! {
             BypassGovernanceRetention Object if Bypass
         }
         PullChanges { "changes" Served: ListenBucketNotification Bucket, ListBucket Bucket }
+        Replicate { "replica" Served: ReplicateObject Object }
     } as PutBucketConfiguration {
         CreateBucketMetadataConfiguration {
             "metadataConfiguration" Refused: CreateBucketMetadataTableConfiguration Bucket
@@ -164,7 +165,7 @@ operations! {
         DeleteBucketMetricsConfiguration { "metrics" Stub: PutMetricsConfiguration Bucket }
         DeleteBucketOwnershipControls { "ownershipControls" Served: PutBucketOwnershipControls Bucket }
         DeleteBucketPolicy { "policy" Served: DeleteBucketPolicy Bucket }
-        DeleteBucketReplication { "replication" Stub: PutReplicationConfiguration Bucket }
+        DeleteBucketReplication { "replication" Served: PutReplicationConfiguration Bucket }
         DeleteBucketWebsite { "website" Served: DeleteBucketWebsite Bucket }
         DeletePublicAccessBlock { "publicAccessBlock" Served: PutBucketPublicAccessBlock Bucket }
     }

@@ -131,9 +131,9 @@ pub fn writable(key: String) -> Option<String> {
     Some(key).filter(|key| writing::is_writable(key))
 }
 
-/// Builds the response to a write, with headers for its sequence number and the acknowledgement mode that was used.
+/// Builds the response to a write, with headers for its log position and the acknowledgement mode that was used.
 pub fn written<T>(output: T, seq: Seq, ack: AckMode) -> S3Response<T> {
-    let mut headers = version(seq);
+    let mut headers = version(seq.position());
     headers.insert(ACK, HeaderValue::from_static(ack.as_str()));
     S3Response::with_headers(output, headers)
 }
@@ -152,6 +152,12 @@ fn version(seq: Seq) -> HeaderMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_reports_its_log_position_without_the_era() {
+        let seq = "3-14".parse::<Seq>().unwrap().in_era(holdfast_wire::replication::Era(5));
+        assert_eq!(written((), seq, AckMode::Majority).headers[SEQ], "3-14");
+    }
 
     #[test]
     fn moments_are_in_whole_seconds() {

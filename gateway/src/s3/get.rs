@@ -191,7 +191,9 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     }
     as_authorized(&req.extensions, &got.object)?;
     let opened = s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
+    let replication_status = s3.replication_status(&bucket, name.as_str(), &got.object, got.delivery).await;
     let mut output = object_output!(GetObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
+    output.replication_status = replication_status;
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
     let bytes = match opened {
@@ -224,7 +226,9 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let (range, got) = s3.read(&req.headers, &bucket, modes, get).await.map_err(|error| error.told(&overrides))?;
     as_authorized(&req.extensions, &got.object)?;
     s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
+    let replication_status = s3.replication_status(&bucket, name.as_str(), &got.object, got.delivery).await;
     let mut output = object_output!(HeadObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
+    output.replication_status = replication_status;
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
     let partial = output.content_range.is_some();

@@ -33,6 +33,7 @@ pub(crate) mod rename;
 #[cfg(any(test, feature = "fuzzing"))]
 #[path = "tests/replica.rs"]
 pub mod replica;
+pub(crate) mod replication;
 pub(crate) mod request;
 pub(crate) mod stubs;
 pub(crate) mod tagging;
@@ -57,6 +58,7 @@ use tokio_util::task::TaskTracker;
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
 
+use self::replication::ReplicationRulesCache;
 use crate::cache::BodyCache;
 use crate::feed::target::TargetRegistry;
 use crate::minio::MinioDefaults;
@@ -138,6 +140,7 @@ pub struct S3Service {
     targets: Option<(Arc<TargetRegistry>, Arc<dyn Clock>)>,
     /// Set together with the remotes.
     seams: Option<Seams>,
+    replication_rules: Arc<ReplicationRulesCache>,
 }
 
 impl S3Service {
@@ -146,7 +149,8 @@ impl S3Service {
         let (keys, inline_max) = (config.keys.clone(), config.inline_max);
         let local =
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
-        Self { router, config: Arc::new(config), stores: Stores::new(local), targets: None, seams: None }
+        let (stores, replication_rules) = (Stores::new(local), Arc::new(ReplicationRulesCache::new()));
+        Self { router, config: Arc::new(config), stores, targets: None, seams: None, replication_rules }
     }
 
     /// Adds the remotes. Remote buckets and notifications cannot be used without them.

@@ -17,7 +17,7 @@ use crate::call::{BadArgument, Call, CallerIdentity};
 use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
-use crate::store::{IMPORT_MARKS, STORAGE_CLASSES};
+use crate::store::{IMPORT_MARKS, SOURCE_MARK, STORAGE_CLASSES};
 
 /// Maximum size of user metadata in bytes, counting names and values.
 const METADATA_BYTES_MAX: usize = 2 << 10;
@@ -143,8 +143,10 @@ impl S3Service {
 pub fn metadata(metadata: Option<dto::Metadata>) -> S3Result<Vec<(String, String)>> {
     let mut metadata: Vec<_> = metadata.unwrap_or_default().into_iter().collect();
     metadata.sort_unstable();
-    // The marks of an import do not count, so that an object with the maximum of metadata can be imported.
-    let is_mark = |(name, value): &&(String, String)| IMPORT_MARKS.contains(&name.as_str()) && value.len() <= 128;
+    // The marks of import and replication do not count, so that an object with the maximum of metadata can be copied.
+    let is_mark = |(name, value): &&(String, String)| {
+        (IMPORT_MARKS.contains(&name.as_str()) || name == SOURCE_MARK) && value.len() <= 128
+    };
     let size: usize = metadata.iter().filter(|pair| !is_mark(pair)).map(|(name, value)| name.len() + value.len()).sum();
     if size > METADATA_BYTES_MAX { Err(s3_error!(MetadataTooLarge)) } else { Ok(metadata) }
 }

@@ -65,16 +65,6 @@ pub async fn absent<T>(
     Err(what.error())
 }
 
-/// Deletes a configuration that is never set, which succeeds if the bucket exists.
-pub async fn removed<T: Default>(
-    s3: &S3Service,
-    bucket: &str,
-    expected_owner: Option<&str>,
-) -> S3Result<S3Response<T>> {
-    s3.bucket_now(bucket, expected_owner).await?;
-    Ok(S3Response::new(T::default()))
-}
-
 /// Always reports that logging is disabled.
 pub async fn logging(
     s3: &S3Service,

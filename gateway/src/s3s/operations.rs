@@ -10,17 +10,18 @@ use super::access;
 use crate::auth::AccessChecker;
 use crate::call::{Call, attributed};
 use crate::s3::input::{RoutedInput, RoutedRequest};
-use crate::s3::unconfigured::{MissingConfiguration, absent, removed};
+use crate::s3::unconfigured::{MissingConfiguration, absent};
 use crate::s3::{
     ProxiedResponse, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
-    multipart, notification, policy, post, put, rename, stubs, tagging, unconfigured, uploads, version, versions,
+    multipart, notification, policy, post, put, rename, replication, stubs, tagging, unconfigured, uploads, version,
+    versions,
 };
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
 ///
-/// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, `! WHAT` reports a configuration
-/// that never exists, and `- removed` removes one. Operations without a line answer 501 `NotImplemented`. A trailing
-/// name selects the [`RoutedInput`] that dispatching gets.
+/// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, or `! WHAT` reports a configuration
+/// that never exists. Operations without a line answer 501 `NotImplemented`. A trailing name selects the
+/// [`RoutedInput`] that dispatching gets.
 macro_rules! operations {
     ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path $(, $routed:ident)? ; )*) => {
         #[async_trait::async_trait]
@@ -66,9 +67,6 @@ macro_rules! operations {
     (@ input $req:ident Version) => { RoutedInput::Version(&mut $req.input.version_id) };
     (@ input $req:ident $routed:ident) => { RoutedInput::$routed(&mut $req.input) };
     (@ = $s3:ident $req:ident $what:path) => { $what($s3, $req) };
-    (@ - $s3:ident $req:ident $what:path) => {
-        $what($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref())
-    };
     (@ ! $s3:ident $req:ident $what:path) => {
         absent($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref(), $what)
     };
@@ -155,7 +153,9 @@ operations! {
     get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput = unconfigured::accelerate;
     get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput = unconfigured::request_payment;
 
-    delete_bucket_replication(DeleteBucketReplicationInput) -> DeleteBucketReplicationOutput - removed;
+    put_bucket_replication(PutBucketReplicationInput) -> PutBucketReplicationOutput = replication::put;
+    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput = replication::get;
+    delete_bucket_replication(DeleteBucketReplicationInput) -> DeleteBucketReplicationOutput = replication::delete;
 
     list_bucket_analytics_configurations(ListBucketAnalyticsConfigurationsInput) -> ListBucketAnalyticsConfigurationsOutput = unconfigured::analytics;
     list_bucket_intelligent_tiering_configurations(ListBucketIntelligentTieringConfigurationsInput) -> ListBucketIntelligentTieringConfigurationsOutput = unconfigured::intelligent_tiering;
@@ -170,6 +170,4 @@ operations! {
     delete_bucket_inventory_configuration(DeleteBucketInventoryConfigurationInput) -> DeleteBucketInventoryConfigurationOutput ! MissingConfiguration::Configuration;
     get_bucket_metrics_configuration(GetBucketMetricsConfigurationInput) -> GetBucketMetricsConfigurationOutput ! MissingConfiguration::Configuration;
     delete_bucket_metrics_configuration(DeleteBucketMetricsConfigurationInput) -> DeleteBucketMetricsConfigurationOutput ! MissingConfiguration::Configuration;
-
-    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput ! MissingConfiguration::Replication;
 }

@@ -24,7 +24,6 @@ fn refused() -> Vec<(&'static str, &'static str, &'static str)> {
         ("PutBucketIntelligentTieringConfiguration", "PUT", "/bucket?id=a&intelligent-tiering="),
         ("PutBucketInventoryConfiguration", "PUT", "/bucket?id=a&inventory="),
         ("PutBucketMetricsConfiguration", "PUT", "/bucket?id=a&metrics="),
-        ("PutBucketReplication", "PUT", "/bucket?replication="),
         ("PutObjectAnnotation", "PUT", "/bucket/key?annotation=&annotationName=a"),
         ("RestoreObject", "POST", "/bucket/key?restore="),
         ("SelectObjectContent", "POST", "/bucket/key?select=&select-type=2"),

@@ -5,6 +5,7 @@ mod forms;
 mod lists;
 mod notification;
 mod operations;
+mod replication;
 mod sse;
 mod versions;
 

@@ -6,6 +6,7 @@ use futures::FutureExt;
 use holdfast_cluster::router::{FetchedObject, RequestModes, RouteError};
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::error::CallError;
+use holdfast_wire::id::Seq;
 use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{GetObject, RangeSpec};
@@ -32,7 +33,7 @@ impl LocalStore {
             let mut got = self.router.get(bucket, modes, record).await?;
             if self.body_of(&got.object) == Some(found.body()) || PlantedBug::StaleBlock.is_planted() {
                 let stored = sealed::stored_range(&got.object, got.range);
-                got.body = cache.serve(found, stored, self.rest_of(bucket, &get, &got.object));
+                got.body = cache.serve(found, stored, self.rest_of(bucket, &get, &got.object, got.seen));
                 return Ok(got);
             }
             // The object was replaced. It could be replaced again before its bytes are fetched, so read metadata and
@@ -55,12 +56,12 @@ impl LocalStore {
     }
 
     /// Builds the fallback that reads from the shard when cached blocks are lost. The conditions were already
-    /// evaluated, and any replica that has applied the version's write has the version, unless it was deleted
-    /// everywhere.
-    fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object) -> FetchRemainder {
+    /// evaluated, and any replica that has applied the log up to `seen` has the version, unless it was deleted
+    /// everywhere. The version's own number may be a position in another cluster's log.
+    fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object, seen: Seq) -> FetchRemainder {
         let (router, bucket, seq) = (self.router.clone(), bucket.clone(), object.summary.seq);
         let get = GetObject { condition: Default::default(), seq: Some(seq), ..get.clone() };
-        let modes = RequestModes { ack: None, read: Some(ReadMode::Session), seq: Some(seq) };
+        let modes = RequestModes { ack: None, read: Some(ReadMode::Session), seq: Some(seen) };
         Box::new(move |first, count| {
             let get = GetObject { range: RangeSpec::Stored { first, count }, ..get };
             async move {

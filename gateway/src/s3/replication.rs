@@ -1,0 +1,201 @@
+//! PutBucketReplication, GetBucketReplication and DeleteBucketReplication, and what replication means for requests
+//! to objects.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::id::BucketId;
+use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::object::Object;
+use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
+use holdfast_wire::request::Refusal;
+use quick_cache::sync::Cache;
+use s3s::dto::{
+    DeleteBucketReplicationInput, DeleteBucketReplicationOutput, GetBucketReplicationInput, GetBucketReplicationOutput,
+    PutBucketReplicationInput, PutBucketReplicationOutput, ReplicationStatus,
+};
+use s3s::{S3Request, S3Response, S3Result};
+use tokio::time::timeout;
+
+use super::S3Service;
+use super::request::not_implemented;
+use super::unconfigured::MissingConfiguration;
+use crate::error::{of_replication, of_route};
+use crate::replicate::Replicator;
+use crate::replicate::rules::ReplicationRules;
+use crate::xml::stored;
+
+/// How long a request to an object waits for the current record of its bucket.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The number of parsed configurations that a gateway keeps.
+const CACHED_RULES_MAX: usize = 1024;
+
+/// Parsed configurations, by bucket and revision.
+pub(super) struct ReplicationRulesCache(Cache<(BucketId, u64), Arc<ReplicationRules>>);
+
+impl ReplicationRulesCache {
+    pub fn new() -> Self {
+        Self(Cache::new(CACHED_RULES_MAX))
+    }
+
+    fn of(&self, bucket: &Bucket) -> Option<Arc<ReplicationRules>> {
+        let key = (bucket.id, bucket.revision);
+        self.0.get(&key).or_else(|| {
+            let rules = Arc::new(ReplicationRules::of(bucket).ok()??);
+            self.0.insert(key, rules.clone());
+            Some(rules)
+        })
+    }
+}
+
+pub async fn get(
+    s3: &S3Service,
+    req: S3Request<GetBucketReplicationInput>,
+) -> S3Result<S3Response<GetBucketReplicationOutput>> {
+    let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
+    let configuration = match (bucket.document(Document::Replication), ReplicationLink::of(&bucket)) {
+        (Some(document), _) => stored::read(document)?,
+        // A promoted standby sends everything without having been configured.
+        (None, Some(link)) if link.role.sends() => stored::read(&ReplicationRules::everything(&link.other.bucket))?,
+        (None, _) => return Err(MissingConfiguration::Replication.error()),
+    };
+    Ok(S3Response::new(GetBucketReplicationOutput { replication_configuration: Some(configuration) }))
+}
+
+pub async fn put(
+    s3: &S3Service,
+    req: S3Request<PutBucketReplicationInput>,
+) -> S3Result<S3Response<PutBucketReplicationOutput>> {
+    let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
+    if MigrationStage::of(&bucket).is_some() {
+        return Err(of_replication(&ReplicationRefusal::Moving));
+    }
+    if RemoteBucket::of(&bucket).is_some() {
+        return Err(of_replication(&ReplicationRefusal::Elsewhere));
+    }
+    let mut configuration = req.input.replication_configuration;
+    // The generated IDs are stable, so that putting the same configuration again begins no pass.
+    for (number, rule) in (1_u32..).zip(&mut configuration.rules) {
+        rule.id = rule.id.take().filter(|id| !id.is_empty()).or_else(|| Some(format!("holdfast-rule-{number}")));
+    }
+    let document = stored::write(&configuration)?;
+    ReplicationRules::parse(&document)?;
+    Box::pin(replicator(s3)?.start(&bucket, document, None, false)).await?;
+    Ok(S3Response::new(PutBucketReplicationOutput {}))
+}
+
+pub async fn delete(
+    s3: &S3Service,
+    req: S3Request<DeleteBucketReplicationInput>,
+) -> S3Result<S3Response<DeleteBucketReplicationOutput>> {
+    let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
+    if SiteRole::of(&bucket).is_some() {
+        Box::pin(replicator(s3)?.stop(&bucket, false)).await?;
+    }
+    Ok(S3Response::new(DeleteBucketReplicationOutput {}))
+}
+
+fn replicator(s3: &S3Service) -> S3Result<Replicator> {
+    s3.replicator().ok_or_else(|| not_implemented("Replication on a gateway without remotes"))
+}
+
+impl S3Service {
+    /// Rejects a write to a standby or a fenced bucket before its body is uploaded. The cached record may predate a
+    /// promotion, so the shard decides unless the root group confirms the role.
+    pub(super) async fn check_site_role(&self, bucket: &Bucket) -> S3Result<()> {
+        let refusal = |bucket: &Bucket| match SiteRole::of(bucket)? {
+            SiteRole::Standby => Some(Refusal::Standby),
+            SiteRole::Fenced => Some(Refusal::Fenced),
+            SiteRole::Source | SiteRole::Suspended | SiteRole::Primary | SiteRole::Demoting => None,
+        };
+        if refusal(bucket).is_some()
+            && let Some(confirmed) = self.refreshed(bucket).await.as_deref().and_then(refusal)
+        {
+            return Err(of_route(RouteError::Refused(confirmed)));
+        }
+        Ok(())
+    }
+
+    /// The value of `x-amz-replication-status`; `None` for an object that is not replicated.
+    pub(super) async fn replication_status(
+        &self,
+        bucket: &Bucket,
+        key: &str,
+        object: &Object,
+        delivery: Option<VersionDelivery>,
+    ) -> Option<ReplicationStatus> {
+        let delivery = delivery?;
+        let is_outdated = delivery.state != DeliveryState::Replica && bucket.revision < delivery.revision;
+        let fresh = if is_outdated { self.refreshed(bucket).await } else { None };
+        let bucket = fresh.as_deref().unwrap_or(bucket);
+        let is_selected = || {
+            ReplicationLink::of(bucket).is_some_and(|link| {
+                link.role.is_paired()
+                    || self.replication_rules.of(bucket).is_some_and(|rules| selects(&rules, &link, key, object))
+            })
+        };
+        status(delivery, bucket.revision, is_selected).map(ReplicationStatus::from_static)
+    }
+
+    /// Reads a bucket again from the root group; `None` if that fails or takes long.
+    async fn refreshed(&self, bucket: &Bucket) -> Option<Arc<Bucket>> {
+        let fresh = timeout(REFRESH_TIMEOUT, Box::pin(self.router.bucket_now(&bucket.name))).await;
+        fresh.ok()?.ok().filter(|fresh| fresh.id == bucket.id)
+    }
+}
+
+/// Whether a version is sent to an ordinary bucket. Of the existing versions, only current ones are.
+fn selects(rules: &ReplicationRules, link: &ReplicationLink, key: &str, object: &Object) -> bool {
+    let (modified_ms, is_current) = (object.summary.modified_ms, object.detail.noncurrent_ms.is_none());
+    rules.rule_for(key, &object.detail.tags).is_some_and(|rule| rule.reaches_back_to(modified_ms, link))
+        && (is_current || modified_ms >= link.since_ms)
+}
+
+/// Combines a shard's report with the rules of the bucket's `revision`. A report about other rules proves nothing.
+fn status(delivery: VersionDelivery, revision: u64, is_selected: impl Fn() -> bool) -> Option<&'static str> {
+    match delivery.state {
+        DeliveryState::Replica => Some(ReplicationStatus::REPLICA),
+        _ if revision < delivery.revision => Some(ReplicationStatus::PENDING),
+        _ if !is_selected() => None,
+        DeliveryState::Failed => Some(ReplicationStatus::FAILED),
+        DeliveryState::Completed if revision == delivery.revision => Some(ReplicationStatus::COMPLETED),
+        DeliveryState::Completed | DeliveryState::Pending => Some(ReplicationStatus::PENDING),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replicate::rules::tests::{link, parsed, rule};
+
+    #[test]
+    fn completed_requires_the_rules_that_the_shard_has() {
+        for (state, revision, is_selected, expected) in [
+            (DeliveryState::Completed, 5, true, Some("COMPLETED")),
+            (DeliveryState::Completed, 5, false, None),
+            (DeliveryState::Completed, 4, false, Some("PENDING")),
+            (DeliveryState::Completed, 6, true, Some("PENDING")),
+            (DeliveryState::Pending, 5, true, Some("PENDING")),
+            (DeliveryState::Failed, 5, true, Some("FAILED")),
+            (DeliveryState::Replica, 4, false, Some("REPLICA")),
+        ] {
+            let delivery = VersionDelivery { state, revision: 5 };
+            assert_eq!(status(delivery, revision, || is_selected), expected, "{state:?} at revision {revision}");
+        }
+    }
+
+    #[test]
+    fn an_existing_version_that_is_not_current_has_no_status() {
+        let selected = |(modified_ms, noncurrent_ms)| {
+            let mut object = Object::default();
+            (object.summary.modified_ms, object.detail.noncurrent_ms) = (modified_ms, noncurrent_ms);
+            selects(&parsed(&rule(1, "", "Enabled", "")), &link(), "k", &object)
+        };
+        assert_eq!([(99, None), (99, Some(99)), (100, Some(101))].map(selected), [true, false, true]);
+    }
+}
