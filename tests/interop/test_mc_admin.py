@@ -41,7 +41,11 @@ def client(store, key, secret=SECRET):
     config = Config(s3={"addressing_style": "path"}, retries={"max_attempts": 0}, proxies={})
     credentials = {"aws_access_key_id": key, "aws_secret_access_key": secret}
     with SESSION_LOCK:
-        return SESSION.client("s3", endpoint_url=store.url, config=config, **credentials)
+        s3 = SESSION.client("s3", endpoint_url=store.url, config=config, **credentials)
+    if store is minio:
+        # After some denied GETs, MinIO closes the connection without saying so, and the next request on it would fail.
+        s3.meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
+    return s3
 
 
 def permissions(store, key, secret=SECRET):
