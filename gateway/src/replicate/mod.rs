@@ -5,17 +5,20 @@
 //! feed::delivery ─▶ one change ─┬─▶ store    ─▶ transfer ═▶ any S3
 //!                               └─▶ standby  ─▶ partner  ═▶ POST /BUCKET?replica ─▶ server ─▶ the standby's shards
 //! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
-//! control  ─▶ start, stop, status, verify, demote and promote
+//! control  ─▶ start, stop, verify, demote and promote
 //! ```
 
+mod compare;
 pub mod control;
 mod error;
 pub mod job;
 mod partner;
+mod protocol;
 pub mod rules;
 pub mod server;
 mod standby;
 mod store;
+mod stored;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::bucket::Bucket;
@@ -23,6 +26,7 @@ use holdfast_wire::replication::SiteId;
 use holdfast_wire::seam::Seams;
 
 pub use self::error::ReplicationError;
+pub use self::partner::PartnerRefusal;
 use crate::store::Stores;
 
 /// A gateway's access to both sides of replication. Cheap to clone.

@@ -48,6 +48,16 @@ impl DataKey {
         Self(bytes)
     }
 
+    /// The key that another cluster has [exposed](Self::expose).
+    pub(crate) fn of(bytes: &[u8; KEY_LEN]) -> Self {
+        Self(Zeroizing::new(*bytes))
+    }
+
+    /// The bytes of the key, which a standby needs in order to wrap it with its own keys.
+    pub(crate) fn expose(&self) -> &[u8; KEY_LEN] {
+        &self.0
+    }
+
     pub(super) fn wrap(&self, by: &WrappingKey, random: &dyn Random) -> Vec<u8> {
         let mut nonce = [0; aead::NONCE_LEN];
         random.fill(&mut nonce);

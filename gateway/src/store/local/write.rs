@@ -145,12 +145,12 @@ impl LocalStore {
     }
 
     /// Deletes an uploaded blob that no object will reference. Runs in the background, so the response is not delayed.
-    fn reclaim(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) {
+    pub fn reclaim(&self, bucket: &Bucket, key: &ObjectKey, blob: BlobId) {
         self.tasks.spawn(self.router.drop_blob(bucket, key, blob));
     }
 
     /// Commits a write before the deadline of its blob. If the write was definitely not applied, the blob is reclaimed.
-    fn commit<'a>(
+    pub fn commit<'a>(
         &'a self,
         bucket: &'a Bucket,
         key: &'a ObjectKey,

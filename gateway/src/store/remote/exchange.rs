@@ -21,6 +21,7 @@ use super::progress::StallTimer;
 use super::request::OutgoingRequest;
 use super::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteShared};
 use super::sign::{PayloadSigning, RemoteSigner, SignableRequest};
+use super::upload::watched;
 use crate::limits::AdmissionPermit;
 use crate::outbound::{HttpClient, OutboundBody, buffered};
 use crate::store::{ByteStream, RemoteError};
@@ -44,6 +45,19 @@ pub enum RequestPayload {
         signing: PayloadSigning,
         progress: StallTimer,
     },
+}
+
+impl RequestPayload {
+    /// Streams `len` bytes that the signature does not cover.
+    pub fn unsigned(body: ByteStream, len: u64) -> Self {
+        let progress = StallTimer::default();
+        Self::Streamed {
+            body: watched(body, progress.clone()).boxed(),
+            len,
+            signing: PayloadSigning::Unsigned,
+            progress,
+        }
+    }
 }
 
 /// A successful response.

@@ -68,7 +68,7 @@ enum Attempt {
 
 pub struct RemoteStore {
     name: String,
-    transport: Transport,
+    pub(super) transport: Transport,
     breaker: CircuitBreaker,
     requests: Arc<AdmissionGate>,
     observed: Mutex<Observed>,
@@ -90,7 +90,7 @@ impl RemoteStore {
             false => shared.nets().plain(),
             true => shared.nets().secure(ca).map_err(RemoteError::Unusable)?,
         };
-        let quarter = Limits { max_in_flight: (shared.limits.max_in_flight / 4).max(1), ..shared.limits.clone() };
+        let quarter = Limits { max_in_flight: shared.requests_per_remote(), ..shared.limits.clone() };
         let signer = RemoteSigner::new(remote.access_key.clone(), secret, remote.region.clone());
         Ok(Self {
             name: name.to_owned(),

@@ -1,0 +1,200 @@
+//! What two paired buckets send each other in `POST /BUCKET?replica`: the messages, their [framing](frame), and the
+//! [rules](validate) that a received one must obey.
+//!
+//! A caller that may not use the bucket gets an S3 error. Everything else is a [`PartnerResponse`] with status 200.
+
+pub mod frame;
+mod staged;
+pub mod validate;
+
+use std::fmt;
+
+use holdfast_wire::id::{ObjectKey, Seq, VersionId};
+use holdfast_wire::object::Object;
+use holdfast_wire::replication::{
+    Era, ReadPoint, RecordPage, ReplicaRefusal, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport,
+};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroize;
+
+pub use self::staged::{ATTACHED_MAX, STORED_MAX, StagedVersion};
+
+/// The S3 error code for a bucket that is not paired.
+pub const NOT_PAIRED: &str = "BucketNotPaired";
+/// The S3 error code for a paired bucket that does not accept the caller's key. Other stores never use it.
+pub const DENIED: &str = "PartnerAccessDenied";
+/// The S3 error code for a body that is damaged, or of another version of the protocol.
+pub const UNREADABLE: &str = "InvalidPartnerRequest";
+
+/// The head of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartnerRequest {
+    pub from: SiteId,
+    /// The bucket that the caller is paired with. A bucket that has replaced it must not confirm anything in its place.
+    pub to: Option<SiteId>,
+    /// The caller's era.
+    pub era: Era,
+    pub call: PartnerCall,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartnerCall {
+    /// Returns the report.
+    Probe,
+    /// Returns the report, whether or not the announcement is accepted.
+    Announce(Box<SiteAnnouncement>),
+    /// Asks for this era.
+    Grant(Era),
+    Records {
+        after: Option<(String, Seq)>,
+        limit: u32,
+        /// Whether only the caller's standby may respond.
+        as_standby: bool,
+    },
+    Checksum(ChecksumRange),
+    /// Applies one step. [Attached](SentContent::Attached) data follows the head.
+    Apply(Box<StepRequest>),
+    /// Creates the upload unless it exists, and returns the numbers of the parts that it has.
+    BeginStaging(StagedVersion),
+    /// Stores the part with this number, whose data follows the head.
+    StagePart(StagedVersion, u16),
+    AbortStaging(StagedVersion),
+}
+
+impl PartnerCall {
+    /// The key that the call is about.
+    pub fn key(&self) -> Option<&ObjectKey> {
+        match self {
+            Self::Probe | Self::Announce(_) | Self::Grant(_) | Self::Records { .. } => None,
+            Self::Checksum(range) => Some(&range.key),
+            Self::Apply(step) => Some(&step.key),
+            Self::BeginStaging(staged) | Self::StagePart(staged, _) | Self::AbortStaging(staged) => Some(&staged.key),
+        }
+    }
+}
+
+/// One range of a version's stored bytes. A large version is hashed in several requests, so that none takes long.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChecksumRange {
+    pub key: ObjectKey,
+    pub seq: Seq,
+    /// The number of the range, from 0.
+    pub number: u32,
+    /// The checksum of the previous ranges.
+    pub seed: u64,
+}
+
+/// The checksum of a range and of all before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeChecksum {
+    pub value: u64,
+    /// Whether another range follows.
+    pub more: bool,
+}
+
+/// A [`ReplicaWrite`](holdfast_wire::replication::ReplicaWrite) on its way to the standby.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepRequest {
+    pub key: ObjectKey,
+    pub as_of: ReadPoint,
+    /// When the read of the view began, in Unix milliseconds.
+    pub read_ms: u64,
+    pub step: SentStep,
+}
+
+/// See [`ReplicaStep`](holdfast_wire::replication::ReplicaStep).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SentStep {
+    Newest(Option<SentVersion>),
+    Older(SentVersion),
+    Absent(VersionId),
+}
+
+impl SentStep {
+    pub fn version(&self) -> Option<&SentVersion> {
+        match self {
+            Self::Newest(version) => version.as_ref(),
+            Self::Older(version) => Some(version),
+            Self::Absent(_) => None,
+        }
+    }
+
+    pub fn version_mut(&mut self) -> Option<&mut SentVersion> {
+        match self {
+            Self::Newest(version) => version.as_mut(),
+            Self::Older(version) => Some(version),
+            Self::Absent(_) => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SentVersion {
+    pub object: Object,
+    pub content: SentContent,
+    /// Whether the standby is to replace data that it has.
+    pub damaged: bool,
+    /// The data key of an SSE-S3 object, unless `content` is `Known`.
+    pub data_key: Option<PlainDataKey>,
+}
+
+/// Where the standby finds a version's stored bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SentContent {
+    /// It has them already, or the version is a delete marker.
+    Known,
+    /// They follow the head.
+    Attached,
+    /// They are the parts of the version's [staging upload](StagedVersion).
+    Staged,
+}
+
+/// A data key that is not wrapped. It is never printed.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlainDataKey(pub [u8; 32]);
+
+impl fmt::Debug for PlainDataKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PlainDataKey(…)")
+    }
+}
+
+impl Drop for PlainDataKey {
+    fn drop(&mut self) {
+        self.0.zeroize();
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartnerResponse {
+    Refused(PartnerRefusal),
+    Done,
+    Report(SiteReport),
+    Records(RecordPage),
+    /// `None` if there is no such version.
+    Checksum(Option<RangeChecksum>),
+    Parts(Vec<u16>),
+}
+
+/// The reason why the other site has rejected a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum PartnerRefusal {
+    #[error("its bucket is not paired with any other")]
+    NotPaired,
+    #[error(
+        "its bucket does not accept the remote's access key; the key must be the one that `--key` or `holdfast \
+         replicate allow` has named there, and needs s3:ReplicateObject"
+    )]
+    Denied,
+    #[error(transparent)]
+    Site(#[from] ReplicationRefusal),
+    #[error(transparent)]
+    Replica(#[from] ReplicaRefusal),
+    #[error("a compliance retention protects the version there")]
+    Locked,
+    /// Another sender has completed or aborted the staging upload, or it has expired.
+    #[error("the upload for the version's data no longer exists")]
+    NotStaged,
+    #[error("{0}")]
+    Other(String),
+}
