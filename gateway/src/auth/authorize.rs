@@ -23,6 +23,7 @@ use crate::policy::evaluate::{SHOW_BUCKET, SHOW_BY_PREFIX};
 use crate::policy::keys::ActionKey;
 use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate, public};
 use crate::public_access::PublicAccess;
+use crate::replicate::Replicator;
 
 /// The result of looking up a bucket.
 pub enum BucketLookup {
@@ -60,6 +61,11 @@ pub trait BucketSource: Send + Sync + 'static {
 
     /// The change feeds of these buckets. Without them, pulling and listening return 501.
     fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
+        None
+    }
+
+    /// The replication of these buckets. Without it, the requests of a paired bucket return 501.
+    fn replication(&self) -> Option<Replicator> {
         None
     }
 }

@@ -25,11 +25,12 @@ fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool
     if is_extension(name) {
         return false;
     }
-    // MinIO has several subresources for replication, and they have values. `changes` is not one of S3's, so URLs may
-    // use that name for their own purposes.
+    // MinIO has several subresources for replication, and they have values. `changes` and `replica` are not S3's, so
+    // URLs may use those names for their own purposes.
+    let is_of_s3 = |operation: &&Op| !matches!(operation, Op::PullChanges | Op::Replicate);
     if ELSEWHERE.contains(&name)
         || name.starts_with("replication-")
-        || Op::ALL.iter().any(|operation| operation.row().selector == Some(name) && *operation != Op::PullChanges)
+        || Op::ALL.iter().filter(is_of_s3).any(|operation| operation.row().selector == Some(name))
     {
         return true;
     }

@@ -61,6 +61,8 @@ fn what_is_allowed_is_named() {
         ("PUT", Object, "renameObject", &[], Op::RenameObject),
         ("GET", Bucket, "events=a&events=b&ping=10&prefix=&suffix=", &[], Op::ListenBucketNotification),
         ("POST", Bucket, "changes&prefix=&wait=20", &[], Op::PullChanges),
+        ("POST", Bucket, "replica", &[], Op::Replicate),
+        ("GET", Object, "replica=2", &[], Op::GetObject),
         ("GET", Object, "changes=1", &[], Op::GetObject),
         ("POST", Bucket, "delete", &[], Op::DeleteObjects),
         ("POST", Bucket, "", FORM, Op::PostObject),

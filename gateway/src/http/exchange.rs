@@ -21,7 +21,7 @@ use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin, watch};
+use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin, partner, watch};
 use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
 use crate::form::FormRejection;
@@ -237,7 +237,7 @@ async fn dispatch(
     let mut called = {
         let exceptions = rules::Exceptions {
             lifted: call.lifted.clone(),
-            streams: route::has_utf8_header(call),
+            streams: route::hands_back_body(call),
             any_region: shared.minio.as_ref().is_some_and(|minio| minio.accepts_any_region(call.operation)),
             version_2: parts.extensions.get::<PresignedV2>().is_some(),
         };
@@ -247,6 +247,14 @@ async fn dispatch(
     };
     if call.operation.watches() && call.permit().is_ok() {
         let responded = Box::pin(watch::respond(shared, call, held.zip(report), completion)).await;
+        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
+    }
+    if call.operation == Operation::Replicate
+        && call.is_admitted()
+        && let Ok(response) = &mut called
+    {
+        let responded =
+            context::within(whose, Box::pin(partner::respond(shared, call, std::mem::take(response.body_mut())))).await;
         return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
     }
     // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.

@@ -25,6 +25,18 @@ pub enum RequestFailure {
     Error(Box<Response<s3s::Body>>),
 }
 
+impl From<s3s::S3Error> for RequestFailure {
+    fn from(error: s3s::S3Error) -> Self {
+        match error.to_http_response() {
+            Ok(response) => Self::Error(Box::new(response)),
+            Err(error) => {
+                tracing::error!(%error, "failed to serialize an error response; returning SlowDown");
+                Self::Refusal(GuardRefusal::slow_down(RefusalCause::Query))
+            }
+        }
+    }
+}
+
 /// Builds the response to a failed request.
 pub fn explained(
     failure: RequestFailure,

@@ -27,6 +27,7 @@ mod listing_metadata;
 mod minio;
 mod minio_admin;
 mod overload;
+mod partner;
 mod registry;
 mod watch;
 
@@ -61,6 +62,7 @@ use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
 use crate::policy::value::IpNetwork;
+use crate::replicate::Replicator;
 use crate::s3s::protocol;
 use crate::sampling::Sampling;
 use crate::sts::Sts;
@@ -170,6 +172,7 @@ struct GatewayShared {
     /// Limits the requests that pull changes or listen for them.
     watchers: Arc<AdmissionGate>,
     watches: Option<Arc<WatchService>>,
+    replicator: Option<Replicator>,
     crowd: ConnectionRegistry,
     /// One permit for each connection that may be open, across all listeners.
     places: Arc<Semaphore>,
@@ -291,6 +294,7 @@ impl Gateway {
             roomy: http(&config.limits, &executor, BODY_PIECE),
             crowded: http(&config.limits, &executor, 0),
             domains,
+            replicator: buckets.as_ref().and_then(|buckets| buckets.replication()),
             buckets,
             gate: Arc::new(AdmissionGate::new(&config.limits)),
             watchers: Arc::new(AdmissionGate::new(&watchers)),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use http::Response;
-use s3s::{S3Error, s3_error};
+use s3s::s3_error;
 
 use super::GatewayShared;
 use super::body::{BodyReport, ResponseContent};
@@ -23,7 +23,7 @@ pub async fn respond(
     body: Option<(PendingDocument, &BodyReport)>,
     completion: &mut Completion,
 ) -> Result<Response<ResponseContent>, RequestFailure> {
-    let unavailable = || failure(s3_error!(NotImplemented, "{} is not implemented", call.operation.name()));
+    let unavailable = || s3_error!(NotImplemented, "{} is not implemented", call.operation.name());
     let service = shared.watches.as_ref().ok_or_else(unavailable)?;
     let cursor = match body {
         Some((body, report)) => body.read(&call.head, report).await.map_err(RequestFailure::Refusal)?,
@@ -39,15 +39,5 @@ pub async fn respond(
         Operation::ListenBucketNotification => listen::respond(service, call).await,
         _ => pull::respond(service, call, &cursor).await,
     };
-    Ok(response.map_err(failure)?.map(ResponseContent::Streamed))
-}
-
-fn failure(error: S3Error) -> RequestFailure {
-    match error.to_http_response() {
-        Ok(response) => RequestFailure::Error(Box::new(response)),
-        Err(error) => {
-            tracing::error!(%error, "failed to serialize an error response; returning SlowDown");
-            RequestFailure::Refusal(GuardRefusal::slow_down(RefusalCause::Query))
-        }
-    }
+    Ok(response?.map(ResponseContent::Streamed))
 }

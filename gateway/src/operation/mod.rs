@@ -35,7 +35,7 @@ impl PathKind {
 impl Operation {
     /// Whether the body is an object's content, streamed; every other body is a small document.
     pub fn streams(self) -> bool {
-        matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject)
+        matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject | Self::Replicate)
     }
 
     /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS request is a

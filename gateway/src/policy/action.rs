@@ -146,6 +146,7 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("PutBucketLifecycle", "PutLifecycleConfiguration"),
     ("PutBucketLifecycleConfiguration", "PutLifecycleConfiguration"),
     ("PutObjectLockConfiguration", "PutBucketObjectLockConfiguration"),
+    ("Replicate", "ReplicateObject"),
     ("UploadPart", "PutObject"),
     ("UploadPartCopy", "PutObject"),
 ];

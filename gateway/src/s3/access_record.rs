@@ -14,6 +14,7 @@ use super::S3Service;
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::ObjectFingerprint;
 use crate::feed::FeedSource;
+use crate::replicate::Replicator;
 use crate::store::migrating::{MigratingBucket, MigrationError, VersionLocation};
 use crate::store::{Location, StoreError};
 
@@ -25,6 +26,10 @@ impl BucketSource for S3Service {
 
     fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
         self.router.feeds()
+    }
+
+    fn replication(&self) -> Option<Replicator> {
+        self.replicator()
     }
 
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {

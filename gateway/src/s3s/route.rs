@@ -1,6 +1,6 @@
 //! The requests that bypass the operations of s3s after it has verified their signature: those for STS, those for
-//! the change feed, and those with UTF-8 in a system header. A request for the feed is only authorized here; the server
-//! then runs it.
+//! the change feed, those of a paired bucket, and those with UTF-8 in a system header. A request for the feed is only
+//! authorized here, and that of a paired bucket only hands back its body; the server then runs them.
 //!
 //! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
 //! its signature checks, and is then called again without the header.
@@ -28,8 +28,13 @@ fn non_ascii<'a>(headers: &'a HeaderMap, name: &http::HeaderName) -> Option<&'a 
     std::str::from_utf8(headers.get(name)?.as_bytes()).ok().filter(|text| !text.is_ascii())
 }
 
+/// Whether s3s returns the request's body, which may be of any size, as that of its response.
+pub fn hands_back_body(call: &Call) -> bool {
+    call.operation == Operation::Replicate || has_utf8_header(call)
+}
+
 /// Whether a request needs the first of those two passes.
-pub fn has_utf8_header(call: &Call) -> bool {
+fn has_utf8_header(call: &Call) -> bool {
     matches!(call.operation, Operation::PutObject | Operation::CopyObject | Operation::CreateMultipartUpload)
         && !call.is_admitted()
         && TEXT_HEADERS.iter().any(|name| non_ascii(&call.head.headers, name).is_some())
@@ -56,7 +61,7 @@ pub fn second_pass(call: &Call, response: &mut Response<Body>) -> Option<Request
 impl S3Route for Routes {
     fn is_match(&self, method: &Method, uri: &Uri, headers: &HeaderMap, extensions: &mut Extensions) -> bool {
         self.sts.is_match(method, uri, headers, extensions)
-            || Call::of(extensions).is_some_and(|call| call.operation.watches() || has_utf8_header(call))
+            || Call::of(extensions).is_some_and(|call| call.operation.watches() || hands_back_body(call))
     }
 
     /// These requests are authorized later, by their action.
@@ -77,6 +82,9 @@ impl S3Route for Routes {
         if call.operation.watches() {
             self.access.authorize(&call, watch::intent(&call, &bucket)).await?;
             return Ok(S3Response::new(Body::empty()));
+        }
+        if call.operation == Operation::Replicate {
+            return Ok(S3Response::new(req.input));
         }
         let texts = TEXT_HEADERS.map(|name| non_ascii(&head.headers, &name).map(str::to_owned));
         let mut response = S3Response::new(req.input);

@@ -57,6 +57,7 @@ fn examples(operation: &str) -> Vec<Example> {
         "ListMultipartUploads" => one("GET", "/bucket?uploads="),
         "ListenBucketNotification" => one("GET", "/bucket?events=s3%3AObjectCreated%3APut"),
         "PullChanges" => one("POST", "/bucket?changes="),
+        "Replicate" => one("POST", "/bucket?replica="),
         "GetObject" => versioned("GET", "/bucket/key", "/bucket/key?versionId=v1"),
         "HeadObject" => versioned("HEAD", "/bucket/key", "/bucket/key?versionId=v1"),
         "GetObjectAttributes" => {
@@ -152,6 +153,7 @@ fn body(operation: &str) -> &'static str {
         "PutObjectTagging" => "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>",
         "PutObjectLegalHold" => "<LegalHold><Status>ON</Status></LegalHold>",
         "PutObjectRetention" => "<Retention></Retention>",
+        "Replicate" => "head",
         "CompleteMultipartUpload" => {
             "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>e</ETag></Part></CompleteMultipartUpload>"
         }
@@ -201,6 +203,7 @@ fn intent(operation: Operation, (_, target, headers): Example) -> Intent {
     let header = |name: &str| headers.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
     let version = |text: &str| text.contains("versionId").then(|| "v1".to_owned());
     let key = if target.starts_with("/bucket/") || operation == Operation::DeleteObjects { "key" } else { "" };
+    let key = if operation == Operation::Replicate { "*" } else { key };
     let bucket = if target == "/" { "" } else { "bucket" };
     let source = header("x-amz-rename-source").or(header("x-amz-copy-source"));
     let mut params = Params::default()

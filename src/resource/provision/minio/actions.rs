@@ -98,7 +98,8 @@ pub fn all() -> Vec<(&'static str, MinioTarget)> {
             ActionLevel::Object => Some((action, MinioTarget::Object)),
         }
     };
-    enforced_actions().into_iter().filter_map(target).collect()
+    // MinIO uses this name for its own replication, which says nothing about who may write to a standby.
+    enforced_actions().into_iter().filter(|action| *action != "s3:ReplicateObject").filter_map(target).collect()
 }
 
 /// The MinIO actions of which any one allows, or denies, an action of Holdfast.

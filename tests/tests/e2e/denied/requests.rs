@@ -152,6 +152,7 @@ impl Fixture {
             // The type is invalid, so that an authorized caller gets a 400 instead of an endless stream.
             ("ListenBucketNotification", bucket(&get).query("events", "s3:Nothing")),
             ("PullChanges", bucket(&post).query("changes", "")),
+            ("Replicate", bucket(&post).query("replica", "").body("head")),
             ("GetBucketLocation", bucket(&get).query("location", "")),
             ("GetBucketAcl", bucket(&get).query("acl", "")),
             ("GetBucketPolicyStatus", bucket(&get).query("policyStatus", "")),
