@@ -4,6 +4,7 @@
 //! `tests/golden/FORMAT/data.tar.gz` is the directory of a single node, `expected.json` all that its owner read from it
 //! when it was made. `make golden` writes those of the newest format, unless they exist.
 
+mod paired;
 mod second;
 mod third;
 
@@ -29,7 +30,7 @@ type Test = Result<(), Failure>;
 const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 const BUCKETS: [&str; 3] = ["golden-plain", "golden-versions", "golden-locked"];
 /// The buckets that later formats have added.
-const LATER_BUCKETS: [&str; 4] = [second::REMOTE, second::MIGRATING, third::NOTIFYING, third::KEEPING];
+const LATER_BUCKETS: [&str; 5] = [second::REMOTE, second::MIGRATING, third::NOTIFYING, third::KEEPING, paired::PAIRED];
 const OPEN_UPLOAD: &str = "open/upload";
 
 fn golden() -> PathBuf {
@@ -269,7 +270,7 @@ async fn opens(format: u32, program: &Path) -> Test {
         third::hold_delivery(&mut cluster);
     }
     start(&mut cluster).await?;
-    let _remote = if format >= 2 { Some(second::reconnect(&mut cluster, &dir).await?) } else { None };
+    let remote = if format >= 2 { Some(second::reconnect(&mut cluster, &dir).await?) } else { None };
     let webhook = if format >= 3 { Some(third::reconnect(&mut cluster, &dir).await?) } else { None };
     let more_buckets = match format {
         1 => &[][..],
@@ -278,8 +279,9 @@ async fn opens(format: u32, program: &Path) -> Test {
     };
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
-    if let Some(webhook) = &webhook {
+    if let Some((webhook, remote)) = webhook.as_ref().zip(remote.as_ref()) {
         third::deliver(&mut cluster, webhook).await?;
+        paired::replicate(&mut cluster, remote).await?;
     }
     // The directory is writable, and new data coexists with the old.
     let more = Call::object(Method::PUT, BUCKETS[1], "more").body("more");
@@ -364,12 +366,14 @@ async fn write(dir: &Path) -> Test {
     fill(&cluster).await?;
     let _front = second::begin_migration(&mut cluster, &remote).await?;
     let (_webhook, cursor) = third::begin_feeds(&mut cluster).await?;
+    paired::begin(&mut cluster, &mut remote).await?;
     second::split(&cluster).await?;
     // As it comes back from the disk.
     stop(&mut cluster).await?;
     start(&mut cluster).await?;
     let expected = read(&cluster, &LATER_BUCKETS).await?;
-    second::disconnect(&mut cluster, &remote).await?;
+    second::disconnect(&mut cluster, "old", &remote).await?;
+    paired::disconnect(&mut cluster, &mut remote).await?;
     stop(&mut cluster).await?;
     stop(&mut remote).await?;
     second::check_files(&mut cluster)?;

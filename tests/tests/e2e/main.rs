@@ -44,6 +44,7 @@ mod peer_tls;
 mod power;
 mod readiness;
 mod redis;
+mod replication;
 mod rules;
 mod s3;
 mod salvage;

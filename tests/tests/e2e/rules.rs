@@ -282,7 +282,7 @@ async fn what_is_not_configured_says_so(cluster: &Cluster) -> Test {
     }
     let write = Call::bucket(Method::PUT, "bare").query("replication", "").body("<ReplicationConfiguration/>");
     let refused = stage.ask(write).await?;
-    must(refused.status == 501 || code(&refused) == "MalformedXML", refused.text())
+    must(code(&refused) == "MalformedXML", refused.text())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -24,7 +24,7 @@ use crate::elsewhere::{Test, client, done};
 use crate::identities::{create_key, create_user};
 
 /// One node with this many shards and these settings.
-fn single(shards: u32, env: &[(&str, &str)]) -> Options {
+pub fn single(shards: u32, env: &[(&str, &str)]) -> Options {
     let env = env.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     Options { nodes: 1, shards, env, ..Options::default() }
 }

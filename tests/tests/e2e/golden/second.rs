@@ -72,12 +72,12 @@ pub async fn begin_migration(cluster: &mut Cluster, remote: &Cluster) -> Result<
     Ok(front)
 }
 
-/// Points the remote at [`NOWHERE`]. Unlike `remote add`, a provision file does not test the endpoint.
-pub async fn disconnect(cluster: &mut Cluster, remote: &Cluster) -> Test {
+/// Points the remote `name` at [`NOWHERE`]. Unlike `remote add`, a provision file does not test the endpoint.
+pub async fn disconnect(cluster: &mut Cluster, name: &str, remote: &Cluster) -> Test {
     let (file, keys) = (cluster.dir().join("provision.toml"), remote.keys());
     std::fs::write(cluster.dir().join("old.secret"), &keys.secret)?;
     let text = format!(
-        "[[remotes]]\nname = \"old\"\nendpoint = \"{NOWHERE}\"\naccess_key = \"{}\"\nsecret_key_file = \"old.secret\"\n",
+        "[[remotes]]\nname = \"{name}\"\nendpoint = \"{NOWHERE}\"\naccess_key = \"{}\"\nsecret_key_file = \"old.secret\"\n",
         keys.access
     );
     std::fs::write(&file, text)?;

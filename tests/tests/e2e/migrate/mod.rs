@@ -42,7 +42,7 @@ fn list() -> Call {
     Call::bucket(Method::GET, B).query("list-type", 2)
 }
 
-fn versioning(bucket: &str, status: &str) -> Call {
+pub fn versioning(bucket: &str, status: &str) -> Call {
     let document = format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
     Call::bucket(Method::PUT, bucket).query("versioning", "").body(document)
 }
@@ -101,7 +101,7 @@ async fn finish(here: &mut Cluster, bucket: &str) -> Result<Value, Failure> {
 }
 
 /// All pages of a listing, one behind the other.
-async fn pages(client: &mut Raw, first: Call) -> Result<String, Failure> {
+pub async fn pages(client: &mut Raw, first: Call) -> Result<String, Failure> {
     let markers = [
         ("NextContinuationToken", "continuation-token"),
         ("NextKeyMarker", "key-marker"),
