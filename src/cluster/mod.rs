@@ -3,6 +3,7 @@
 mod error;
 pub mod status;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway::store::remote::RemoteRegistry;
 use holdfast_wire::balance::{BALANCE, Balance};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId, ObjectKey};
@@ -33,6 +35,8 @@ pub use self::error::{OperationError, RemovalRisk};
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
 const ZONES_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the buckets are read while a remote fails.
+const REMOTES_INTERVAL: Duration = Duration::from_secs(10);
 /// Allows for a change that involves every shard and waits for an election.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,6 +51,9 @@ pub struct Cluster {
     since: Arc<Mutex<StatusHistory>>,
     /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
+    /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
+    /// request without them, so they do not degrade it.
+    dispensable: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Cluster {
@@ -54,7 +61,7 @@ impl Cluster {
     pub fn new(membership: Arc<Membership>, client: Client, seams: &Seams) -> Self {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let (random, clock) = (seams.random.clone(), seams.clock.clone());
-        Self { router, client, random, clock, since: Arc::default(), remotes: None }
+        Self { router, client, random, clock, since: Arc::default(), remotes: None, dispensable: Arc::default() }
     }
 
     /// Routes requests to the groups.
@@ -77,14 +84,38 @@ impl Cluster {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
-            status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
+            if !self.dispensable.lock().contains(&name) {
+                status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
+            }
         }
         Some(status)
     }
 
     /// Collects what [`status`](Self::status) cannot read from the current heartbeats. Never returns.
     pub async fn watch(&self) {
-        tokio::join!(self.watch_problems(), self.watch_zones());
+        tokio::join!(self.watch_problems(), self.watch_zones(), self.watch_remotes());
+    }
+
+    /// Finds out which of the failing remotes are dispensable.
+    async fn watch_remotes(&self) {
+        let Some(remotes) = &self.remotes else { return };
+        loop {
+            let mut failing: BTreeSet<_> = remotes.errors().into_iter().map(|(name, _)| name).collect();
+            if failing.is_empty() {
+                tokio::time::sleep(WATCH_INTERVAL).await;
+                continue;
+            }
+            match self.router.buckets().await {
+                Ok(buckets) => {
+                    for at in buckets.iter().filter_map(RemoteBucket::needed_by) {
+                        failing.remove(&at.remote);
+                    }
+                    *self.dispensable.lock() = failing;
+                }
+                Err(error) => tracing::debug!(%error, "failed to read which buckets need a remote; will retry"),
+            }
+            tokio::time::sleep(REMOTES_INTERVAL).await;
+        }
     }
 
     /// Fetches the zones of the nodes from the root leader's rebalancing plan.

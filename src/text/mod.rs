@@ -90,6 +90,12 @@ pub fn is_invisible(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
+/// Escapes control and invisible characters, so that neither a client's key nor a remote's error controls the terminal.
+pub fn printable(text: &str) -> String {
+    let is_hidden = |c: char| c.is_control() || is_invisible(c);
+    text.chars().map(|c| if is_hidden(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
+}
+
 /// The text of the file at `path`.
 ///
 /// # Errors

@@ -8,6 +8,7 @@ pub mod feeds;
 pub mod history;
 mod identity;
 pub mod load;
+pub mod replication;
 mod zones;
 
 use holdfast_cluster::membership::REPORT_AFTER;
@@ -19,6 +20,7 @@ pub use facts::leader;
 use feeds::FeedView;
 use history::StatusHistory;
 use load::ClusterLoad;
+use replication::ReplicationStatus;
 
 /// Whether a node with a heartbeat of this age counts as alive.
 pub fn is_alive(age_ms: u64) -> bool {
@@ -71,6 +73,9 @@ pub struct ClusterStatus {
     /// The change feeds of the buckets that have one, if requested and if the root group responds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub feeds: Vec<FeedView>,
+    /// The replicated buckets, under the same conditions as `feeds`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replication: Vec<ReplicationStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -194,6 +199,7 @@ impl ClusterStatus {
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
             clusters: Vec::new(),
             feeds: Vec::new(),
+            replication: Vec::new(),
         };
         since.update(&mut status, now_ms);
         status.diagnose();

@@ -35,7 +35,7 @@ pub struct ClusterCommand {
 
 #[derive(Debug, Subcommand)]
 enum ClusterAction {
-    /// Show the health of nodes, groups and events; exits with 0 if ok, 3 if degraded, and 4 if unavailable
+    /// Show the health of nodes, groups, events and replication; exits with 0 if ok, 3 if degraded, 4 if unavailable
     Status,
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,

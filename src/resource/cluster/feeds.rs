@@ -5,30 +5,59 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::FeedSettings;
+use holdfast_wire::replication::{READER, ReplicationLink};
 use tokio::time::timeout;
 
 use super::workers::duration;
 use crate::admin::{Admin, AdminError};
-use crate::cluster::status::ClusterStatus;
 use crate::cluster::status::feeds::{FeedReports, FeedView, ReaderView};
+use crate::cluster::status::replication::{self, ObservedReplication, ReplicationStatus};
+use crate::cluster::status::{ClusterStatus, Health};
 use crate::command::table::table;
 use crate::resource::remote;
-use crate::text::is_invisible;
+use crate::text::printable;
 
 /// A shard that takes longer than this to respond is reported as unknown.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for reading the progress of replication from the root group.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adds the feeds of `buckets` and their problems to the status. Without a feed, it sends no request.
+/// Adds the feeds and the replication of `buckets`, with their problems, to the status. Without either, it sends no
+/// request.
 pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let settings: Vec<_> = buckets.iter().filter_map(FeedSettings::of).collect();
-    if settings.is_empty() {
+    let links: Vec<_> = buckets.iter().filter_map(ReplicationLink::of).collect();
+    if settings.is_empty() && links.is_empty() {
         return;
     }
-    let targets = settings.into_iter().flat_map(|feed| feed.readers.into_keys()).collect();
-    let (reports, unusable) = tokio::join!(reports(admin), without_secret(admin, targets));
+    let targets = settings.into_iter().flat_map(|feed| feed.readers.into_keys()).filter(|name| name != READER);
+    let stores: BTreeSet<_> = links.into_iter().map(|link| link.other.remote).collect();
+    let remotes = targets.chain(stores.iter().cloned()).collect();
+    let ((), unusable) = tokio::join!(add_reports(status, admin, buckets), without_secret(admin, remotes));
+    for name in &unusable {
+        match stores.contains(name) {
+            true => status.destination_needs_secret(name),
+            false => status.target_needs_secret(name),
+        }
+    }
+}
+
+/// Asks every shard once, for both the feeds and the replication.
+async fn add_reports(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
+    let router = admin.cluster.router();
+    let progress = timeout(PROGRESS_TIMEOUT, replication::progress_of(router, buckets)).await;
+    let asked_ms = admin.seams.clock.unix_millis();
+    let reports = FeedReports::read(router, TIMEOUT).await;
     status.feeds = reports.views(buckets);
-    status.diagnose_feeds(&reports, admin.seams.clock.unix_millis());
-    unusable.iter().for_each(|target| status.target_needs_secret(target));
+    status.diagnose_feeds(&reports, asked_ms);
+    let Ok(Ok(progress)) = progress else {
+        let text = "the state of replication is unknown, because the root group did not respond";
+        return status.problem(Health::Degraded, text.to_owned());
+    };
+    for observed in ObservedReplication::all(buckets, &progress, &reports.shards, asked_ms) {
+        status.diagnose_replication(&observed);
+        status.replication.push(ReplicationStatus::of(&observed));
+    }
 }
 
 /// The state of a bucket's targets as its owner may see it: without errors, which can contain addresses and responses.
@@ -37,31 +66,21 @@ pub async fn targets_of(admin: &Admin, bucket: &str) -> Result<Vec<ReaderView>, 
     if FeedSettings::of(&bucket).is_none() {
         return Ok(Vec::new());
     }
-    let readers = reports(admin).await.views(&[bucket]).into_iter().flat_map(|feed| feed.readers);
+    let reports = FeedReports::read(admin.cluster.router(), TIMEOUT).await;
+    let readers = reports.views(&[bucket]).into_iter().flat_map(|feed| feed.readers);
     Ok(readers.map(|reader| ReaderView { error: None, ..reader }).collect())
 }
 
-async fn reports(admin: &Admin) -> FeedReports {
-    let mut reports = FeedReports::default();
-    for (group, result) in admin.cluster.router().feed_statuses(TIMEOUT).await {
-        match result {
-            Ok(shard) => reports.shards.push(shard),
-            Err(_) => reports.unknown.push(group),
-        }
-    }
-    reports
-}
-
-/// Those of `targets` whose secret has been cleared by a restore or a salvage.
-async fn without_secret(admin: &Admin, mut targets: BTreeSet<String>) -> BTreeSet<String> {
-    if !targets.is_empty() {
+/// Those of the named remotes whose secret has been cleared by a restore or a salvage.
+async fn without_secret(admin: &Admin, mut names: BTreeSet<String>) -> BTreeSet<String> {
+    if !names.is_empty() {
         let remotes = timeout(TIMEOUT, remote::all(admin)).await.ok().and_then(Result::ok).unwrap_or_default();
-        targets.retain(|name| remotes.stores.get(name).is_some_and(|remote| remote.sealed.is_empty()));
+        names.retain(|name| remotes.stores.get(name).is_some_and(|remote| remote.sealed.is_empty()));
     }
-    targets
+    names
 }
 
-/// Formats one row for each target, or for the bucket if clients only pull its changes.
+/// Formats one row for each target, or for the bucket if it has none.
 pub fn text(feeds: &[FeedView]) -> String {
     let count = |value: Option<u64>| value.map_or("unknown".to_owned(), |value| value.to_string());
     let mut rows = Vec::new();
@@ -87,11 +106,6 @@ pub fn text(feeds: &[FeedView]) -> String {
     text
 }
 
-/// Keeps a target's response from breaking the line or controlling the terminal.
-fn printable(text: &str) -> String {
-    text.replace(|c: char| c.is_control() || is_invisible(c), " ")
-}
-
 #[cfg(test)]
 mod tests {
     use holdfast_wire::feed::ReaderStatus;
@@ -110,9 +124,9 @@ mod tests {
         let error = Some("status 500\n\u{1b}[2J".to_owned());
         let reader = ReaderStatus { backlog: 2, lag_ms: 5000, parked: 1, error, ..idle() };
         let mut reports = FeedReports { shards: vec![shard(1, reader)], unknown: Vec::new() };
-        assert_eq!(lines(&reports), ["photos 3 thumbs 2 5 s 1 0 status 500 [2J"]);
+        assert_eq!(lines(&reports), [r"photos 3 thumbs 2 5 s 1 0 status 500\n\u{1b}[2J"]);
         reports.unknown.push(GroupId(2));
-        let row = "photos unknown thumbs unknown unknown unknown unknown status 500 [2J";
+        let row = r"photos unknown thumbs unknown unknown unknown unknown status 500\n\u{1b}[2J";
         assert_eq!(lines(&reports), [row, "shard 2 did not report its feeds"]);
     }
 }

@@ -5,6 +5,7 @@ mod feeds;
 mod leader;
 pub mod load;
 pub mod plan;
+pub mod replication;
 pub mod report;
 pub mod routes;
 mod workers;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::{feeds, load};
+use super::{feeds, load, replication};
 use crate::cluster::status::{ClusterStatus, Health, MemberView};
 use crate::command::table::table;
 
@@ -19,7 +19,8 @@ pub fn exit_code(health: Health) -> ExitCode {
     }
 }
 
-/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes and feeds.
+/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes, feeds and
+/// replicated buckets.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
     for (prefix, lines) in [("!", &status.problems), ("in progress:", &status.doing), ("to do:", &status.todo)] {
@@ -34,6 +35,9 @@ pub fn text(status: &ClusterStatus) -> String {
     }
     if !status.feeds.is_empty() {
         text += &format!("\n{}", feeds::text(&status.feeds));
+    }
+    if !status.replication.is_empty() {
+        text += &format!("\n{}", replication::text(&status.replication));
     }
     text
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
-use super::{feeds, leader, load, plan, workers};
+use super::{feeds, leader, load, plan, replication, workers};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
@@ -30,7 +30,7 @@ pub fn routes() -> Vec<Route> {
         )
         .query(&[
             ("clusters", "With `true`, also compare the load of this cluster and its remotes"),
-            ("feeds", "With `true`, also report the change feeds of buckets, and count their problems in the health"),
+            ("feeds", "With `true`, also report change feeds and replication, and count their problems in the health"),
         ])
         .json(status),
         RouteSpec::new(
@@ -41,6 +41,14 @@ pub fn routes() -> Vec<Route> {
         )
         .right(Right::Bucket(&["s3:GetBucketNotification"]))
         .json(|admin, request| async move { feeds::targets_of(&admin, request.parameter(0)).await }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/buckets/{name}/lag",
+            "cluster status",
+            "Get the role, lag and backlog of a bucket's replication, without its errors; null if it has none",
+        )
+        .right(Right::Bucket(&["s3:GetReplicationConfiguration"]))
+        .json(|admin, request| async move { replication::summary(&admin, request.parameter(0)).await }),
         RouteSpec::new(
             Method::GET,
             "/v1/cluster/plan",

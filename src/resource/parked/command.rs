@@ -2,23 +2,28 @@
 
 use clap::{Args, value_parser};
 use holdfast_wire::feed::PAGE_MAX;
+use holdfast_wire::replication::{IN_PROGRESS, READER};
 use serde_json::Value;
 
 use super::{DropResult, LIST_DEFAULT, ParkedEvent, ParkedList, ParkedSelection};
+use crate::admin::client::ClientError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::confirm::confirm;
 use crate::command::table::table;
 use crate::command::{CommandResult, Program, Run, examples, failed};
-use crate::text::is_invisible;
+use crate::text::printable;
 
 const GAP: &str = "Dropped events are never delivered. This is a gap, which the target learns of from a \
     holdfast:ChangesLost event";
+const REPLICATION_GAP: &str = "Dropping changes of replication is a gap: the destination is incomplete until a pass has \
+    compared both sides, and the pass parks a key again if it still fails";
 
-/// List, retry or drop the events that a notification target keeps rejecting
+/// List, retry or drop the changes that a notification target or the destination of replication keeps rejecting
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast parked photos    # list the events with their last errors",
     "holdfast parked photos --retry",
+    "holdfast parked photos --target @replication",
     "holdfast parked photos --drop --target thumbs --key broken.jpg",
 ]))]
 pub struct ParkedCommand {
@@ -27,10 +32,10 @@ pub struct ParkedCommand {
     /// Retry the events of all keys now, instead of within ten minutes
     #[arg(long, conflicts_with = "drop")]
     retry: bool,
-    /// Drop the events without delivering them; the target is notified of the gap
+    /// Drop the events without delivering them; the target is notified of the gap, and replication starts a pass
     #[arg(long)]
     drop: bool,
-    /// Select only the events for this target
+    /// Select only the events for this target, or the changes of @replication
     #[arg(long, value_name = "REMOTE")]
     target: Option<String>,
     /// List or drop only the events of this key
@@ -61,13 +66,17 @@ impl Run for ParkedCommand {
                 return api.output.print(&list, text);
             }
             if list.events.is_empty() {
-                return api.output.print(&DropResult::default(), dropped);
+                return api.output.print(&DropResult::default(), |result| dropped(result, ""));
             }
             let count = format!("{}{}", if list.more { "more than " } else { "" }, list.events.len());
-            if !yes && !confirm(&format!("{GAP}.\nDrop {count} parked events of bucket {name}?")) {
-                return Err(failed(format!("nothing was dropped. {GAP}; confirm it with --yes")));
+            let gap = consequences(&list, selection.target.is_none(), [GAP, REPLICATION_GAP], ". ");
+            if !yes && !confirm(&format!("{gap}.\nDrop {count} parked events of bucket {name}?")) {
+                return Err(failed(format!("nothing was dropped. {gap}; confirm it with --yes")));
             }
-            discard(api, &format!("{path}/drop"), &selection).await
+            let total = discard(api, &format!("{path}/drop"), &selection).await?;
+            let told = "the target gets a holdfast:ChangesLost event";
+            let next = consequences(&list, selection.target.is_none(), [told, "replication starts a pass"], ", and ");
+            api.output.print(&total, |total| dropped(total, &next))
         })
     }
 }
@@ -78,19 +87,28 @@ fn query(ParkedSelection { target, key }: &ParkedSelection, limit: u32) -> Strin
     given.chain([format!("limit={limit}")]).collect()
 }
 
-async fn discard(api: &ApiConnection, path: &str, selection: &ParkedSelection) -> CommandResult {
+/// Joins the texts for a target and for replication, as far as they apply. If `all_targets` are selected, those that an
+/// incomplete list does not show may be affected too.
+fn consequences(list: &ParkedList, all_targets: bool, [target, replication]: [&str; 2], separator: &str) -> String {
+    let has_target = (list.more && all_targets) || list.events.iter().any(|event| event.target != READER);
+    let has_replication = list.events.iter().any(|event| event.target == READER);
+    let texts = [has_target.then_some(target), has_replication.then_some(replication)];
+    texts.into_iter().flatten().collect::<Vec<_>>().join(separator)
+}
+
+async fn discard(api: &ApiConnection, path: &str, selection: &ParkedSelection) -> Result<DropResult, ClientError> {
     let mut total = DropResult { dropped: 0, more: true };
     while total.more {
         let result: DropResult = api.client.request(path, selection).await?;
         total = DropResult { dropped: total.dropped + result.dropped, more: result.more };
     }
-    api.output.print(&total, dropped)
+    Ok(total)
 }
 
-fn dropped(result: &DropResult) -> String {
+fn dropped(result: &DropResult, next: &str) -> String {
     match result.dropped {
         0 => "No events were dropped, because none are parked.\n".to_owned(),
-        count => format!("Dropped {count} events. This is a gap, and the target gets a holdfast:ChangesLost event.\n"),
+        count => format!("Dropped {count} events. This is a gap, and {next}.\n"),
     }
 }
 
@@ -99,17 +117,12 @@ fn text(ParkedList { events, more }: &ParkedList) -> String {
         return "No events are parked.\n".to_owned();
     }
     let row = |event: &ParkedEvent| {
-        let error = event.error.as_deref().unwrap_or("waiting for an earlier event of this key");
+        let state = if event.in_progress { IN_PROGRESS } else { "waiting for an earlier event of this key" };
+        let error = event.error.as_deref().unwrap_or(state);
         [event.target.as_str(), &event.key, &event.change, &event.time, error].map(printable).to_vec()
     };
     let rest = if *more { "\nMore events are parked; use --limit, --target or --key to see them.\n" } else { "" };
     table(["TARGET", "KEY", "CHANGE", "TIME", "LAST ERROR"], events.iter().map(row)) + rest
-}
-
-/// Escapes control and invisible characters, so that neither a client's key nor a target's error controls the terminal.
-fn printable(text: &str) -> String {
-    let is_hidden = |c: char| c.is_control() || is_invisible(c);
-    text.chars().map(|c| if is_hidden(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 #[cfg(test)]
@@ -127,6 +140,16 @@ mod tests {
         assert!(lines[2].ends_with("waiting for an earlier event of this key"), "{shown}");
         assert!(lines[4].starts_with("More events"), "{shown}");
         assert!(!text(&ParkedList { more: false, ..list }).contains("More events"));
+    }
+
+    #[test]
+    fn dropping_names_the_consequences_that_apply() {
+        let said = |targets: &[&str], more, all_targets| {
+            let list = ParkedList { events: targets.iter().map(|target| parked(target, "a", "1")).collect(), more };
+            consequences(&list, all_targets, ["event", "pass"], "+")
+        };
+        assert_eq!([said(&["thumbs"], false, true), said(&[READER], true, false)], ["event", "pass"]);
+        assert_eq!([said(&[READER, "thumbs"], false, true), said(&[READER], true, true)], ["event+pass"; 2]);
     }
 
     #[test]

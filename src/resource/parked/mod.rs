@@ -1,4 +1,6 @@
 //! Parked events: those that a target keeps rejecting, and the later ones of the same keys. Each shard stores its own.
+//!
+//! The changes that replication has parked are listed like events, with the target `@replication`.
 
 pub mod command;
 pub mod routes;
@@ -8,6 +10,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use holdfast_wire::feed::{ChangeKind, FeedRequest, FeedResponse, FeedSettings, PAGE_MAX, ParkedChange, ReaderRef};
 use holdfast_wire::id::ObjectKey;
+use holdfast_wire::replication::IN_PROGRESS;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -25,7 +28,7 @@ const DROP_DURATION: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ParkedSelection {
-    /// Only the events for this target.
+    /// Only the events for this target, or the changes of `@replication`.
     pub target: Option<String>,
     /// Only the events of this key. A retry always covers all keys.
     pub key: Option<String>,
@@ -51,6 +54,9 @@ pub struct ParkedEvent {
     pub sequencer: String,
     /// The last error. It is absent if the event only waits for an earlier one of its key.
     pub error: Option<String>,
+    /// Whether it has not failed, but is parked because its transfer takes long.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_progress: bool,
 }
 
 /// The result of dropping parked events.
@@ -158,6 +164,8 @@ fn event(target: &str, ParkedChange { change, error }: ParkedChange) -> ParkedEv
         ChangeKind::AclChanged => "acl",
         ChangeKind::RetentionChanged => "retention",
         ChangeKind::LegalHoldChanged => "legal-hold",
+        ChangeKind::Differs => "differs",
+        ChangeKind::Damaged => "damaged",
     };
     ParkedEvent {
         target: target.to_owned(),
@@ -165,7 +173,8 @@ fn event(target: &str, ParkedChange { change, error }: ParkedChange) -> ParkedEv
         change: kind.to_owned(),
         time: timestamp::format(change.time_ms),
         sequencer: change.sequencer(),
-        error: (!error.is_empty()).then_some(error),
+        in_progress: error == IN_PROGRESS,
+        error: (!error.is_empty() && error != IN_PROGRESS).then_some(error),
     }
 }
 
@@ -176,7 +185,7 @@ pub async fn retry(admin: &Admin, name: &str, selection: &ParkedSelection) -> Re
     try_join_all(retries).await.map(drop)
 }
 
-/// Drops the selected events. Their targets are notified of the gap.
+/// Drops the selected events. Their targets are notified of the gap, and replication repairs it with a pass.
 pub async fn discard(admin: &Admin, name: &str, selection: &ParkedSelection) -> Result<DropResult, AdminError> {
     let key = selection.parse_key()?;
     let readers = selection.readers(admin, name).await?;
@@ -216,7 +225,15 @@ mod tests {
 
     pub fn parked(target: &str, key: &str, sequencer: &str) -> ParkedEvent {
         let (change, time) = ("put".to_owned(), "2027-01-31T00:00:00Z".to_owned());
-        ParkedEvent { target: target.into(), key: key.into(), change, time, sequencer: sequencer.into(), error: None }
+        ParkedEvent {
+            target: target.into(),
+            key: key.into(),
+            change,
+            time,
+            sequencer: sequencer.into(),
+            error: None,
+            in_progress: false,
+        }
     }
 
     #[test]
@@ -227,6 +244,26 @@ mod tests {
         assert_eq!(merged(false, 4), ParkedList { events: sorted.to_vec(), more: false });
         assert_eq!(merged(false, 3), ParkedList { events: sorted[..3].to_vec(), more: true });
         assert!(merged(true, 4).more);
+    }
+
+    #[test]
+    fn a_long_transfer_is_not_a_failure() {
+        let change = holdfast_wire::feed::Change {
+            id: Default::default(),
+            kind: ChangeKind::Differs,
+            era: Default::default(),
+            time_ms: 0,
+            key: "a".parse().unwrap(),
+            version: None,
+            size: Default::default(),
+            etag: Default::default(),
+            actor: None,
+        };
+        let listed = |error: &str| {
+            let event = event("@replication", ParkedChange { change: change.clone(), error: error.to_owned() });
+            (event.in_progress, event.error)
+        };
+        assert_eq!((listed(IN_PROGRESS), listed("403")), ((true, None), (false, Some("403".to_owned()))));
     }
 
     #[test]

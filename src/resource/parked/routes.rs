@@ -15,7 +15,7 @@ pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::GET, "/v1/buckets/{name}/parked", "parked", "List parked events with their last errors")
             .query(&[
-                ("target", "List only the events for this target"),
+                ("target", "List only the events for this target, or the changes of `@replication`"),
                 ("key", "List only the events of this key"),
                 ("limit", "Number of events; the default is 100 and the maximum is 1000"),
             ])

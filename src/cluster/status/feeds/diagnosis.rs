@@ -1,12 +1,11 @@
 //! Reports targets that are behind or have lost events. The alerts in `observability/alerts.yaml` use the same limits.
 
 use holdfast_wire::feed::{FeedStatus, Gap, GapCause, ReaderStatus, ShardFeeds};
+use holdfast_wire::replication::READER;
 
-use super::{FeedReports, backlog_bytes, totals};
+use super::{FeedReports, LAG_MAX_MS, PARKED_MAX_MS, backlog_bytes, totals};
 use crate::cluster::status::{ClusterStatus, Health};
 
-const LAG_MAX_MS: u64 = 15 * 60 * 1000;
-const PARKED_MAX_MS: u64 = 60 * 60 * 1000;
 /// How long a gap remains a problem even though its target has been told.
 const GAP_SHOWN_MS: u64 = 60 * 60 * 1000;
 
@@ -17,7 +16,7 @@ impl ClusterStatus {
             if feed.refusing {
                 self.diagnose_refusal(feed);
             }
-            for reader in &feed.readers {
+            for reader in feed.readers.iter().filter(|reader| reader.name != READER) {
                 self.diagnose_reader(&feed.name, reader, now_ms);
             }
         }
@@ -32,9 +31,13 @@ impl ClusterStatus {
 
     fn diagnose_refusal(&mut self, feed: &FeedStatus) {
         let bucket = &feed.name;
-        self.problem(Health::Degraded, format!("bucket {bucket} refuses writes: a strict target is too far behind"));
-        for reader in feed.readers.iter().filter(|reader| reader.strict && reader.backlog_bytes > 0) {
-            self.advise_repair(&reader.name);
+        let behind: Vec<_> = feed.readers.iter().filter(|reader| reader.strict && reader.backlog_bytes > 0).collect();
+        let largest = behind.iter().max_by_key(|reader| reader.backlog_bytes);
+        let is_replication = largest.is_some_and(|reader| reader.name == READER);
+        let cause = if is_replication { "its strict replication" } else { "a strict target" };
+        self.problem(Health::Degraded, format!("bucket {bucket} refuses writes: {cause} is too far behind"));
+        for reader in behind {
+            self.advise_repair(bucket, &reader.name);
         }
     }
 
@@ -43,7 +46,7 @@ impl ClusterStatus {
         let subject = format!("target {target} of bucket {bucket}");
         if reader.lag_ms > LAG_MAX_MS {
             self.problem(Health::Degraded, format!("{subject} is {} minutes behind", reader.lag_ms / 60_000));
-            self.advise_repair(target);
+            self.advise_repair(bucket, target);
         }
         if *parked > 0 && reader.parked_for_ms >= PARKED_MAX_MS {
             self.problem(Health::Degraded, format!("{subject} has had parked events for over an hour ({parked} now)"));
@@ -64,20 +67,27 @@ impl ClusterStatus {
         let Some((percent, shard)) = used.filter(|(percent, _)| *percent >= 50).max_by_key(|it| it.0) else { return };
         let readers = shard.feeds.iter().flat_map(|feed| feed.readers.iter().map(move |reader| (&feed.name, reader)));
         let Some((bucket, reader)) = readers.max_by_key(|(_, reader)| reader.backlog_bytes) else { return };
+        let (what, owner) = match reader.name.as_str() {
+            READER => ("changes", "the replication".to_owned()),
+            target => ("events", format!("target {target}")),
+        };
         self.problem(
             Health::Degraded,
             format!(
-                "undelivered events take {percent} % of shard {}'s share of `changes-max`; the largest backlog is \
-                 that of target {} of bucket {bucket}",
-                shard.group, reader.name
+                "undelivered {what} take {percent} % of shard {}'s share of `changes-max`; the largest backlog is \
+                 that of {owner} of bucket {bucket}",
+                shard.group
             ),
         );
-        self.advise_repair(&reader.name);
+        self.advise_repair(bucket, &reader.name);
         self.todo("raise `changes-max` if the backlog cannot be delivered soon");
     }
 
-    fn advise_repair(&mut self, target: &str) {
-        self.todo(format!("check that target {target} accepts events, and that a gateway runs and can reach it"));
+    fn advise_repair(&mut self, bucket: &str, reader: &str) {
+        if reader == READER {
+            return self.advise_replication(bucket);
+        }
+        self.todo(format!("check that target {reader} accepts events, and that a gateway runs and can reach it"));
     }
 }
 

@@ -6,12 +6,20 @@
 mod diagnosis;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use holdfast_cluster::router::Router;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{FeedSettings, FeedStatus, ReaderStatus, ShardFeeds};
 use holdfast_wire::id::{BucketId, GroupId};
+use holdfast_wire::replication::READER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+/// The lag above which a target or a replicated bucket is a problem.
+pub const LAG_MAX_MS: u64 = 15 * 60 * 1000;
+/// How long changes may be parked before they are a problem.
+pub const PARKED_MAX_MS: u64 = 60 * 60 * 1000;
 
 /// The change feed of one bucket. Its counts and times, and those of its readers, are `null` while a shard is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -25,7 +33,7 @@ pub struct FeedView {
     pub changes: Option<u64>,
     /// The size of the stored and the parked changes.
     pub bytes: Option<u64>,
-    /// Whether a shard refuses the bucket's writes because of a strict target's backlog.
+    /// Whether a shard refuses the bucket's writes because of the backlog of a strict target or destination.
     pub refusing: bool,
     /// The targets of the bucket's notifications, sorted by name.
     pub readers: Vec<ReaderView>,
@@ -72,6 +80,18 @@ pub struct FeedReports {
 }
 
 impl FeedReports {
+    /// Asks every shard. One that does not respond `within` this time is unknown.
+    pub async fn read(router: &Router, within: Duration) -> Self {
+        let mut reports = Self::default();
+        for (group, result) in router.feed_statuses(within).await {
+            match result {
+                Ok(shard) => reports.shards.push(shard),
+                Err(_) => reports.unknown.push(group),
+            }
+        }
+        reports
+    }
+
     /// The feeds of those `buckets` that have one.
     pub fn views(&self, buckets: &[Bucket]) -> Vec<FeedView> {
         let totals = totals(&self.shards);
@@ -81,7 +101,7 @@ impl FeedReports {
 
     fn view(&self, bucket: &Bucket, settings: FeedSettings, total: Option<&FeedStatus>) -> FeedView {
         let known = |value: Option<u64>| self.unknown.is_empty().then(|| value.unwrap_or(0));
-        let readers = settings.readers.into_iter().map(|(name, settings)| {
+        let readers = settings.readers.into_iter().filter(|(name, _)| name != READER).map(|(name, settings)| {
             let reader = total.and_then(|feed| feed.readers.iter().find(|reader| reader.name == name));
             ReaderView {
                 name,

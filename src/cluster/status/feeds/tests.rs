@@ -1,5 +1,6 @@
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::feed::{Gap, GapCause, ReaderSettings};
+use holdfast_wire::placement::HashRange;
 
 use super::*;
 use crate::cluster::status::tests::healthy;
@@ -31,6 +32,9 @@ pub fn idle() -> ReaderStatus {
     ReaderStatus {
         name: "thumbs".to_owned(),
         strict: false,
+        cursor: 0,
+        round: 0,
+        oldest_ms: None,
         backlog: 0,
         backlog_bytes: 0,
         lag_ms: 0,
@@ -45,8 +49,17 @@ pub fn idle() -> ReaderStatus {
 /// A shard with a limit of 1000 bytes, which stores three changes of `photos` in 600 bytes.
 pub fn shard(group: u32, reader: ReaderStatus) -> ShardFeeds {
     let (bucket, name) = (BucketId(7), "photos".to_owned());
-    let feed = FeedStatus { bucket, name, changes: 3, bytes: 600, refusing: false, readers: vec![reader] };
-    ShardFeeds { group: GroupId(group), limit: 1000, feeds: vec![feed] }
+    let feed = FeedStatus {
+        bucket,
+        name,
+        changes: 3,
+        bytes: 600,
+        refusing: false,
+        last: 0,
+        last_difference: 0,
+        readers: vec![reader],
+    };
+    ShardFeeds { group: GroupId(group), range: HashRange { first: 0, last: u64::MAX }, limit: 1000, feeds: vec![feed] }
 }
 
 fn gap(minutes_ago: u64, announced: bool) -> Option<Gap> {

@@ -1,0 +1,141 @@
+//! Reports buckets whose second copy is at risk. The alerts in `observability/alerts.yaml` use the same limits.
+
+use holdfast_wire::replication::{PassCause, SiteRole};
+
+use super::ObservedReplication;
+use crate::cluster::status::feeds::{LAG_MAX_MS, PARKED_MAX_MS};
+use crate::cluster::status::{ClusterStatus, Health};
+
+/// How long a standby may hear nothing. Its primary announces itself every few seconds.
+const SILENCE_MAX_MS: u64 = 60_000;
+
+impl ClusterStatus {
+    /// Adds the problems of a replicated bucket, and the pass that is running.
+    pub fn diagnose_replication(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        match observed.link.role {
+            SiteRole::Suspended => {
+                let text = format!("replication of bucket {bucket} is suspended after a restore or salvage");
+                self.problem(Health::Degraded, text);
+                self.todo(format!(
+                    "run `holdfast replicate start {bucket}`, which names what it would overwrite in {other}, or \
+                     `holdfast replicate stop {bucket}`"
+                ));
+            }
+            SiteRole::Fenced => {
+                let cause = "it was restored or salvaged, or the other site was promoted";
+                self.problem(Health::Degraded, format!("bucket {bucket} is fenced and takes no writes: {cause}"));
+                self.todo(format!(
+                    "if {other} is the primary, run `holdfast replicate demote {bucket}`; to write here instead, run \
+                     `holdfast replicate promote {bucket} --force`"
+                ));
+            }
+            SiteRole::Standby => self.diagnose_standby(observed),
+            SiteRole::Source | SiteRole::Primary | SiteRole::Demoting => {
+                self.diagnose_partner(observed);
+                self.diagnose_backlog(observed);
+                self.diagnose_passes(observed);
+            }
+        }
+    }
+
+    /// Reports a store that cannot be used because its secret is missing, as it is after a restore.
+    pub fn destination_needs_secret(&mut self, remote: &str) {
+        self.problem(Health::Degraded, format!("remote {remote} needs its secret again; replication cannot use it"));
+        self.todo(format!("repeat `holdfast remote add {remote}` with the store's endpoint and credentials"));
+    }
+
+    fn diagnose_standby(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        let subject = format!("standby bucket {bucket}");
+        let silence_ms = observed.contact_age_ms().unwrap_or(0);
+        if silence_ms > SILENCE_MAX_MS && observed.link.partner.is_none() {
+            self.problem(Health::Degraded, format!("{subject} has never heard from its primary {other}"));
+            self.todo(format!("at site {}, run `holdfast replicate start {}`", other.remote, other.bucket));
+        } else if silence_ms > SILENCE_MAX_MS {
+            let seconds = silence_ms / 1000;
+            self.problem(Health::Degraded, format!("{subject} has heard nothing from {other} for {seconds} s"));
+            self.todo(format!(
+                "check site {} and the network from it; if the site is lost or was demoted, run `holdfast replicate \
+                 promote {bucket}`",
+                other.remote
+            ));
+        } else if observed.lag_ms() > LAG_MAX_MS {
+            let minutes = observed.lag_ms() / 60_000;
+            self.problem(Health::Degraded, format!("{subject} is {minutes} minutes behind {other}"));
+            self.todo(format!("at site {}, run `holdfast replicate status {}`", other.remote, other.bucket));
+        }
+    }
+
+    fn diagnose_partner(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        if observed.link.role == SiteRole::Demoting {
+            self.doing(format!("bucket {bucket} is being demoted; its writes pause for at most 30 s"));
+        }
+        match observed.partner_role() {
+            Some(SiteRole::Primary | SiteRole::Demoting) => {
+                self.problem(Health::Degraded, format!("two primaries: bucket {bucket} and {other} both take writes"));
+                self.todo(format!(
+                    "compare `holdfast replicate status` of {bucket} and {other}, and run `holdfast replicate demote` \
+                     at the site with the lower era"
+                ));
+            }
+            Some(SiteRole::Fenced) => {
+                self.problem(Health::Degraded, format!("bucket {bucket} has no standby, because {other} is fenced"));
+                self.todo(format!("at site {}, run `holdfast replicate demote {}`", other.remote, other.bucket));
+            }
+            Some(SiteRole::Standby | SiteRole::Source | SiteRole::Suspended) | None => {}
+        }
+    }
+
+    fn diagnose_backlog(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        let subject = format!("replication of bucket {bucket} to {other}");
+        if observed.lag_ms() > LAG_MAX_MS {
+            self.problem(Health::Degraded, format!("{subject} is {} minutes behind", observed.lag_ms() / 60_000));
+            self.advise_replication(bucket.as_str());
+        }
+        if observed.error().is_some() && observed.lag_ms() <= LAG_MAX_MS {
+            self.doing(format!(
+                "{subject} is failing and being retried; `holdfast replicate status {bucket}` says why"
+            ));
+        }
+        let parked = observed.backlog.as_ref().map_or(0, |backlog| backlog.parked);
+        if parked > 0 && observed.parked_for_ms >= PARKED_MAX_MS {
+            self.problem(Health::Degraded, format!("{subject} has had parked changes for over an hour ({parked} now)"));
+            self.todo(format!("run `holdfast parked {bucket}`, fix the cause, then add `--retry`"));
+        } else if parked > 0 {
+            self.doing(format!("{subject} is sending {parked} parked changes; `holdfast parked {bucket}` lists them"));
+        }
+    }
+
+    fn diagnose_passes(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        let pass = observed.progress.pass.as_ref();
+        let is_unannounced = observed.backlog.as_ref().is_some_and(|backlog| backlog.gap);
+        if is_unannounced || pass.is_some_and(|pass| pass.cause == PassCause::Gap) {
+            let text =
+                format!("replication of bucket {bucket} has a gap: {other} is incomplete until a pass has ended");
+            self.problem(Health::Degraded, text);
+        }
+        if let Some(pass) = pass {
+            let (cause, versions) = (pass.cause.as_str(), pass.versions);
+            self.doing(format!("a {cause} pass is comparing bucket {bucket} with {other}: {versions} versions so far"));
+        }
+        let count = observed.unexpected_differences();
+        if count > 0 {
+            let text = format!("the last pass found {count} differences between bucket {bucket} and {other}");
+            self.problem(Health::Degraded, text);
+            self.todo(format!(
+                "find out what changed {other}, then run `holdfast replicate verify {bucket}` to confirm the repair"
+            ));
+        }
+    }
+
+    pub(in crate::cluster::status) fn advise_replication(&mut self, bucket: &str) {
+        self.todo(format!(
+            "run `holdfast replicate status {bucket}`; check that the destination takes writes, and that a gateway \
+             runs and can reach it"
+        ));
+    }
+}

@@ -1,0 +1,140 @@
+//! The state of replicated buckets, and its problems.
+//!
+//! Like [feeds](super::feeds), they count only in `holdfast cluster status`. Probes, drains and
+//! `holdfast_cluster_health` ignore them, so a second site that is down never delays the operation of this one.
+
+mod diagnosis;
+mod report;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_cluster::router::{RouteError, Router};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::feed::ShardFeeds;
+use holdfast_wire::id::BucketName;
+use holdfast_wire::replication::{
+    ProgressSelection, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole,
+};
+use holdfast_wire::seam::Clock;
+
+pub use self::report::{NamedDifference, PassStatus, ReplicationStatus};
+use super::feeds::FeedReports;
+
+/// If a shard takes longer than this to respond, the backlog is reported as unknown.
+const SHARD_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Reads the status of one bucket or of all, sorted by name. Buckets that are not replicated have none.
+pub async fn statuses(
+    router: &Router,
+    clock: &dyn Clock,
+    only: Option<&BucketName>,
+) -> Result<Vec<ReplicationStatus>, RouteError> {
+    Ok(observe(router, clock, only).await?.iter().map(ReplicationStatus::of).collect())
+}
+
+/// Asks the root group and then every shard, once for all buckets.
+pub async fn observe(
+    router: &Router,
+    clock: &dyn Clock,
+    only: Option<&BucketName>,
+) -> Result<Vec<ObservedReplication>, RouteError> {
+    let buckets = match only {
+        Some(name) => vec![Bucket::clone(&*router.bucket_now(name).await?)],
+        None => router.buckets().await?,
+    };
+    let progress = progress_of(router, &buckets).await?;
+    let asked_ms = clock.unix_millis();
+    let shards = match buckets.iter().filter_map(SiteRole::of).any(|role| role != SiteRole::Standby) {
+        true => FeedReports::read(router, SHARD_TIMEOUT).await.shards,
+        false => Vec::new(),
+    };
+    Ok(ObservedReplication::all(&buckets, &progress, &shards, asked_ms))
+}
+
+/// Reads the progress of `buckets`. It sends no request unless one of them is replicated.
+pub async fn progress_of(router: &Router, buckets: &[Bucket]) -> Result<Vec<ReplicationProgress>, RouteError> {
+    let replicated: Vec<_> = buckets.iter().filter(|bucket| SiteRole::of(bucket).is_some()).collect();
+    match replicated[..] {
+        [] => Ok(Vec::new()),
+        [only] => router.replications(ProgressSelection::Of(only.id)).await,
+        _ => router.replications(ProgressSelection::All).await,
+    }
+}
+
+/// What the root group and the shards have reported about one replicated bucket.
+#[derive(Clone, Debug)]
+pub struct ObservedReplication {
+    pub bucket: Bucket,
+    pub link: ReplicationLink,
+    pub progress: ReplicationProgress,
+    /// `None` for a standby, and unless every shard has responded.
+    pub backlog: Option<ReplicationBacklog>,
+    /// How long there have continuously been parked changes, in milliseconds.
+    pub parked_for_ms: u64,
+    /// When the shards were asked, in Unix milliseconds.
+    pub asked_ms: u64,
+}
+
+impl ObservedReplication {
+    /// Combines the reports on those `buckets` that are replicated. For the lag to be true, the arguments must have been
+    /// obtained in the order `buckets`, `progress`, `asked_ms`, `shards`.
+    pub fn all(
+        buckets: &[Bucket],
+        progress: &[ReplicationProgress],
+        shards: &[ShardFeeds],
+        asked_ms: u64,
+    ) -> Vec<Self> {
+        let progress: BTreeMap<_, _> = progress.iter().map(|record| (record.bucket, record)).collect();
+        let observed = |bucket: &Bucket| {
+            let link = ReplicationLink::of(bucket)?;
+            let feeds = shards.iter().flat_map(|shard| &shard.feeds).filter(|feed| feed.bucket == bucket.id);
+            let readers = feeds.flat_map(|feed| &feed.readers).filter(|reader| reader.name == READER);
+            Some(Self {
+                bucket: bucket.clone(),
+                // Without a record, nothing is known to have arrived.
+                progress: match progress.get(&bucket.id) {
+                    Some(record) => (*record).clone(),
+                    None => ReplicationProgress::new(bucket, link.since_ms),
+                },
+                link,
+                backlog: ReplicationBacklog::of(bucket, shards),
+                parked_for_ms: readers.map(|reader| reader.parked_for_ms).max().unwrap_or(0),
+                asked_ms,
+            })
+        };
+        buckets.iter().filter_map(observed).collect()
+    }
+
+    /// The lag at `asked_ms`, in milliseconds.
+    pub fn lag_ms(&self) -> u64 {
+        self.progress.lag_ms(&self.link, self.backlog.as_ref(), self.asked_ms)
+    }
+
+    /// How long the two sites have not been in contact, in milliseconds; `None` unless the bucket is paired. A new role
+    /// starts the count again.
+    pub fn contact_age_ms(&self) -> Option<u64> {
+        let since_ms = self.progress.contact_ms.unwrap_or(0).max(self.progress.started_ms);
+        self.link.role.is_paired().then(|| self.asked_ms.saturating_sub(since_ms))
+    }
+
+    /// The role that the partner last reported. Only a primary asks for it, so it is outdated in any other role.
+    pub fn partner_role(&self) -> Option<SiteRole> {
+        self.progress.partner.as_ref().filter(|_| self.link.role.sends()).map(|report| report.role)
+    }
+
+    /// The number of differences that the last pass has found, unless they were expected.
+    pub fn unexpected_differences(&self) -> u64 {
+        let pass = self.progress.last_pass.as_ref().filter(|pass| !pass.cause.is_repair());
+        pass.map_or(0, |pass| pass.differences.count)
+    }
+
+    /// Why sending, the announcement or the pass currently fails. It can quote the destination.
+    pub fn error(&self) -> Option<&str> {
+        let sending = self.backlog.as_ref().and_then(|backlog| backlog.error.as_deref());
+        sending.or(self.progress.error.as_deref()).or(self.progress.waiting.as_deref())
+    }
+}
+
+#[cfg(test)]
+pub mod tests;
