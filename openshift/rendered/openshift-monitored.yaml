@@ -1946,7 +1946,8 @@ spec:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslagging
         summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} is
           more than 15 minutes behind.
-      expr: max by (bucket, reader) (holdfast_feed_lag_seconds) > 15 * 60
+      expr: max by (bucket, reader) (holdfast_feed_lag_seconds{reader!="@replication"})
+        > 15 * 60
       for: 1m
       labels:
         severity: warning
@@ -1955,13 +1956,14 @@ spec:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsparked
         summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has
           had parked events for an hour.
-      expr: max by (bucket, reader) (holdfast_feed_parked_seconds) >= 3600
+      expr: max by (bucket, reader) (holdfast_feed_parked_seconds{reader!="@replication"})
+        >= 3600
       labels:
         severity: warning
     - alert: HoldfastEventBacklogFilling
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventbacklogfilling
-        summary: Undelivered events take half of the space that shard {{ $labels.group
+        summary: Undelivered changes take half of the space that shard {{ $labels.group
           }} has for them.
       expr: max by (group) (holdfast_feed_backlog_bytes / holdfast_feed_limit_bytes)
         >= 0.5
@@ -1973,7 +1975,7 @@ spec:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslost
         summary: The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has
           lost events.
-      expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds)
+      expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds{reader!="@replication"})
         < 3600
       labels:
         severity: critical
@@ -1981,11 +1983,82 @@ spec:
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsblockwrites
         summary: Bucket {{ $labels.bucket }} refuses writes because a strict target
-          is too far behind.
+          or destination is too far behind.
       expr: max by (bucket) (holdfast_feed_refusing) == 1
       for: 1m
       labels:
         severity: critical
+    - alert: HoldfastReplicationLagging
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationlagging
+        summary: The replication of bucket {{ $labels.bucket }} is more than 15 minutes
+          behind.
+      expr: min by (bucket) (holdfast_replication_lag_seconds) > 15 * 60
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastReplicationParked
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationparked
+        summary: The replication of bucket {{ $labels.bucket }} has had parked changes
+          for an hour.
+      expr: max by (bucket) (holdfast_feed_parked_seconds{reader="@replication"})
+        >= 3600
+      labels:
+        severity: warning
+    - alert: HoldfastReplicationGap
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationgap
+        summary: The replication of bucket {{ $labels.bucket }} has dropped changes,
+          and needs a pass to repair the gap.
+      expr: time() - max by (bucket) (holdfast_feed_gap_timestamp_seconds{reader="@replication"})
+        < 3600
+      labels:
+        severity: warning
+    - alert: HoldfastReplicationDiffers
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationdiffers
+        summary: A pass has found differences between bucket {{ $labels.bucket }}
+          and its destination.
+      expr: max by (bucket) (holdfast_replication_differences) > 0
+      labels:
+        severity: warning
+    - alert: HoldfastTwoPrimaries
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttwoprimaries
+        summary: Bucket {{ $labels.bucket }} and its partner both take writes.
+      expr: max by (bucket) (holdfast_replication_partner_role{role=~"primary|demoting"})
+        == 1
+      for: 1m
+      labels:
+        severity: critical
+    - alert: HoldfastStandbySilent
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
+        summary: The standby bucket {{ $labels.bucket }} hears nothing from its primary.
+      expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on
+        (bucket) holdfast_replication_role{role="standby"}
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastBucketFenced
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastbucketfenced
+        summary: Bucket {{ $labels.bucket }} takes no writes until it is promoted
+          or demoted.
+      expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1
+      for: 1m
+      labels:
+        severity: critical
+    - alert: HoldfastReplicationSuspended
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationsuspended
+        summary: The replication of bucket {{ $labels.bucket }} is suspended after
+          a restore or salvage.
+      expr: max by (bucket) (holdfast_replication_role{role="suspended"}) == 1
+      for: 1m
+      labels:
+        severity: warning
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

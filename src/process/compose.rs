@@ -270,7 +270,12 @@ impl Process {
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, registry);
         let ops = ops.with_profiles(profiles).with_waiting(waiting);
         let ops = Arc::new(ops);
+        let replicator = match &keys {
+            Some((_, service)) => service.replicator(),
+            None => gateway::standalone_replicator(&config, cluster.router(), common.clone(), &seams),
+        };
         let admin = Admin {
+            replicator,
             root: config.root.as_ref().map(|root| root.access.as_str().into()),
             audit,
             day_ms: config.lifecycle_day_ms,

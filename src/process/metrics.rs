@@ -7,6 +7,7 @@ pub mod feed;
 pub mod node;
 pub mod process;
 pub mod remote;
+pub mod replication;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

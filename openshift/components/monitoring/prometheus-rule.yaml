@@ -173,14 +173,14 @@ spec:
             summary: 'A shard split is not making progress, or was cancelled.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsplitstalled
         - alert: HoldfastEventsLagging
-          expr: max by (bucket, reader) (holdfast_feed_lag_seconds) > 15 * 60
+          expr: max by (bucket, reader) (holdfast_feed_lag_seconds{reader!="@replication"}) > 15 * 60
           for: 1m
           labels: { severity: warning }
           annotations:
             summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} is more than 15 minutes behind.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventslagging
         - alert: HoldfastEventsParked
-          expr: max by (bucket, reader) (holdfast_feed_parked_seconds) >= 3600
+          expr: max by (bucket, reader) (holdfast_feed_parked_seconds{reader!="@replication"}) >= 3600
           labels: { severity: warning }
           annotations:
             summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has had parked events for an hour.'
@@ -190,10 +190,10 @@ spec:
           for: 1m
           labels: { severity: warning }
           annotations:
-            summary: 'Undelivered events take half of the space that shard {{ $labels.group }} has for them.'
+            summary: 'Undelivered changes take half of the space that shard {{ $labels.group }} has for them.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventbacklogfilling
         - alert: HoldfastEventsLost
-          expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds) < 3600
+          expr: time() - max by (bucket, reader) (holdfast_feed_gap_timestamp_seconds{reader!="@replication"}) < 3600
           labels: { severity: critical }
           annotations:
             summary: 'The target {{ $labels.reader }} of bucket {{ $labels.bucket }} has lost events.'
@@ -203,5 +203,58 @@ spec:
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: 'Bucket {{ $labels.bucket }} refuses writes because a strict target is too far behind.'
+            summary: 'Bucket {{ $labels.bucket }} refuses writes because a strict target or destination is too far behind.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasteventsblockwrites
+        - alert: HoldfastReplicationLagging
+          expr: min by (bucket) (holdfast_replication_lag_seconds) > 15 * 60
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The replication of bucket {{ $labels.bucket }} is more than 15 minutes behind.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationlagging
+        - alert: HoldfastReplicationParked
+          expr: max by (bucket) (holdfast_feed_parked_seconds{reader="@replication"}) >= 3600
+          labels: { severity: warning }
+          annotations:
+            summary: 'The replication of bucket {{ $labels.bucket }} has had parked changes for an hour.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationparked
+        - alert: HoldfastReplicationGap
+          expr: time() - max by (bucket) (holdfast_feed_gap_timestamp_seconds{reader="@replication"}) < 3600
+          labels: { severity: warning }
+          annotations:
+            summary: 'The replication of bucket {{ $labels.bucket }} has dropped changes, and needs a pass to repair the gap.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationgap
+        - alert: HoldfastReplicationDiffers
+          expr: max by (bucket) (holdfast_replication_differences) > 0
+          labels: { severity: warning }
+          annotations:
+            summary: 'A pass has found differences between bucket {{ $labels.bucket }} and its destination.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationdiffers
+        - alert: HoldfastTwoPrimaries
+          expr: max by (bucket) (holdfast_replication_partner_role{role=~"primary|demoting"}) == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: 'Bucket {{ $labels.bucket }} and its partner both take writes.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttwoprimaries
+        - alert: HoldfastStandbySilent
+          expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role="standby"}
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The standby bucket {{ $labels.bucket }} hears nothing from its primary.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
+        - alert: HoldfastBucketFenced
+          expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: 'Bucket {{ $labels.bucket }} takes no writes until it is promoted or demoted.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastbucketfenced
+        - alert: HoldfastReplicationSuspended
+          expr: max by (bucket) (holdfast_replication_role{role="suspended"}) == 1
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The replication of bucket {{ $labels.bucket }} is suspended after a restore or salvage.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationsuspended

@@ -66,6 +66,7 @@ provision:
   # `secretName`, of which `secretKeys` lists the keys to use: token, password, signing-secret, old-signing-secret and
   # ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
   targets: []
+  # For `replicate_to` and `standby_of`, first add the other site with `holdfast remote add`.
   buckets: []
   # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.
   endpoint: ""

@@ -28,6 +28,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         cluster::collect(page, &ClusterStatus::of(&healthy()))?;
         node::collect(page, &[])?;
         feed::collect(page, &[])?;
+        replication::collect(page, &replication::ReplicationSample::default(), 0)?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
         remote::remotes(page, &[], &[])?;

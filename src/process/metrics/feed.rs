@@ -21,7 +21,7 @@ const READERS: &[Gauge<ReaderStatus, f64>] = &[
 
 const FEEDS: &[Gauge<FeedStatus>] = &[
     ("holdfast_feed_bytes", "Size of the stored and the parked changes.", |feed| feed.bytes),
-    ("holdfast_feed_refusing", "1 while a strict target's backlog makes the bucket refuse writes.", |feed| {
+    ("holdfast_feed_refusing", "1 while a strict reader's backlog makes the bucket refuse writes.", |feed| {
         feed.refusing.into()
     }),
 ];
