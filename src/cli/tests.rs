@@ -90,12 +90,21 @@ fn invalid_command_lines_are_usage_errors() {
         "migrate",
         "migrate b --existing c",
         "bucket allow b --key k",
+        "bucket create b --standby-of east/b",
+        "bucket create b --key k",
+        "bucket create b --standby-of east/b --key k --on east",
         "bucket changes b --keep 7d --off",
         "parked b --retry --drop",
         "parked b --limit 1001",
+        "replicate promote",
+        "replicate promote b --all",
+        "replicate demote b --accept --keep-in c",
+        "replicate demote b --keep-in C",
+        "replicate verify b --bytes 1",
+        "replicate allow b",
         "remote add r",
         "remote add r --endpoint http://h --access-key k",
-        "remote add r --endpoint http://h --access-key k --secret-key-file f --for b",
+        "remote add r --endpoint http://h --access-key k --secret-key-file f --topic t",
         "remote add r --webhook http://h",
         "remote add r --webhook http://h --nats nats://h --for b",
         "remote add r --webhook http://h --for b --access-key k",
@@ -109,7 +118,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 24] = [
+const PAGES: [&str; 25] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -131,6 +140,7 @@ const PAGES: [&str; 24] = [
     include_str!("../../docs/redis.md"),
     include_str!("../../docs/runbooks.md"),
     include_str!("../../docs/s3-compatibility.md"),
+    include_str!("../../docs/second-site.md"),
     include_str!("../../docs/sizing.md"),
     include_str!("../../docs/tls.md"),
     include_str!("../../docs/troubleshooting.md"),

@@ -4,6 +4,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{FeedChange, FeedSettings, KEEP_MIN_MS};
+use holdfast_wire::replication::READER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +35,7 @@ pub struct ChangesView {
 pub fn view(bucket: &Bucket) -> ChangesView {
     let settings = FeedSettings::of(bucket).unwrap_or_default();
     let keep = settings.keep_ms.map_or_else(|| OFF.to_owned(), timestamp::format_duration);
-    ChangesView { keep, targets: settings.readers.into_keys().collect() }
+    ChangesView { keep, targets: settings.readers.into_keys().filter(|name| name != READER).collect() }
 }
 
 /// Parses a retention into milliseconds. Returns `None` for `off`.

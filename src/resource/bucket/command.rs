@@ -19,6 +19,7 @@ use crate::resource::policy::{self, document};
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast bucket create reports --owner ann",
+    "holdfast bucket create photos-dr --standby-of east/photos --key AKIA…",
     "holdfast bucket allow reports --key AKIA… --read --write",
     "holdfast bucket publish reports --prefix public/",
     "holdfast bucket usage reports",
@@ -36,6 +37,11 @@ pub struct BucketCommand {
 enum BucketAction {
     /// List all buckets
     List,
+    /// Show a bucket's owner, versioning, policy and replication role
+    Show {
+        /// Bucket name
+        name: String,
+    },
     /// Create a bucket
     Create {
         /// Bucket name
@@ -49,6 +55,12 @@ enum BucketAction {
         /// Attach this existing bucket of the remote instead of creating one
         #[arg(long, visible_alias = "remote-bucket", value_name = "BUCKET", requires = "on")]
         existing: Option<String>,
+        /// Create a read-only standby of this bucket in another Holdfast cluster
+        #[arg(long, value_name = "REMOTE/BUCKET", requires = "key", conflicts_with = "on")]
+        standby_of: Option<String>,
+        /// Access key ID in this cluster with which the primary sends; it needs s3:ReplicateObject
+        #[arg(long, value_name = "ACCESS-KEY", requires = "standby_of")]
+        key: Option<String>,
     },
     /// Delete an empty bucket
     Remove {
@@ -133,8 +145,10 @@ impl Run for BucketCommand {
         let path = |name: &str, rest: &str| format!("/v1/buckets/{}{rest}", encode(name));
         self.api.run(async |api| match self.action {
             BucketAction::List => api.show_as("/v1/buckets", buckets).await,
-            BucketAction::Create { name, owner, on, existing } => {
-                api.submit(Method::PUT, &path(&name, ""), &BucketSpec { owner, on, existing }).await
+            BucketAction::Show { name } => api.show(Method::GET, &path(&name, "")).await,
+            BucketAction::Create { name, owner, on, existing, standby_of, key } => {
+                let request = BucketSpec { owner, on, existing, standby_of, standby_key: key };
+                api.submit(Method::PUT, &path(&name, ""), &request).await
             }
             BucketAction::Remove { name } => api.show(Method::DELETE, &path(&name, "")).await,
             BucketAction::Release { name } => api.show(Method::POST, &path(&name, "/release")).await,

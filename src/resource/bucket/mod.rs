@@ -6,6 +6,7 @@ mod grant;
 pub mod policy;
 pub mod quota;
 pub mod routes;
+pub mod standby;
 
 use holdfast_gateway::ownership::Ownership;
 use holdfast_wire::acl::Acl;
@@ -14,6 +15,7 @@ use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketName, RequestId};
 use holdfast_wire::placement::Placement;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -51,6 +53,20 @@ pub struct BucketSpec {
     /// The name of an existing bucket in the remote to attach.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub existing: Option<String>,
+    /// Creates a standby of this bucket in another Holdfast cluster: `REMOTE/BUCKET`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_of: Option<String>,
+    /// The access key ID in this cluster with which the standby's primary calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_key: Option<String>,
+}
+
+/// The result of creating a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct BucketCreation {
+    /// What remains to be done before a standby can be used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -66,6 +82,9 @@ pub struct BucketView {
     /// For a remote bucket, its location as `REMOTE/BUCKET`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
+    /// For a replicated bucket: `source`, `suspended`, `primary`, `demoting`, `standby` or `fenced`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
 }
 
 pub fn view(bucket: &Bucket) -> BucketView {
@@ -81,6 +100,7 @@ pub fn view(bucket: &Bucket) -> BucketView {
         .to_owned(),
         policy: bucket.document(Document::Policy).map(document::from_text),
         on: RemoteBucket::of(bucket).map(|at| at.to_string()),
+        role: SiteRole::of(bucket).map(|role| role.to_string()),
     }
 }
 
@@ -117,6 +137,16 @@ pub async fn create(
 
 /// Creates a bucket in this cluster, or returns the existing one.
 pub async fn create_local(admin: &Admin, name: &str, owner: &str) -> Result<Bucket, AdminError> {
+    create_with(admin, name, owner, None).await
+}
+
+/// Like [`create_local`], with one more document.
+async fn create_with(
+    admin: &Admin,
+    name: &str,
+    owner: &str,
+    document: Option<(Document, String)>,
+) -> Result<Bucket, AdminError> {
     let parsed: BucketName = name.parse().map_err(|_| AdminError::BucketName(name.to_owned()))?;
     let (request, owner) = (RequestId(admin.seams.random.next_u128()), admin.owner_id(owner).await?);
     let create = RootRequest::CreateBucket {
@@ -126,7 +156,10 @@ pub async fn create_local(admin: &Admin, name: &str, owner: &str) -> Result<Buck
         placement: Placement::default(),
         tags: Vec::new(),
         lock: false,
-        documents: Ownership::documents(None, admin.ownership, &Acl::private(&owner)),
+        documents: Ownership::documents(None, admin.ownership, &Acl::private(&owner))
+            .into_iter()
+            .chain(document)
+            .collect(),
     };
     admin.bucket_request(name, create).await
 }

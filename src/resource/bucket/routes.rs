@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use http::Method;
 
 use super::changes::ChangesSpec;
 use super::grant::{GrantRequest, PublishRequest};
 use super::quota::QuotaSpec;
-use super::{BucketSpec, changes, grant, policy, quota};
+use super::{BucketCreation, BucketSpec, changes, grant, policy, quota, standby};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::policy::{PolicySpec, PolicyView, document};
@@ -18,9 +17,16 @@ pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::GET, "/v1/buckets", "bucket list", "List all buckets")
             .json(|admin, _| async move { Ok(admin.buckets().await?.iter().map(super::view).collect::<Vec<_>>()) }),
-        RouteSpec::new(Method::PUT, "/v1/buckets/{name}", "bucket create", "Create a bucket for any owner")
-            .body::<BucketSpec>()
-            .empty(create),
+        RouteSpec::new(Method::GET, "/v1/buckets/{name}", "bucket show", "Get a bucket")
+            .json(|admin, request| async move { Ok(super::view(&admin.bucket(request.parameter(0)).await?)) }),
+        RouteSpec::new(
+            Method::PUT,
+            "/v1/buckets/{name}",
+            "bucket create",
+            "Create a bucket or a standby for any owner",
+        )
+        .body::<BucketSpec>()
+        .json(create),
         RouteSpec::new(Method::DELETE, "/v1/buckets/{name}", "bucket remove", "Delete an empty bucket")
             .empty(|admin, request| async move { super::delete(&admin, request.parameter(0)).await }),
         RouteSpec::new(
@@ -64,13 +70,23 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-async fn create(admin: Arc<Admin>, request: RouteRequest) -> Result<Bucket, AdminError> {
-    let (name, BucketSpec { owner, on, existing }) = (request.parameter(0), request.body()?);
+async fn create(admin: Arc<Admin>, request: RouteRequest) -> Result<BucketCreation, AdminError> {
+    let (name, BucketSpec { owner, on, existing, standby_of, standby_key }) = (request.parameter(0), request.body()?);
     let owner = owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
     if on.is_none() && existing.is_some() {
         return Err(InvalidInput::Body("`existing` needs `on`".to_owned()).into());
     }
-    super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await
+    match (standby_of, standby_key) {
+        (None, None) => {
+            super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await?;
+            Ok(BucketCreation::default())
+        }
+        (Some(primary), Some(key)) if on.is_none() => {
+            standby::create(&admin, name, owner, &standby::link(&primary, &key)?).await?;
+            Ok(BucketCreation { warning: standby::missing_permission(&admin, name, &key).await? })
+        }
+        _ => Err(InvalidInput::Body("a standby needs `standby_of` and `standby_key`, and no `on`".to_owned()).into()),
+    }
 }
 
 async fn show_policy(admin: Arc<Admin>, request: RouteRequest) -> Result<PolicyView, AdminError> {

@@ -1,8 +1,11 @@
-//! Applies a provision file: identities atomically, then remotes, then buckets. An error lists the earlier changes.
+//! Applies a provision file: identities atomically, then remotes, then buckets, then replication. An error lists the
+//! earlier changes.
 
 use std::collections::BTreeMap;
 
 use holdfast_gateway::auth::records;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::identity::{Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,8 +13,11 @@ use serde::{Deserialize, Serialize};
 use super::check::named;
 use super::error::ProvisionError;
 use super::remotes::{RemoteEntry, RemoteKind};
-use super::{BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry, buckets, check};
+use super::{
+    BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry, buckets, check, replication,
+};
 use crate::admin::{Admin, AdminError, InvalidInput};
+use crate::resource::bucket::standby;
 use crate::resource::group::GroupSpec;
 use crate::resource::key::KeyUpdate;
 use crate::resource::policy::PolicySpec;
@@ -38,13 +44,16 @@ pub struct ProvisionResult {
     /// The targets that were left alone, because they stay silent after a restore until `holdfast remote add`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent_targets: Vec<String>,
+    /// What was left different from the file, or needs attention, one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// One application of a provision file.
-struct Provisioning<'a> {
-    admin: &'a Admin,
-    mode: ApplyMode,
-    result: ProvisionResult,
+pub(super) struct Provisioning<'a> {
+    pub admin: &'a Admin,
+    pub mode: ApplyMode,
+    pub result: ProvisionResult,
 }
 
 /// Applies a provision file. It is validated as a whole first, so an invalid file changes nothing.
@@ -61,12 +70,13 @@ pub async fn apply(admin: &Admin, spec: &Provision, mode: ApplyMode) -> Result<P
 impl Provisioning<'_> {
     async fn all(&mut self, spec: &Provision) -> Result<(), AdminError> {
         self.identities(spec).await?;
-        let remotes = self.without_silent_targets(&spec.remotes).await?;
+        let remotes = self.without_silent_remotes(&spec.remotes).await?;
         for remote in &remotes {
             self.remote(remote).await?;
         }
-        for bucket in &spec.buckets {
-            self.bucket(bucket).await?;
+        let mut buckets = Vec::new();
+        for entry in &spec.buckets {
+            buckets.push((entry, self.bucket(entry).await?));
         }
         // The buckets that a target excludes have now stopped using it.
         for remote in &remotes {
@@ -74,11 +84,18 @@ impl Provisioning<'_> {
                 self.set_target(&remote.name, &target).await?;
             }
         }
-        Ok(())
+        // This comes last, so that a destination that is down delays nothing else.
+        self.replication(&buckets).await
     }
 
-    /// Provisioning runs unattended, so it must not connect a restored copy of a cluster to production's consumers.
-    async fn without_silent_targets<'e>(
+    pub(super) fn note(&mut self, text: String) {
+        tracing::warn!(note = text, "provisioning needs attention");
+        self.result.notes.push(text);
+    }
+
+    /// Provisioning runs unattended, so it must not connect a restored copy of a cluster to production's consumers
+    /// and destinations.
+    async fn without_silent_remotes<'e>(
         &mut self,
         entries: &'e [RemoteEntry],
     ) -> Result<Vec<&'e RemoteEntry>, AdminError> {
@@ -87,10 +104,17 @@ impl Provisioning<'_> {
         }
         let known = remote::all(self.admin).await?;
         let is_silent = |entry: &&RemoteEntry| {
-            known.stores.get(&entry.name).is_some_and(|remote| !remote.is_store() && remote.sealed.is_empty())
+            // A target always has a list of buckets, and a store has one if it is a destination of replication.
+            let receives =
+                |remote: &Remote| entry.buckets.is_some() || remote.settings.contains_key(&RemoteSetting::Buckets);
+            known.stores.get(&entry.name).is_some_and(|remote| remote.sealed.is_empty() && receives(remote))
         };
         let (silent, others): (Vec<_>, Vec<_>) = entries.iter().partition(is_silent);
         for RemoteEntry { name, .. } in silent {
+            if known.stores.get(name).is_some_and(Remote::is_store) {
+                self.note(format!("the restored destination {name} has no secret until `holdfast remote add {name}`"));
+                continue;
+            }
             tracing::warn!(
                 remote = name,
                 "not provisioning a restored target; `holdfast remote add` resumes its events"
@@ -118,8 +142,8 @@ impl Provisioning<'_> {
             // The store may be down at the moment, so its credentials are tested only with its first bucket.
             (RemoteKind::Store(store), ApplyMode::Apply) => remote::set(admin, name, &store, false).await?,
             (RemoteKind::Store(store), ApplyMode::DryRun) => {
-                let (record, _) = remote::validate(admin, name, &store)?;
-                remote::differs(admin, name, &record, &remote::all(admin).await?)?
+                let now = remote::all(admin).await?;
+                remote::differs(admin, name, &remote::plan(admin, name, &store, &now)?, &now)?
             }
             (RemoteKind::Target(target), ApplyMode::Apply) => {
                 return self.set_target(name, &with_current_users(admin, name, target).await?).await;
@@ -142,16 +166,18 @@ impl Provisioning<'_> {
         Ok(())
     }
 
-    async fn bucket(&mut self, spec: &BucketEntry) -> Result<(), AdminError> {
+    /// Returns the bucket as it was before its settings were applied.
+    async fn bucket(&mut self, spec: &BucketEntry) -> Result<Bucket, AdminError> {
         let (admin, name) = (self.admin, &spec.name);
         let bucket = match admin.bucket(name).await {
             Err(AdminError::NoSuchBucket(_)) => {
                 let owner = spec.owner.as_deref().or(admin.root());
                 let owner = owner.ok_or_else(|| InvalidInput::NoOwner(name.clone()))?;
                 let (on, existing) = (spec.on.as_deref(), spec.existing.as_deref());
-                let made = match self.mode {
-                    ApplyMode::Apply => bucket::create(admin, name, owner, on, existing).await?,
-                    ApplyMode::DryRun => buckets::blank(name)?,
+                let made = match (self.mode, replication::standby_link(spec)?) {
+                    (ApplyMode::Apply, None) => bucket::create(admin, name, owner, on, existing).await?,
+                    (ApplyMode::Apply, Some(link)) => standby::create(admin, name, owner, &link).await?,
+                    (ApplyMode::DryRun, link) => buckets::blank(name, link)?,
                 };
                 self.result.changed.push(format!("bucket {name}"));
                 made
@@ -159,12 +185,16 @@ impl Provisioning<'_> {
             found => found?,
         };
         for (setting, change) in buckets::differences(admin, spec, &bucket)? {
+            if replication::is_up_to_the_primary(&bucket, &change) {
+                self.note(format!("bucket {name} takes its {setting} from its primary, not from this file"));
+                continue;
+            }
             if self.mode == ApplyMode::Apply {
                 admin.change_bucket(name, change).await?;
             }
             self.result.changed.push(format!("{setting} of bucket {name}"));
         }
-        Ok(())
+        Ok(bucket)
     }
 }
 

@@ -3,6 +3,7 @@
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::ReplicationLink;
 
 use super::{BucketEntry, events};
 use crate::admin::{Admin, AdminError};
@@ -48,8 +49,8 @@ pub fn differences(
 }
 
 /// Stands in for a bucket that a dry run has not created.
-pub fn blank(name: &str) -> Result<Bucket, AdminError> {
-    Ok(Bucket {
+pub fn blank(name: &str, link: Option<ReplicationLink>) -> Result<Bucket, AdminError> {
+    let mut bucket = Bucket {
         id: BucketId(0),
         name: name.parse().map_err(|_| AdminError::BucketName(name.to_owned()))?,
         owner: String::new(),
@@ -59,5 +60,9 @@ pub fn blank(name: &str) -> Result<Bucket, AdminError> {
         placement: Default::default(),
         tags: Vec::new(),
         configuration: Default::default(),
-    })
+    };
+    if let Some(link) = link {
+        link.store_in(&mut bucket);
+    }
+    Ok(bucket)
 }

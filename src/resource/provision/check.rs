@@ -7,10 +7,11 @@ use holdfast_wire::bucket::{AckMode, Bucket, ReadMode};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::id::BucketName;
+use holdfast_wire::replication::ReplicationLink;
 
 use super::error::ProvisionError;
 use super::remotes::RemoteKind;
-use super::{BucketEntry, Provision, events};
+use super::{BucketEntry, Provision, events, replication};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::bucket::{changes, quota};
 use crate::resource::lifecycle::rules;
@@ -33,13 +34,16 @@ pub async fn check(admin: &Admin, spec: &Provision) -> Result<(), AdminError> {
         if let Some(entries) = &bucket.events {
             events::check_targets(&bucket.name, &events::rules(&bucket.name, entries, &admin.region)?, &remotes)?;
         }
+        replication::check(bucket, there, &remotes)?;
     }
     Ok(())
 }
 
 /// Validates the file's remotes. Returns all remotes as they will be, or none if the file does not refer to any.
 async fn check_remotes(admin: &Admin, spec: &Provision, buckets: &[Bucket]) -> Result<Remotes, AdminError> {
-    let refers = |bucket: &BucketEntry| bucket.on.is_some() || bucket.events.is_some();
+    let refers = |bucket: &BucketEntry| {
+        bucket.on.is_some() || bucket.events.is_some() || bucket.replicate_to.is_some() || bucket.standby_of.is_some()
+    };
     if spec.remotes.is_empty() && !spec.buckets.iter().any(refers) {
         return Ok(Remotes::default());
     }
@@ -47,7 +51,7 @@ async fn check_remotes(admin: &Admin, spec: &Provision, buckets: &[Bucket]) -> R
     for entry in &spec.remotes {
         let name = &entry.name;
         let remote = match entry.kind()? {
-            RemoteKind::Store(store) => remote::validate(admin, name, &store)?.0,
+            RemoteKind::Store(store) => remote::plan(admin, name, &store, &remotes)?,
             RemoteKind::Target(target) => target::plan(admin, name, &target, &remotes)?.remote,
         };
         if let Some(refusal) = buckets.iter().find_map(|bucket| conflict(spec, name, &remote, bucket)) {
@@ -62,6 +66,13 @@ async fn check_remotes(admin: &Admin, spec: &Provision, buckets: &[Bucket]) -> R
 fn conflict(spec: &Provision, name: &str, remote: &Remote, bucket: &Bucket) -> Option<RemoteRefusal> {
     if !remote.is_store() && RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) {
         return Some(RemoteRefusal::InUse { bucket: bucket.name.to_string() });
+    }
+    let is_withdrawn = |link: &ReplicationLink| {
+        let is_offered = remote.destination_of(bucket.name.as_str()) == Some(link.other.bucket.as_str());
+        !(remote.is_store() && (link.role.is_paired() || is_offered))
+    };
+    if ReplicationLink::of(bucket).is_some_and(|link| link.other.remote == name && is_withdrawn(&link)) {
+        return Some(RemoteRefusal::Replicates { bucket: bucket.name.to_string() });
     }
     let gets_new_rules = spec.buckets.iter().any(|entry| entry.name == bucket.name.as_str() && entry.events.is_some());
     let refused = target::is_excluded(bucket, name, remote) && (remote.is_store() || !gets_new_rules);

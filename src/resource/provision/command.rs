@@ -53,6 +53,7 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         result.changed.extend(report.changed);
         result.signing_secrets.extend(report.signing_secrets);
         result.silent_targets.extend(report.silent_targets);
+        result.notes.extend(report.notes);
     }
     let remark = match (dry_run, result.signing_secrets.is_empty()) {
         (true, _) => "\nThis was a dry run; nothing was changed.\n",
@@ -63,7 +64,9 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         true => "",
         false => "\nAfter a restore, a target gets no events until you run `holdfast remote add` for it.\n",
     };
-    api.output.print(&json!(result), |result| output::plain(result) + silent + remark)
+    let notes: String = result.notes.iter().map(|note| format!("Note: {note}.\n")).collect();
+    let listed = output::plain(&json!(ProvisionResult { notes: Vec::new(), ..result.clone() }));
+    api.output.print(&result, |_| format!("{listed}{notes}{silent}{remark}"))
 }
 
 /// Splits a provision that is too large for one request, with dependencies in the earlier parts.

@@ -22,6 +22,10 @@ pub enum ProvisionError {
     Events(String, RuleError),
     #[error("bucket {bucket:?} sends events to {target:?}, which must be a target whose `for` includes the bucket")]
     NoTarget { bucket: String, target: String },
+    #[error("bucket {bucket:?} replicates to {remote:?}, which must be a store whose `for` includes the bucket")]
+    NoDestination { bucket: String, remote: String },
+    #[error("the standby {0:?} needs both standby_of and standby_key, and cannot have `on` or replicate_to")]
+    Standby(String),
 }
 
 impl From<ProvisionError> for AdminError {

@@ -8,8 +8,10 @@ mod check;
 pub mod command;
 mod error;
 mod events;
+mod links;
 pub mod minio;
 pub mod remotes;
+mod replication;
 pub mod routes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -176,6 +178,16 @@ pub struct BucketEntry {
     /// The complete list of notification rules. For a remote bucket, they take effect when it is migrated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events: Option<Vec<EventEntry>>,
+    /// Replicates everything to this remote, whose `for` names the destination. It does not change a bucket that is
+    /// already replicated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicate_to: Option<String>,
+    /// Creates the bucket as a standby of `REMOTE/BUCKET`. It does not change the role of an existing bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_of: Option<String>,
+    /// The access key ID in this cluster with which the standby's primary calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_key: Option<String>,
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ pub struct RemoteEntry {
     pub ca_file: Option<PathBuf>,
     /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
     pub ops: Option<String>,
-    // The remaining fields are only for targets. Older servers refuse them, so they are sent only if they are set.
+    // Older servers refuse the remaining fields, so they are sent only if they are set.
     /// `http://HOST/PATH` or `https://HOST/PATH`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub webhook: Option<String>,
@@ -47,7 +47,8 @@ pub struct RemoteEntry {
     /// `kafka://HOST:PORT,HOST:PORT`, or `kafkas://` for TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kafka: Option<String>,
-    /// The buckets that may use the target: names separated by commas, in which `*` stands for any text.
+    /// The buckets that may use the target: names separated by commas, in which `*` stands for any text. For a store,
+    /// they may replicate to it, and `photos=photos-dr` names the destination; if it is omitted, the list is kept.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub buckets: Option<String>,
     /// The Redis stream, NATS subject or Kafka topic.
@@ -59,7 +60,7 @@ pub struct RemoteEntry {
     /// The maximum number of records in one webhook request. The default is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch: Option<u32>,
-    /// Whether writes are refused, instead of events being lost, when the backlog reaches its limit.
+    /// Whether writes are refused, instead of changes being dropped, when the backlog reaches its limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strict: Option<bool>,
     /// A webhook's bearer token, or a NATS token.
@@ -124,7 +125,8 @@ impl RemoteEntry {
         let Self { name, endpoint, region, access_key, secret_key, secret_key_file, session_token, ops, .. } =
             self.clone();
         let missing = |element| ProvisionError::Incomplete { what: "remote", name: self.name.clone(), element };
-        let shared = Self { name, ca: self.ca.clone(), ca_file: self.ca_file.clone(), ..Self::default() };
+        let Self { ca, ca_file, buckets, strict, .. } = self.clone();
+        let shared = Self { name, ca, ca_file, buckets, strict, ..Self::default() };
         let store =
             Self { endpoint, region, access_key, secret_key, secret_key_file, session_token, ops, ..shared.clone() };
         if store == *self {
@@ -137,6 +139,9 @@ impl RemoteEntry {
                 session_token: store.session_token,
                 ca: store.ca,
                 ops: store.ops,
+                // As for a target, `for` without `strict` means that the store is not strict.
+                strict: store.strict.or(store.buckets.as_ref().map(|_| false)),
+                buckets: store.buckets,
             }));
         }
         if store != shared {
@@ -181,9 +186,11 @@ mod tests {
             ("endpoint='http://h'\naccess_key='A'\nsecret_key='S'\n", "webhook='http://h'\nfor='*'\n");
         assert!(matches!(entry(store).kind(), Ok(RemoteKind::Store(_))));
         assert!(matches!(entry(target).kind(), Ok(RemoteKind::Target(_))));
+        let Ok(RemoteKind::Store(spec)) = entry(&format!("{store}for='a=b'")).kind() else { panic!("not a store") };
+        assert_eq!((spec.buckets.as_deref(), spec.strict), (Some("a=b"), Some(false)));
         for (text, expected) in [
             (String::new(), "needs endpoint and access_key, or one of"),
-            (format!("{store}strict=true"), "mixes the settings"),
+            (format!("{store}batch=2"), "mixes the settings"),
             (format!("{target}region='eu'"), "mixes the settings"),
             (format!("{target}token_file='t'"), "reads no files"),
         ] {

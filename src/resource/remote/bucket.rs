@@ -19,7 +19,7 @@ use super::request::{has_bucket, remote_error, send};
 use crate::admin::{Admin, AdminError, InvalidInput};
 
 /// Whether this can be a bucket name in a remote, where legacy or different naming rules may apply.
-fn is_bucket_name(name: &str) -> bool {
+pub fn is_bucket_name(name: &str) -> bool {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     (1..=255).contains(&name.len()) && name.bytes().all(legal) && !matches!(name, "." | "..")
 }

@@ -17,6 +17,7 @@ use crate::text::{TextFileError, pem, secret};
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast remote add old --endpoint https://minio.example:9000 --access-key KEY --secret-key-file secret.txt",
+    "holdfast remote add west --endpoint https://west.example --access-key KEY --secret-key-file - --for 'photos=photos-dr'",
     "holdfast remote add thumbs --webhook https://app.example/s3 --for 'photos,team-*'",
     "holdfast remote add ledger --kafka kafka://broker:9092 --topic s3-events --for invoices --strict",
     "holdfast remote show thumbs",
@@ -59,6 +60,14 @@ struct AddArgs {
     /// CA bundle (PEM) for verifying the remote [default: the system's]
     #[arg(long, value_name = "FILE")]
     endpoint_ca: Option<PathBuf>,
+    /// Buckets that may use the target or replicate to the store, separated by commas; * stands for any text. For a
+    /// store, BUCKET=DESTINATION names the bucket there, and '' allows none [default for a store: its current list and
+    /// strictness]
+    #[arg(long = "for", value_name = "BUCKETS")]
+    buckets: Option<String>,
+    /// Refuse writes to these buckets, instead of dropping changes, when the backlog reaches its limit
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     store: StoreArgs,
     #[command(flatten)]
@@ -105,9 +114,6 @@ struct TargetArgs {
     /// Produce events to Kafka, such as kafka://a:9092,b:9092, or kafkas:// for TLS
     #[arg(long, value_name = "URL")]
     kafka: Option<String>,
-    /// Buckets that may use the target, separated by commas; * stands for any text
-    #[arg(long = "for", value_name = "BUCKETS")]
-    buckets: Option<String>,
     /// Redis stream, NATS subject or Kafka topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
@@ -117,9 +123,6 @@ struct TargetArgs {
     /// Maximum number of records in one webhook request, up to 100 [default: 1]
     #[arg(long, value_name = "COUNT")]
     batch: Option<u32>,
-    /// Refuse writes to the target's buckets, instead of losing events, when the backlog reaches its limit
-    #[arg(long)]
-    strict: bool,
     /// File that contains the token for a webhook or NATS, or - for the standard input
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -157,10 +160,14 @@ fn path(name: &str) -> String {
 impl AddArgs {
     async fn run(self, api: &ApiConnection) -> CommandResult {
         let ca = self.endpoint_ca.map(|file| pem::certificates(&file, &input::read)).transpose()?;
+        let (buckets, strict) = (self.buckets, self.strict);
         if let Some(store) = self.store.spec()? {
-            return api.submit(Method::PUT, &path(&self.name), &RemoteSpec { ca, ..store }).await;
+            // As for a target, `--for` without `--strict` means that the store is not strict.
+            let strict = (strict || buckets.is_some()).then_some(strict);
+            return api.submit(Method::PUT, &path(&self.name), &RemoteSpec { ca, buckets, strict, ..store }).await;
         }
-        let body = serde_json::to_vec(&TargetSpec { ca, ..self.target.spec()? }).map_err(failed)?;
+        let target = TargetSpec { ca, buckets: buckets.unwrap_or_default(), strict, ..self.target.spec()? };
+        let body = serde_json::to_vec(&target).map_err(failed)?;
         let response = api.client.raw(Method::PUT, &(path(&self.name) + "/target"), body).await?;
         let response = serde_json::from_value(response).map_err(|_| api.client.unexpected_response())?;
         api.output.print(&response, added)
@@ -176,7 +183,7 @@ impl StoreArgs {
         };
         let secret_key = input::secret_key(&file)?;
         let session_token = session_token_file.as_deref().map(input::secret_key).transpose()?;
-        Ok(Some(RemoteSpec { endpoint, region, access_key, secret_key, session_token, ca: None, ops }))
+        Ok(Some(RemoteSpec { endpoint, region, access_key, secret_key, session_token, ops, ..RemoteSpec::default() }))
     }
 }
 
@@ -190,17 +197,15 @@ impl TargetArgs {
             redis: self.redis,
             nats: self.nats,
             kafka: self.kafka,
-            buckets: self.buckets.unwrap_or_default(),
             topic: self.topic,
             format: self.event_format,
             batch: self.batch,
-            strict: self.strict,
             token: self.token_file.map(|file| read(file, "token")).transpose()?,
             user: self.user,
             password: self.password_file.map(|file| read(file, "password")).transpose()?,
             sasl: self.sasl,
             signing_secrets: signing_secrets.collect::<Result<_, _>>()?,
-            ca: None,
+            ..TargetSpec::default()
         })
     }
 }

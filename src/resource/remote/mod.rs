@@ -1,7 +1,9 @@
-//! Remotes: other S3 stores that hold the objects of some buckets, and the [targets](target) of notifications.
+//! Remotes: other S3 stores that hold the objects of some buckets or their replicas, and the [targets](target) of
+//! notifications.
 
 pub mod bucket;
 pub mod command;
+pub mod destinations;
 pub mod request;
 pub mod routes;
 pub mod target;
@@ -14,6 +16,7 @@ use holdfast_gateway::store::remote::{RemoteSecret, RemoteStore};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::id::RequestId;
+use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -31,7 +34,7 @@ pub const LEAST_BUSY: &str = "least-busy";
 const CLASSIC_REGION: &str = "us-east-1";
 
 /// The settings and credentials of a remote.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoteSpec {
     /// `http://HOST:PORT` or `https://HOST:PORT`. A host that begins with `{bucket}.` selects virtual-hosted style.
@@ -52,6 +55,14 @@ pub struct RemoteSpec {
     /// The URL of the ops listener, if the remote is a Holdfast cluster. It reports the remote's load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ops: Option<String>,
+    /// The buckets that may replicate to the store, such as `photos=photos-dr,team-*`; without `=`, the destination has
+    /// the same name. An empty text allows none. If it is omitted, the current list is kept.
+    #[serde(rename = "for", default, skip_serializing_if = "Option::is_none")]
+    pub buckets: Option<String>,
+    /// Whether writes are refused, instead of changes being dropped, when the backlog of replication reaches its limit.
+    /// If it is omitted, the current value is kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict: Option<bool>,
 }
 
 impl RemoteSpec {
@@ -72,6 +83,12 @@ pub struct RemoteView {
     pub access_key: Option<String>,
     /// The local names of the buckets that use this remote.
     pub buckets: Vec<String>,
+    /// The buckets that may replicate to a store. It is absent if there are none.
+    #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
+    pub sources: Option<String>,
+    /// Whether replication to a store is strict. It is absent if it is not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
     /// The settings of a target of notifications. It is absent for a store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetView>,
@@ -107,6 +124,8 @@ pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
     let view = |(name, remote): (String, Remote)| RemoteView {
         buckets: buckets.iter().filter(|bucket| uses(bucket, &name)).map(|bucket| bucket.name.to_string()).collect(),
         target: target::view(admin, &name, &remote),
+        sources: remote.settings.get(&RemoteSetting::Buckets).filter(|_| remote.is_store()).cloned(),
+        strict: remote.is_store() && remote.is_strict(),
         name,
         access_key: (remote.is_store() && !remote.sealed.is_empty()).then_some(remote.access_key),
         endpoint: remote.endpoint,
@@ -120,9 +139,11 @@ pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {
     found.ok_or_else(|| AdminError::NoSuchRemote(name.to_owned()))
 }
 
-/// Whether the bucket needs the remote `name`, for its objects or for its events.
+/// Whether the bucket needs the remote `name`, for its objects, its events or its replication.
 fn uses(bucket: &Bucket, name: &str) -> bool {
-    RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) || target::is_used_by(bucket, name)
+    RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name)
+        || target::is_used_by(bucket, name)
+        || ReplicationLink::of(bucket).is_some_and(|link| link.other.remote == name)
 }
 
 /// The error for using a target of notifications as a store.
@@ -150,8 +171,9 @@ pub async fn connect(admin: &Admin, name: &str) -> Result<RemoteStore, AdminErro
     new_store(admin, name, &remote, &secret)
 }
 
-/// Validates a remote's settings without contacting it. Returns the record to store, and a client.
-pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote, RemoteStore), AdminError> {
+/// Validates a remote's settings without contacting it. Returns a client, and the record without the settings of
+/// replication.
+fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote, RemoteStore), AdminError> {
     identity::name(name)?;
     if name == LEAST_BUSY {
         return Err(remote_error(name, "this name is reserved for selecting the least busy cluster"));
@@ -192,11 +214,21 @@ pub fn validate(admin: &Admin, name: &str, spec: &RemoteSpec) -> Result<(Remote,
 
 /// Adds or updates a remote, and returns whether it has changed. With `probed`, the remote must accept the credentials.
 pub async fn set(admin: &Admin, name: &str, spec: &RemoteSpec, probed: bool) -> Result<bool, AdminError> {
-    let (remote, store) = validate(admin, name, spec)?;
+    let (_, store) = validate(admin, name, spec)?;
     if probed {
         probe(&store).await.map_err(|error| remote_error(name, error))?;
     }
-    change(admin, name, |now| Ok(differs(admin, name, &remote, now)?.then(|| Some(remote.clone())))).await
+    let decide = |now: &Remotes| {
+        let remote = plan(admin, name, spec, now)?;
+        Ok(differs(admin, name, &remote, now)?.then_some(Some(remote)))
+    };
+    change(admin, name, decide).await
+}
+
+/// Validates a store without contacting it, and returns the record that replaces the one in `now`.
+pub fn plan(admin: &Admin, name: &str, spec: &RemoteSpec, now: &Remotes) -> Result<Remote, AdminError> {
+    let configured = destinations::configure(validate(admin, name, spec)?.0, name, spec, now.stores.get(name));
+    configured.map_err(|error| AdminError::invalid(format!("remote {name:?}: {error}")))
 }
 
 /// Whether storing `remote` would change its settings or its secret.

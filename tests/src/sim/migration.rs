@@ -63,15 +63,8 @@ impl MigrationOperator {
             call(&mut source, if rng.percent(25) { object(Method::DELETE) } else { put }).await;
         }
         let (endpoint, keys) = (format!("http://{SOURCE_ADDRESS}"), keys());
-        let spec = RemoteSpec {
-            endpoint,
-            region: None,
-            access_key: keys.access.clone(),
-            secret_key: keys.secret,
-            session_token: None,
-            ca: None,
-            ops: None,
-        };
+        let spec =
+            RemoteSpec { endpoint, access_key: keys.access.clone(), secret_key: keys.secret, ..RemoteSpec::default() };
         persist(|| remote::set(&self.admin, REMOTE, &spec, true)).await;
         for bucket in [self.plan.bucket.as_str(), HISTORIES].into_iter().chain(self.plan.versions.as_deref()) {
             persist(|| remote::bucket::create(&self.admin, bucket, &keys.access, REMOTE, Some(bucket))).await;
