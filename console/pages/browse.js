@@ -9,6 +9,7 @@ import { destroy, download, place, share } from "../parts/actions.js";
 import { attempt, show, trouble } from "../parts/dialog.js";
 import { dropped, picked } from "../parts/files.js";
 import { empty, page, to, trail, waiting } from "../parts/frame.js";
+import { readOnly } from "../parts/replication.js";
 import { unfinished } from "../parts/unfinished.js";
 import { uploads } from "../parts/uploads.js";
 
@@ -149,6 +150,8 @@ export async function browse(bucket, prefix, left) {
   // Load permissions in parallel, so that the rows do not wait for them.
   const rights = place(bucket, prefix).then((found) => {
     there = found;
+    const notice = readOnly(found.role);
+    if (notice) tools.before(notice);
     toolbar();
   }, (error) => left.aborted || replace(wrong, trouble(error)));
   page("buckets", name(prefix) || bucket, el("div", { class: "head" }, trail(bucket, prefix), links), tools, wrong, body, begun);

@@ -8,7 +8,7 @@ import { put } from "../lib/s3.js";
 import { attempt, note, show, trouble } from "../parts/dialog.js";
 import { empty, page, to, waiting } from "../parts/frame.js";
 
-/** @typedef {{name: string, owner: string, created: string, versioning: string,
+/** @typedef {{name: string, owner: string, created: string, versioning: string, role: string | null,
  *   usage: null | {objects: number, versions: number, bytes: number, quota_bytes: number | null}}} Bucket */
 
 export async function buckets() {
@@ -58,9 +58,9 @@ function nothing() {
 
 /** @param {Bucket[]} shown */
 function list(shown) {
-  const row = (/** @type {Bucket} */ { name, created, versioning, usage }) => el("tr", {},
+  const row = (/** @type {Bucket} */ { name, created, versioning, role, usage }) => el("tr", {},
     el("th", { scope: "row" }, el("a", { href: to("browse", name), class: "entry" }, icon("bucket"), el("span", {}, name)),
-      versioning === "enabled" && el("span", { class: "badge" }, "versioned")),
+      versioning === "enabled" && el("span", { class: "badge" }, "versioned"), role && el("span", { class: "badge" }, role === "source" ? "replicated" : role)),
     el("td", { class: "number" }, usage ? count(usage.objects) : "?"),
     el("td", { class: "number" }, usage ? size(usage.bytes) : "?", usage?.quota_bytes ? quota(usage.bytes, usage.quota_bytes) : null),
     el("td", { class: "minor" }, el("time", { datetime: created, title: exact(created) }, moment(created))));

@@ -1,4 +1,4 @@
-// Cluster health: problems, repairs in progress and node load.
+// Cluster health: problems, repairs in progress, node load and the lag of replication.
 
 import { call, me } from "../lib/api.js";
 import { el, replace, svg } from "../lib/dom.js";
@@ -6,9 +6,12 @@ import { exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
 import { page, waiting } from "../parts/frame.js";
+import { lags } from "../parts/replication.js";
 
 /** Polling interval in milliseconds. */
 const EVERY = 2000;
+/** Polling interval for replication, which asks every shard. */
+const LAG_INTERVAL = 10_000;
 /** Samples in a plot: five minutes. */
 const KEPT = 150;
 
@@ -27,7 +30,9 @@ const seen = new Map();
 /** @param {AbortSignal} left */
 export async function cluster(left) {
   const [wrong, body, scrubbed] = [el("div", {}), el("div", { class: "stack" }, waiting()), el("section", { class: "card" })];
-  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, body, scrubbed);
+  const replicated = el("section", { class: "card", hidden: true });
+  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, body, replicated, scrubbed);
+  watchLags(replicated, left);
   scrub(scrubbed).catch(() => scrubbed.remove());
   while (!left.aborted) {
     try {
@@ -42,6 +47,15 @@ export async function cluster(left) {
       replace(wrong, trouble(error));
     }
     await new Promise((resolve) => setTimeout(resolve, EVERY));
+  }
+}
+
+/** @param {HTMLElement} box @param {AbortSignal} left */
+async function watchLags(box, left) {
+  while (!left.aborted) {
+    // An outdated lag would understate what a failover loses, so an error replaces it.
+    await lags(box).catch((error) => replace(box, el("h2", {}, "Replication"), trouble(error)));
+    await new Promise((resolve) => setTimeout(resolve, LAG_INTERVAL));
   }
 }
 

@@ -1,4 +1,4 @@
-// Bucket settings: versioning, quota, lifecycle rules, event notifications and bucket policy.
+// Bucket settings: versioning, quota, lifecycle rules, event notifications, replication and bucket policy.
 
 import { Failure, call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -10,13 +10,14 @@ import { attempt, confirm, note, trouble } from "../parts/dialog.js";
 import { events } from "../parts/events.js";
 import { page, to, trail } from "../parts/frame.js";
 import { grant } from "../parts/policy.js";
+import { replication } from "../parts/replication.js";
 
 /** @typedef {{id: string, enabled?: boolean, prefix?: string, tags?: Record<string, string>, larger_than?: number, smaller_than?: number,
  *   expire_days?: number, expire_at?: string, expired_markers?: boolean, noncurrent_days?: number, noncurrent_keep?: number, abort_uploads_days?: number}} Rule */
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));

@@ -8,7 +8,7 @@ import { attempt, confirm, copier, note, show, trouble } from "./dialog.js";
 
 /** @typedef {{list: boolean, versions: boolean, read: boolean, read_version: boolean, write: boolean, delete: boolean,
  *   delete_version: boolean, uploads: boolean, configure: boolean}} May */
-/** @typedef {{may: May, versioning: string | null}} Place */
+/** @typedef {{may: May, versioning: string | null, role: string | null}} Place */
 
 /** The user's permissions in a folder.
  * @param {string} bucket @param {string} prefix @returns {Promise<Place>} */

@@ -38,6 +38,7 @@ files! {
     "parts/files.js"
     "parts/frame.js"
     "parts/policy.js"
+    "parts/replication.js"
     "parts/signin.js"
     "parts/unfinished.js"
     "parts/uploads.js"

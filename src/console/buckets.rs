@@ -2,9 +2,11 @@
 //! sizes.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use holdfast_gateway::auth::required::ResourceRef;
 use holdfast_gateway::auth::{BucketLookup, BucketSource, Requester, Rights};
+use holdfast_wire::bucket::Bucket;
 use http::{Response, StatusCode};
 use serde::Serialize;
 
@@ -20,6 +22,8 @@ struct BucketSummary {
     owner: String,
     created: String,
     versioning: String,
+    /// The role in replication, if the bucket has one.
+    role: Option<String>,
     /// `None`: a shard does not respond, or the caller may list only a prefix.
     usage: Option<UsageView>,
 }
@@ -35,23 +39,24 @@ pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Re
         let place = ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() };
         let whole = rights.may(asker, "s3:ListBucket", place, None).await.unwrap_or(false);
         if whole || rights.may_list_something(asker, bucket).await {
-            let BucketView { name, owner, created, versioning, .. } = bucket::view(bucket);
+            let BucketView { name, owner, created, versioning, role, .. } = bucket::view(bucket);
             shown.push(BucketSummary {
                 usage: usage.remove(&name).filter(|_| whole),
                 name,
                 owner,
                 created,
                 versioning,
+                role,
             });
         }
     }
     Ok(json(StatusCode::OK, &shown))
 }
 
-/// The versioning state of a bucket: `off`, `enabled` or `suspended`.
-pub async fn versioning(buckets: &dyn BucketSource, name: &str) -> Option<String> {
+/// Looks up a bucket through the gateway's cache.
+pub async fn find(buckets: &dyn BucketSource, name: &str) -> Option<Arc<Bucket>> {
     match buckets.find(name).await {
-        BucketLookup::Found(bucket) => Some(bucket::view(&bucket).versioning),
+        BucketLookup::Found(bucket) => Some(bucket),
         BucketLookup::Missing | BucketLookup::Unknown => None,
     }
 }

@@ -33,6 +33,7 @@ use holdfast_gateway::call::{CallerIdentity, ClientOrigin};
 use holdfast_gateway::http::{Frontend, FrontendBody, S3Channel};
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::seal::Seal;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -348,9 +349,14 @@ impl ConsoleInner {
         let ask = RouteRequest::new(Vec::new(), call.parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
         let Some(bucket) = ask.query("bucket") else { return Ok(json(StatusCode::OK, &self.told(call, session))) };
         let prefix = ask.query("prefix").unwrap_or_default();
-        let may = rights::folder(&self.rights, call.to_requester(&session.who), &bucket, &prefix).await?;
-        let versioning = buckets::versioning(&*self.buckets, &bucket).await;
-        Ok(json(StatusCode::OK, &object!({ "may": may, "versioning": versioning })))
+        let mut may = rights::folder(&self.rights, call.to_requester(&session.who), &bucket, &prefix).await?;
+        let found = buckets::find(&*self.buckets, &bucket).await;
+        let versioning = found.as_ref().map(|bucket| crate::resource::bucket::view(bucket).versioning);
+        let role = found.as_deref().and_then(SiteRole::of).filter(|_| may.lists());
+        if matches!(role, Some(SiteRole::Standby | SiteRole::Fenced)) {
+            may.forbid_writes();
+        }
+        Ok(json(StatusCode::OK, &object!({ "may": may, "versioning": versioning, "role": role.map(SiteRole::as_str) })))
     }
 
     async fn administer(

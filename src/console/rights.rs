@@ -72,6 +72,17 @@ pub struct FolderPermissions {
     configure: bool,
 }
 
+impl FolderPermissions {
+    pub fn lists(&self) -> bool {
+        self.list
+    }
+
+    /// Removes what a read-only bucket refuses whatever the policies allow.
+    pub fn forbid_writes(&mut self) {
+        (self.write, self.delete, self.delete_version, self.uploads) = (false, false, false, false);
+    }
+}
+
 /// Evaluates the user's permissions under `prefix`.
 pub async fn folder(
     rights: &Rights,

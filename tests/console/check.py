@@ -274,6 +274,24 @@ def settings_show_a_failing_target(world):
     world.s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration={})
 
 
+def a_standby_is_shown_as_read_only(world):
+    root = world.root()
+    port = serve(lambda *_: (200, [("content-length", "0")], b""))
+    call(root, "PUT", "v1/remotes/east", {"endpoint": f"http://127.0.0.1:{port}", "access_key": "EAST", "secret_key": "secret"})
+    owner = world.page(world.user(root, "stan", {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}))
+    standby = {"standby_of": "east/photos", "standby_key": call(owner, "GET", "session")["access_key"]}
+    call(owner, "PUT", "v1/buckets/photos-dr", standby, status=403)
+    assert call(root, "PUT", "v1/buckets/photos-dr", standby) == {}
+    for page, primary in [(root, "Primary: east/photos"), (owner, "Primary: photos")]:
+        world.open(page, "settings", "photos-dr")
+        expect(named(page, "region", "Replication")).to_contain_text(f"Role: standby · {primary}")
+    world.open(owner, "browse", "photos-dr", "")
+    expect(owner.get_by_text("This bucket is a read-only standby")).to_be_visible()
+    expect(named(owner, "button", "Upload files")).to_have_count(0)
+    world.open(root, "cluster")
+    expect(root.get_by_role("row").filter(has_text="east/photos")).to_contain_text("standby")
+
+
 def live_requests_end_with_their_page(world):
     page = world.root()
     world.open(page, "live")
@@ -366,6 +384,7 @@ CHECKS = [
     a_denial_shows_its_statement,
     settings_show_what_they_will_do,
     settings_show_a_failing_target,
+    a_standby_is_shown_as_read_only,
     live_requests_end_with_their_page,
     everything_works_below_a_path,
     pages_can_be_used_by_everybody,

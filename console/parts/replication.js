@@ -1,0 +1,65 @@
+// Replication: a bucket's state, the notice that it is read-only, and the lag of all buckets.
+
+import { call, me } from "../lib/api.js";
+import { el, replace } from "../lib/dom.js";
+import { count, duration } from "../lib/format.js";
+import { attempt } from "./dialog.js";
+import { to } from "./frame.js";
+
+/** The counts are null for a standby, and while a shard does not respond. Only administrators get `remote` and `error`.
+ * @typedef {{role: string, destination: string, lag_seconds: number, backlog: number | null, parked: number | null, complete: boolean,
+ *   remote?: string, error?: string | null, failing?: boolean}} State */
+
+/** @type {Record<string, string | undefined>} */
+const READ_ONLY = {
+  standby: "This bucket is a read-only standby. Write to its primary at the other site.",
+  fenced: "This bucket is fenced and read-only until an administrator promotes or demotes it.",
+};
+
+/** The notice for a role in which the bucket takes no writes.
+ * @param {string | null} role */
+export function readOnly(role) {
+  const text = READ_ONLY[role ?? ""];
+  return text ? el("p", { class: "trouble", role: "note" }, text) : null;
+}
+
+/** All replicated buckets. It needs the permission to read the cluster status.
+ * @returns {Promise<(State & {bucket: string})[]>} */
+async function all() {
+  return (await call("GET", "v1/cluster?feeds=true")).replication ?? [];
+}
+
+const other = (/** @type {State} */ { remote, destination }) => remote ? `${remote}/${destination}` : destination;
+const lag = (/** @type {State} */ { lag_seconds }) => duration(lag_seconds * 1000);
+const known = (/** @type {State} */ { role }, /** @type {number | null} */ value) => value !== null ? count(value) : role === "standby" ? "–" : "unknown";
+
+/** @param {HTMLElement} box @param {string} bucket @param {string} own */
+export async function replication(box, bucket, own) {
+  /** @type {State | null} */
+  const summary = await call("GET", `${own}/lag`);
+  if (!summary) return replace(box, el("h2", {}, "Replication"), el("p", { class: "hint" }, "This bucket is not replicated."));
+  const state = (me().may_read_cluster && (await all()).find((one) => one.bucket === bucket)) || summary;
+  const standby = state.role === "standby";
+  const facts = [`Lag: ${lag(state)}`, ...(standby ? [] : [`Backlog: ${known(state, state.backlog)}`, `Parked: ${known(state, state.parked)}`])];
+  const wrong = el("div", {});
+  const refresh = el("button", { type: "button", onclick: () => attempt(wrong, () => replication(box, bucket, own)) }, "Refresh");
+  replace(box, el("header", {}, el("h2", {}, "Replication"), refresh), wrong, el("section", { class: "stack", "aria-label": "Replication" },
+    readOnly(state.role),
+    el("p", {}, "Role: ", el("strong", {}, state.role), ` · ${standby ? "Primary" : "Destination"}: ${other(state)}`),
+    el("p", { class: "hint" }, facts.join(" · ")),
+    state.role === "suspended" ? el("p", { class: "hint" }, "Nothing is sent until an administrator starts replication again.")
+      : !state.complete && state.role !== "fenced" && el("p", { class: "hint" }, "The copy is incomplete until both sides have been compared."),
+    state.error ? el("p", { class: "trouble" }, `Last error: ${state.error}`) : state.failing && el("p", { class: "trouble" }, "Replication is failing. An administrator can see why.")));
+}
+
+/** Shows the lag of every replicated bucket, or hides the box if there is none.
+ * @param {HTMLElement} box */
+export async function lags(box) {
+  const states = await all();
+  const row = (/** @type {State & {bucket: string}} */ state) => el("tr", {}, el("th", { scope: "row" }, el("a", { href: to("settings", state.bucket) }, state.bucket)),
+    el("td", {}, state.role), el("td", { class: "minor" }, other(state)), el("td", { class: "number" }, lag(state)), el("td", { class: "minor number" }, known(state, state.backlog)));
+  box.hidden = !states.length;
+  replace(box, el("h2", {}, "Replication"), el("table", {}, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Bucket"), el("th", { scope: "col" }, "Role"),
+    el("th", { scope: "col", class: "minor" }, "Replicated with"), el("th", { scope: "col", class: "number" }, "Lag"), el("th", { scope: "col", class: "minor number" }, "Backlog"))),
+  el("tbody", {}, states.map(row))));
+}
