@@ -134,7 +134,26 @@ impl AdminClient {
         &self,
         path: &str,
     ) -> Result<(HeaderMap, BoxStream<'static, Result<Bytes, ClientError>>), ClientError> {
-        let sent = timeout(TIMEOUT, self.send(Method::GET, path, Bytes::new()));
+        self.open(Method::GET, path, Bytes::new()).await
+    }
+
+    /// Posts `body` to `path`, and returns the body of the response as it arrives.
+    pub async fn request_stream(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<BoxStream<'static, Result<Bytes, ClientError>>, ClientError> {
+        let body = serde_json::to_vec(body).expect("requests are always serializable");
+        Ok(self.open(Method::POST, path, body.into()).await?.1)
+    }
+
+    async fn open(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(HeaderMap, BoxStream<'static, Result<Bytes, ClientError>>), ClientError> {
+        let sent = timeout(TIMEOUT, self.send(method, path, body));
         let (response, client) = sent.await.map_err(|_| self.unreachable("the request timed out"))??;
         if response.status() != StatusCode::OK {
             return Err(self.refused(Limited::new(response.into_body(), RESPONSE_MAX)).await);

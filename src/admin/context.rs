@@ -6,6 +6,7 @@ use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::auth::records;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::ownership::Ownership;
+use holdfast_gateway::replicate::Replicator;
 use holdfast_gateway::store::remote::RemoteShared;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
@@ -43,6 +44,8 @@ pub struct Admin {
     pub remote_access: Option<RemoteAccess>,
     /// The metrics and request trace of this process's gateway, if it has one.
     pub gateway: Option<Arc<GatewayMetrics>>,
+    /// Starts, stops and switches the replication of buckets.
+    pub replicator: Option<Replicator>,
 }
 
 /// The dependencies for connecting to remotes.
@@ -74,6 +77,7 @@ impl Admin {
             region: "us-east-1".into(),
             remote_access: None,
             gateway: None,
+            replicator: None,
         }
     }
 

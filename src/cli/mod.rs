@@ -70,8 +70,9 @@ commands! {
         Remote(resource::remote::command::RemoteCommand),
         Migrate(resource::migration::command::MigrateCommand),
     }
-    "Back up and recover" {
+    "Back up, replicate and recover" {
         Backup(backup::command::BackupCommand),
+        Replicate(resource::replication::command::ReplicateCommand),
         Verify(resource::data_dir::verify::VerifyCommand),
         Salvage(resource::data_dir::salvage::SalvageCommand),
     }

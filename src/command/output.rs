@@ -28,6 +28,11 @@ impl OutputArgs {
         self.format == OutputFormat::Json
     }
 
+    /// Selects JSON if a command's own `--json` flag is set.
+    pub fn or_json(self, json: bool) -> Self {
+        if json { Self { format: OutputFormat::Json } } else { self }
+    }
+
     /// Prints `value` as JSON, or as `text` formats it. Returns success, so that a command can end with it.
     pub fn print<T: Serialize>(self, value: &T, text: impl Fn(&T) -> String) -> CommandResult {
         match self.format {

@@ -10,8 +10,9 @@ use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::minio::MinioDefaults;
 use holdfast_gateway::outbound::proxy::ProxySettings;
+use holdfast_gateway::replicate::Replicator;
 use holdfast_gateway::s3::{S3Config, S3Service};
-use holdfast_gateway::store::remote::RemoteRegistry;
+use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_gateway::sts::oidc::{KeyFiles, OidcNets};
 use holdfast_replica::file::{self, Files};
@@ -63,6 +64,20 @@ pub fn name(config: &Config, files: &dyn Files) -> String {
         .find(|name| !name.is_empty())
         .unwrap_or(&config.s3_listen)
         .to_owned()
+}
+
+/// Replication for the admin API of a process without a gateway, so that a failover can be run against any node. It
+/// runs no background work.
+pub fn standalone_replicator(
+    config: &Config,
+    router: &Router,
+    shared: Arc<RemoteShared>,
+    seams: &Seams,
+) -> Option<Replicator> {
+    let remotes = RemoteRegistry::new(Arc::new(router.clone()), &config.shared_secret(), shared);
+    let keys = config.encryption_keys.clone().map(|keys| keys as _);
+    let s3 = S3Config { keys, inline_max: config.inline_max, ..S3Config::new(String::new()) };
+    S3Service::new(router.clone(), seams.random.clone(), s3).with_remotes(Arc::new(remotes), seams).replicator()
 }
 
 /// Starts the gateway. Also returns its S3 service and its keyring.

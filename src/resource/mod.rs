@@ -22,6 +22,7 @@ pub mod policy;
 pub mod principal;
 pub mod provision;
 pub mod remote;
+pub mod replication;
 pub mod role;
 pub mod scrub;
 pub mod settings;
@@ -56,6 +57,7 @@ pub fn routes() -> Vec<Route> {
         policy::routes::routes(),
         provision::routes::routes(),
         remote::routes::routes(),
+        replication::routes::routes(),
         role::routes::routes(),
         scrub::routes::routes(),
         trace::routes::routes(),

@@ -1,0 +1,87 @@
+//! `holdfast replicate verify`: requests a pass and waits for it. The pass runs in the cluster.
+
+use std::time::Duration;
+
+use holdfast_wire::replication::PassCause;
+use tokio::time::{Instant, sleep};
+
+use super::SENDING;
+use super::batch::{ReplicateReport, statuses};
+use crate::admin::client::AdminClient;
+use crate::cluster::status::replication::{PassStatus, ReplicationStatus};
+use crate::command::progress::ReportThrottle;
+use crate::command::{CommandError, failed};
+use crate::resource::replication::VerifyReplicationRequest;
+use crate::text::printable;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A pass can take hours, so the command must survive an election or a restart of the node that it polls.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub async fn verify(client: &AdminClient, report: &mut ReplicateReport, bytes_ppm: u32) -> Result<(), CommandError> {
+    let status = sending(statuses(client, Some(&report.bucket)).await?)?;
+    let mut differences = 0;
+    if status.pass.is_some() {
+        // It repairs what it finds, so the next pass would report none of it.
+        let is_check =
+            |pass: &PassStatus| [PassCause::Verify, PassCause::Weekly].map(PassCause::as_str).contains(&&*pass.cause);
+        if let Some(earlier) = wait(client, &report.bucket).await?.filter(|pass| is_check(pass) && pass.differences > 0)
+        {
+            report.say("The pass that was already running has found differences.");
+            differences += describe(report, &earlier);
+            report.attach("earlier_pass", &earlier);
+        }
+    }
+    client.post(&report.path("verify"), &VerifyReplicationRequest { bytes_ppm }).await?;
+    let pass = wait(client, &report.bucket).await?.filter(|pass| pass.cause == PassCause::Verify.as_str());
+    let pass = pass.ok_or_else(|| failed("a gap or a change of the rules has replaced the pass: verify again"))?;
+    differences += describe(report, &pass);
+    report.attach("pass", &pass);
+    match differences {
+        0 => Ok(()),
+        count => Err(failed(format!(
+            "differences were found: {count}. They are sent again, and `holdfast parked` lists any that fail"
+        ))),
+    }
+}
+
+fn sending(mut found: Vec<ReplicationStatus>) -> Result<ReplicationStatus, CommandError> {
+    let status = found.pop().ok_or_else(|| failed("the bucket is not replicated"))?;
+    match SENDING.iter().any(|role| role.as_str() == status.role) {
+        true => Ok(status),
+        false => Err(failed(format!("only the sending site can verify, and this bucket's role is {}", status.role))),
+    }
+}
+
+/// Waits until no pass runs, and returns the last one.
+async fn wait(client: &AdminClient, name: &str) -> Result<Option<PassStatus>, CommandError> {
+    let (mut throttle, mut answered) = (ReportThrottle::default(), Instant::now());
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let status = match statuses(client, Some(name)).await {
+            Ok(found) => sending(found)?,
+            Err(error) if answered.elapsed() > RECONNECT_TIMEOUT => {
+                return Err(failed(format!("{error}; the pass continues")));
+            }
+            Err(_) => continue,
+        };
+        answered = Instant::now();
+        let Some(pass) = status.pass else { return Ok(status.last_pass) };
+        let error = status.error.map(|error| format!(" (waiting: {error})")).unwrap_or_default();
+        let progress = printable(&format!("{name}: running pass: {pass}{error}"));
+        if throttle.is_due(&progress) {
+            eprintln!("{progress}");
+        }
+    }
+}
+
+/// Adds a pass to the text output, and returns its number of differences.
+fn describe(report: &mut ReplicateReport, pass: &PassStatus) -> u64 {
+    let PassStatus { versions, bytes_read, differences, named, .. } = pass;
+    report.say(format!("Compared {versions} versions and read {bytes_read} bytes: {differences} differences."));
+    named.iter().for_each(|difference| report.say(format!("  {}: {}", difference.key, difference.what)));
+    if *differences > named.len() as u64 {
+        report.say(format!("  … and {} more", differences - named.len() as u64));
+    }
+    *differences
+}

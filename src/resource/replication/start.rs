@@ -1,0 +1,165 @@
+//! Starts or resumes the replication of a whole bucket.
+
+use holdfast_gateway::replicate::rules::ReplicationRules;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
+use holdfast_wire::replication::{ReplicationLink, SiteRole};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{failure, replicator};
+use crate::admin::{Admin, AdminError};
+use crate::cluster::OperationError;
+use crate::cluster::status::replication::NamedDifference;
+use crate::resource::remote;
+
+/// The reason why no destination can be chosen for a bucket.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum DestinationChoiceError {
+    #[error("no remote offers this bucket a destination: add the bucket to the list of `holdfast remote add --for`")]
+    NoOffer,
+    #[error(
+        "remote {0:?} offers this bucket no destination: add the bucket to the list of `holdfast remote add --for`"
+    )]
+    NotOffered(String),
+    #[error("several remotes offer this bucket a destination: choose one of {0} with --to")]
+    Several(String),
+    #[error("the bucket is already replicated with {0}: run `holdfast replicate stop` first")]
+    Taken(RemoteBucket),
+}
+
+/// A request to replicate a whole bucket. A bucket that already has rules keeps them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct StartReplicationRequest {
+    /// The remote. It is only needed if several offer the bucket a destination.
+    pub to: Option<String>,
+    /// Allow a bucket that was suspended by a restore or salvage to overwrite objects at its destination.
+    pub resume: bool,
+}
+
+/// A bucket's replication after a start.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StartedReplication {
+    /// The destination, as `REMOTE/BUCKET`.
+    pub to: String,
+    /// Whether the destination is a standby, with which the bucket can switch roles.
+    pub standby: bool,
+    /// Whether the bucket already replicated in this way.
+    pub already: bool,
+}
+
+/// One page of the objects at a destination that resuming would overwrite.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct OverwriteList {
+    /// The number of keys that were compared for this page.
+    pub compared: u64,
+    pub objects: Vec<NamedDifference>,
+    /// The `after` parameter of the next page; `null` on the last page.
+    pub next: Option<String>,
+}
+
+pub async fn start(
+    admin: &Admin,
+    name: &str,
+    request: &StartReplicationRequest,
+) -> Result<StartedReplication, AdminError> {
+    let (bucket, remotes) = (admin.bucket(name).await?, remotes_including(admin, request.to.as_deref()).await?);
+    let before = ReplicationLink::of(&bucket);
+    let present = before.as_ref().map(|link| &link.other);
+    let to = choose(name, present, &remotes, request.to.as_deref()).map_err(AdminError::conflict)?;
+    let stored = bucket.document(Document::Replication).map(str::to_owned);
+    let document = stored.unwrap_or_else(|| ReplicationRules::everything(&to.bucket));
+    let started = replicator(admin)?.start(&bucket, document, Some(&to.remote), request.resume).await;
+    let started = started.map_err(|error| failure(name, error))?;
+    let link = ReplicationLink::of(&started).ok_or(OperationError::UnexpectedResponse)?;
+    let already = before.is_some_and(|before| (before.role, before.round) == (link.role, link.round));
+    Ok(StartedReplication { to: to.to_string(), standby: link.role.is_paired(), already })
+}
+
+/// The buckets that are suspended or, with `to`, may replicate to that remote.
+pub async fn candidates(admin: &Admin, to: Option<&str>) -> Result<Vec<String>, AdminError> {
+    let (buckets, remotes) = (admin.buckets().await?, remotes_including(admin, to).await?);
+    let is_candidate = |bucket: &&Bucket| match (ReplicationLink::of(bucket), to) {
+        (Some(link), Some(to)) => link.role.takes_writes() && link.other.remote == to,
+        (Some(link), None) => link.role == SiteRole::Suspended,
+        (None, Some(_)) => {
+            RemoteBucket::needed_by(bucket).is_none() && choose(bucket.name.as_str(), None, &remotes, to).is_ok()
+        }
+        (None, None) => false,
+    };
+    Ok(buckets.iter().filter(is_candidate).map(|bucket| bucket.name.to_string()).collect())
+}
+
+pub async fn overwrites(admin: &Admin, name: &str, after: Option<String>) -> Result<OverwriteList, AdminError> {
+    let bucket = admin.bucket(name).await?;
+    let page = replicator(admin)?.overwrites(&bucket, after).await.map_err(|error| failure(name, error))?;
+    let objects = page.keys.into_iter().map(|(key, what)| NamedDifference { key: key.into(), what: what.to_owned() });
+    Ok(OverwriteList { compared: page.compared, objects: objects.collect(), next: page.next })
+}
+
+async fn remotes_including(admin: &Admin, name: Option<&str>) -> Result<Remotes, AdminError> {
+    let remotes = remote::all(admin).await?;
+    match name.map(|name| (name, remotes.stores.get(name))) {
+        Some((name, None)) => Err(AdminError::NoSuchRemote(name.to_owned())),
+        Some((name, Some(found))) if !found.is_store() => Err(remote::not_a_store(name)),
+        _ => Ok(remotes),
+    }
+}
+
+/// Chooses the destination. A replicated bucket keeps its own, because another would silently replace its rules.
+fn choose(
+    bucket: &str,
+    present: Option<&RemoteBucket>,
+    remotes: &Remotes,
+    to: Option<&str>,
+) -> Result<RemoteBucket, DestinationChoiceError> {
+    let is_chosen = |remote: &str| to.is_none_or(|to| to == remote);
+    match present {
+        Some(present) if is_chosen(&present.remote) => return Ok(present.clone()),
+        Some(present) => return Err(DestinationChoiceError::Taken(present.clone())),
+        None => {}
+    }
+    let offers = remotes.stores.iter().filter(|(name, _)| is_chosen(name)).filter_map(|(name, remote)| {
+        Some(RemoteBucket { remote: name.clone(), bucket: remote.destination_of(bucket)?.to_owned() })
+    });
+    match (&offers.collect::<Vec<_>>()[..], to) {
+        ([only], _) => Ok(only.clone()),
+        ([], None) => Err(DestinationChoiceError::NoOffer),
+        ([], Some(to)) => Err(DestinationChoiceError::NotOffered(to.to_owned())),
+        (several, _) => {
+            let names: Vec<_> = several.iter().map(|offer| offer.remote.as_str()).collect();
+            Err(DestinationChoiceError::Several(names.join(", ")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+
+    use super::*;
+
+    #[test]
+    fn the_destination_is_the_present_one_or_the_only_offer() {
+        let store = |buckets: &str| Remote {
+            endpoint: "http://store".to_owned(),
+            region: String::new(),
+            access_key: String::new(),
+            sealed: Default::default(),
+            settings: [(RemoteSetting::Buckets, buckets.to_owned())].into(),
+        };
+        let stores = [("north".to_owned(), store("logs")), ("west".to_owned(), store("photos=photos-dr,logs"))];
+        let remotes = Remotes { version: 1, stores: stores.into() };
+        let chosen = |bucket, present, to| choose(bucket, present, &remotes, to).map(|at| at.to_string());
+        assert_eq!(chosen("photos", None, None).as_deref(), Ok("west/photos-dr"));
+        assert_eq!(chosen("photos", None, Some("north")), Err(DestinationChoiceError::NotOffered("north".to_owned())));
+        assert_eq!(chosen("other", None, None), Err(DestinationChoiceError::NoOffer));
+        assert_eq!(chosen("logs", None, None), Err(DestinationChoiceError::Several("north, west".to_owned())));
+        assert_eq!(chosen("logs", None, Some("west")).as_deref(), Ok("west/logs"));
+        let north = RemoteBucket { remote: "north".to_owned(), bucket: "logs".to_owned() };
+        assert_eq!(chosen("logs", Some(&north), None).as_deref(), Ok("north/logs"));
+        assert_eq!(chosen("logs", Some(&north), Some("west")), Err(DestinationChoiceError::Taken(north.clone())));
+    }
+}
