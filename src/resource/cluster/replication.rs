@@ -21,7 +21,8 @@ pub struct ReplicationSummary {
     pub destination: String,
     /// Every write that is older than this has arrived. Until the first pass ends, it is the time since the start.
     pub lag_seconds: f64,
-    /// The number of changes that are neither confirmed nor parked; `null` for a standby, or if a shard does not respond.
+    /// The number of changes that are neither confirmed nor parked; `null` for a standby, or if a shard does not
+    /// respond.
     pub backlog: Option<u64>,
     /// The number of changes that were set aside after failures or for a long transfer; `null` like `backlog`.
     pub parked: Option<u64>,

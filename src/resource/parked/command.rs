@@ -15,8 +15,8 @@ use crate::text::printable;
 
 const GAP: &str = "Dropped events are never delivered. This is a gap, which the target learns of from a \
     holdfast:ChangesLost event";
-const REPLICATION_GAP: &str = "Dropping changes of replication is a gap: the destination is incomplete until a pass has \
-    compared both sides, and the pass parks a key again if it still fails";
+const REPLICATION_GAP: &str = "Dropping changes of replication is a gap: the destination is incomplete until a pass \
+    has compared both sides, and the pass parks a key again if it still fails";
 
 /// List, retry or drop the changes that a notification target or the destination of replication keeps rejecting
 #[derive(Debug, Args)]

@@ -17,7 +17,7 @@ use crate::text::{TextFileError, pem, secret};
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast remote add old --endpoint https://minio.example:9000 --access-key KEY --secret-key-file secret.txt",
-    "holdfast remote add west --endpoint https://west.example --access-key KEY --secret-key-file - --for 'photos=photos-dr'",
+    "holdfast remote add west --endpoint https://west.example --access-key KEY --secret-key-file key --for 'logs-*'",
     "holdfast remote add thumbs --webhook https://app.example/s3 --for 'photos,team-*'",
     "holdfast remote add ledger --kafka kafka://broker:9092 --topic s3-events --for invoices --strict",
     "holdfast remote show thumbs",

@@ -77,8 +77,8 @@ pub struct ObservedReplication {
 }
 
 impl ObservedReplication {
-    /// Combines the reports on those `buckets` that are replicated. For the lag to be true, the arguments must have been
-    /// obtained in the order `buckets`, `progress`, `asked_ms`, `shards`.
+    /// Combines the reports on those `buckets` that are replicated. For the lag to be true, the arguments must have
+    /// been obtained in the order `buckets`, `progress`, `asked_ms`, `shards`.
     pub fn all(
         buckets: &[Bucket],
         progress: &[ReplicationProgress],

@@ -26,7 +26,8 @@ pub struct ReplicationStatus {
     pub lag_seconds: f64,
     /// Every write before this time (RFC 3339) has arrived. It is `null` until the first pass ends.
     pub complete_until: Option<String>,
-    /// The number of changes that are neither confirmed nor parked; `null` for a standby, or if a shard does not respond.
+    /// The number of changes that are neither confirmed nor parked; `null` for a standby, or if a shard does not
+    /// respond.
     pub backlog: Option<u64>,
     /// The number of changes that were set aside after failures or for a long transfer; `null` like `backlog`.
     pub parked: Option<u64>,
