@@ -132,8 +132,8 @@ impl From<Demotion> for DemotionView {
 
 pub fn retention_warning(count: u64) -> String {
     format!(
-        "Versions with a compliance retention that the primary cannot lift: {count}. Each stays in this bucket, and its \
-         key stays parked at the primary, until its retention expires."
+        "Versions with a compliance retention that the primary cannot lift: {count}. Each stays in this bucket, and \
+         its key stays parked at the primary, until its retention expires."
     )
 }
 

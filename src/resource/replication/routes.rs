@@ -48,9 +48,9 @@ pub fn routes() -> Vec<Route> {
         post(
             "/v1/buckets/{name}/replication/demote",
             "replicate demote",
-            "Make a bucket the standby. Each line is a JSON object with one member: `version` for each version in which \
-             the sites differ, `working`, and finally `done` or `error`. If the outcome is `diverged`, the bucket stays \
-             fenced",
+            "Make a bucket the standby. Each line is a JSON object with one member: `version` for each version in \
+             which the sites differ, `working`, and finally `done` or `error`. If the outcome is `diverged`, the \
+             bucket stays fenced",
         )
         .body::<DemoteRequest>()
         .stream(LINES, |admin, request| async move {

@@ -98,7 +98,7 @@ impl Replicator {
             PromotionOutcome::Planned
         } else {
             let complete_ms = facts.complete_ms;
-            tracing::warn!(bucket = %name, era = %to, complete_ms, "promoted the bucket by force; later writes may be missing");
+            tracing::warn!(bucket = %name, era = %to, complete_ms, "promoted by force; later writes may be missing");
             PromotionOutcome::Forced
         };
         let warning = warning(own, self.announce_now(&promoted).await);

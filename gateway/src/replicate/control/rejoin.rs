@@ -42,7 +42,7 @@ impl Replicator {
             }
             _ => {
                 self.follow(&bucket, &link, &primary).await?;
-                tracing::info!(bucket = %bucket.name, named = totals.named, "a fenced bucket has rejoined as the standby");
+                tracing::info!(bucket = %bucket.name, named = totals.named, "the bucket has rejoined as a standby");
                 DemotionOutcome::Rejoined
             }
         };
@@ -112,7 +112,7 @@ impl Replicator {
         if (report.id, report.era) != (primary.id, primary.era) {
             return Err(ReplicationRefusal::EraOver(primary.era).into());
         }
-        // If this bucket was promoted in the meantime, its era is later than the primary's, which the root group refuses.
+        // If this bucket was promoted meanwhile, its era is later than the primary's, which the root group refuses.
         self.transition(compared, ReplicationChange::Rejoin(report)).await.map(drop)
     }
 }
@@ -120,5 +120,5 @@ impl Replicator {
 /// The log is the record that remains if the operator's terminal is lost.
 fn log(bucket: &Bucket, DivergentVersion { kind, record, .. }: &DivergentVersion) {
     let (key, version, marker) = (record.key.as_str(), record.summary.version(), record.summary.marker);
-    tracing::info!(bucket = %bucket.name, ?key, %version, marker, ?kind, "a fenced bucket differs from its new primary");
+    tracing::info!(bucket = %bucket.name, ?key, %version, marker, ?kind, "a fenced bucket differs from its primary");
 }

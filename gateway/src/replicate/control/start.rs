@@ -65,7 +65,7 @@ impl Replicator {
         }
         let started = self.transition(bucket, ReplicationChange::Start { to, document, standby, resume }).await?;
         if paired && let Err(error) = self.announce_now(&started).await {
-            tracing::warn!(bucket = %bucket.name, %error, "failed to announce a new primary to its standby; will retry");
+            tracing::warn!(bucket = %bucket.name, %error, "failed to announce the primary to its standby; will retry");
         }
         Ok(started)
     }

@@ -96,8 +96,8 @@ enum ReplicateAction {
     Demote {
         #[command(flatten)]
         buckets: BucketChoice,
-        /// First copy the listed object versions, with tags and locks, to this private bucket, which is created if needed.
-        /// Delete markers are only listed. With --all, the name is a prefix: BUCKET-NAME for each bucket
+        /// First copy the listed object versions, with tags and locks, to this private bucket, which is created if
+        /// needed. Delete markers are only listed. With --all, the name is a prefix: BUCKET-NAME for each bucket
         #[arg(long, value_name = "BUCKET")]
         keep_in: Option<BucketName>,
         /// Give up the listed versions; refused if one has a legal hold or an active retention
@@ -108,7 +108,10 @@ enum ReplicateAction {
     ///
     /// After `holdfast replicate demote` at the other site, nothing is lost. Otherwise the command says up to when this
     /// site is complete, and changes nothing without --force.
-    #[command(after_help = examples(&["holdfast replicate promote --all", "holdfast replicate promote photos-dr --force"]))]
+    #[command(after_help = examples(&[
+        "holdfast replicate promote --all",
+        "holdfast replicate promote photos-dr --force",
+    ]))]
     Promote {
         #[command(flatten)]
         buckets: BucketChoice,

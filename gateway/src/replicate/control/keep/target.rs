@@ -170,7 +170,10 @@ mod tests {
 
     #[test]
     fn denials_are_carried_over_and_grants_are_not() {
-        let statement = |effect: &str, resource: Value| json!({ "Effect": effect, "Principal": "*", "Action": "s3:GetObject", "Resource": resource });
+        let statement = |effect: &str, resource: Value| {
+            let action = "s3:GetObject";
+            json!({ "Effect": effect, "Principal": "*", "Action": action, "Resource": resource })
+        };
         let policy = |statements: Value| json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
         let allow = statement("Allow", json!("arn:aws:s3:::photos/*"));
         let deny = statement("Deny", json!(["arn:aws:s3:::photos/hr/*", "arn:aws:s3:::pho*/x"]));
