@@ -376,8 +376,8 @@ pub const KEYS: &[ConfigKey] = &[
         "BOOL",
         "true",
         GATEWAY,
-        "Run background work on this gateway: migrations and event delivery. Set `false` on short-lived gateways and \
-         on those that cannot reach remotes."
+        "Run background work on this gateway: migrations, event delivery and replication. Set `false` on \
+         short-lived gateways and on those that cannot reach remotes."
     ),
     key!(
         "scrub-hours",
