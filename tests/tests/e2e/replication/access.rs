@@ -79,7 +79,8 @@ async fn key_rotation(sites: &mut Sites) -> Test {
     let new = sites.west.create_key(PARTNER_USER).await?;
     refused(&mut sites.west.client_with(&new), partner_call(), 403, "PartnerAccessDenied").await?;
     sites.west.run(&format!("replicate allow photos-dr --key {}", new.access)).await?;
-    let mut old = sites.west.client_with(&std::mem::replace(&mut sites.west.partner_keys, new));
+    let mut old = sites.west.client_with(&sites.west.partner_keys);
+    sites.west.partner_keys = new;
     let probe =
         async || refused(&mut old, partner_call(), 403, "PartnerAccessDenied").await.map_err(|it| it.to_string());
     wait::until("the old key to be refused", SETTLES_WITHIN, probe).await?;
