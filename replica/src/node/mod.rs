@@ -239,7 +239,7 @@ impl Node {
         move || {
             let Ok(host) = inner.host() else { return Vec::new() };
             let feeds = &host.handler.feeds;
-            feeds.led().iter().filter_map(|group| feeds.status(group).ok()).collect()
+            feeds.led().iter().filter_map(|group| feeds.status(group, None).ok()).collect()
         }
     }
 

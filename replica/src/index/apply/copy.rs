@@ -135,13 +135,8 @@ fn source(
 fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<Object, ApplyError> {
     let bucket = draft.bucket(bucket).ok_or(Refusal::NoSuchBucket)?;
     held(draft, &bucket, key)?;
-    if let Some(object) = draft.object(bucket.id, key)?
-        && object.summary.seq == seq
-    {
-        return Ok(object);
-    }
-    let behind = draft.object_at(&key::version(bucket.id, key.as_str().as_bytes(), seq))?;
-    Ok(behind.filter(|object| !object.summary.marker).ok_or(Refusal::SourceChanged)?)
+    let found = version::find_by_seq(draft, bucket.id, key, seq)?.map(|found| found.object);
+    Ok(found.filter(|object| !object.summary.marker).ok_or(Refusal::SourceChanged)?)
 }
 
 /// Adds a reference to each blob and duplicates each inline body.

@@ -172,7 +172,7 @@ impl<'a> Draft<'a> {
     }
 
     /// All buckets as they were before the entry.
-    pub fn buckets(&self) -> impl Iterator<Item = &'a Arc<Bucket>> {
+    pub fn buckets(&self) -> impl Iterator<Item = &'a Arc<Bucket>> + use<'a> {
         self.resident.buckets.values()
     }
 

@@ -5,6 +5,7 @@ use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::object::{Detail, NewBody, Object, Piece, Summary};
+use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Refusal, WriteOutcome};
 use holdfast_wire::sealed;
 
@@ -130,7 +131,14 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
     }
     version::replace(draft, bucket.id, &amend.key, &before, &object, current);
     feed::record(draft, bucket, kind, &amend.key, &object.summary);
-    Ok(stored(bucket, object))
+    let mut outcome = stored(bucket, object);
+    // Clients read at the reported position, and the version's own may be in the log of the other site.
+    if let WriteOutcome::Stored { seq, .. } = &mut outcome
+        && Era::is_used_by(bucket)
+    {
+        *seq = draft.place.seq();
+    }
+    Ok(outcome)
 }
 
 /// The plaintext size of a body, in bytes.

@@ -106,6 +106,7 @@ fn a_change_describes_its_object_and_its_client() {
     let changes = shard.expect(write, &[(Put, "a")]);
     let index = shard.log.index;
     let expected = Change {
+        era: Default::default(),
         id: ChangeId { index, number: 0 },
         kind: Put,
         time_ms: index,
