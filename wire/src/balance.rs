@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::erasure::ShardStorage;
 use crate::id::{GroupId, NodeId};
 use crate::request::TrailingField;
 use crate::split::{SplitProgress, SplitReason};
@@ -37,6 +38,8 @@ pub struct NodeFigures {
     pub groups: Vec<GroupFigures>,
     /// Bytes of its index on disk, for all groups together. Earlier releases do not report them.
     pub index_bytes: TrailingField<u64>,
+    /// The shards that use erasure coding or wait for it. Earlier releases do not report them.
+    pub storage: TrailingField<Vec<ShardStorage>>,
 }
 
 /// A group's size and load on one of its members.

@@ -19,6 +19,7 @@ pub mod deleted;
 pub mod due;
 pub mod elsewhere;
 mod encryption;
+pub mod erasure;
 pub mod error;
 pub mod fault;
 pub mod feed;

@@ -108,11 +108,33 @@ pub enum PlantedBug {
     CompletedEarly,
     /// A restored or salvaged bucket goes on replicating, and its standby does not notice the new cluster.
     SalvageReplicated,
+    /// A blob is coded when only a majority of the voters has confirmed its copy.
+    CodedOnMajority,
+    /// A fragment counts where a copy is called for.
+    FragmentCounts,
+    /// What a member reported before the last change of seats or codes counts.
+    OldWord,
+    /// A member writes a fragment without a read index.
+    EncodedStale,
+    /// A file counts while it is being replaced.
+    ClaimIgnored,
+    /// Two voters get the same seat.
+    SeatDoubled,
+    /// A voter of a coded shard leaves without a successor.
+    FewerVoters,
+    /// A fragment replaces the copy before it is synced.
+    FragmentUnsynced,
+    /// The missing bytes of the last stripe are not zeros when parity is computed.
+    PaddingDirty,
+    /// Parity blocks are zeros, and are not tested.
+    ParityZero,
+    /// The halves of a split shard forget which blobs are coded.
+    KLostInSplit,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 52] = [
+    pub const ALL: [(&'static str, Self); 63] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -165,6 +187,17 @@ impl PlantedBug {
         ("era-unchecked", Self::EraUnchecked),
         ("completed-early", Self::CompletedEarly),
         ("salvage-replicated", Self::SalvageReplicated),
+        ("coded-on-majority", Self::CodedOnMajority),
+        ("fragment-counts", Self::FragmentCounts),
+        ("old-word", Self::OldWord),
+        ("encoded-stale", Self::EncodedStale),
+        ("claim-ignored", Self::ClaimIgnored),
+        ("seat-doubled", Self::SeatDoubled),
+        ("fewer-voters", Self::FewerVoters),
+        ("fragment-unsynced", Self::FragmentUnsynced),
+        ("padding-dirty", Self::PaddingDirty),
+        ("parity-zero", Self::ParityZero),
+        ("k-lost-in-split", Self::KLostInSplit),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -11,6 +11,7 @@ use crate::bucket::{AckMode, Bucket};
 use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::elsewhere::Remotes;
+use crate::erasure::ErasureSetting;
 use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
@@ -172,4 +173,6 @@ pub enum Response {
     Records(RecordPage),
     /// To [`RootRequest::Replications`].
     Replications(Vec<ReplicationProgress>),
+    /// To [`RootRequest::Erasure`].
+    Erasure(ErasureSetting),
 }

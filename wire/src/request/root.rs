@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::bucket::Bucket;
 use crate::configuration::{BucketChange, Document};
 use crate::elsewhere::{Remote, RemoteRefusal};
+use crate::erasure::ErasureRefusal;
 use crate::feed::FeedRefusal;
 use crate::heartbeat::NodeInfo;
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
@@ -132,6 +133,20 @@ pub enum RootRequest {
         bucket: BucketId,
         change: ReplicationChange,
     },
+    /// Reads the switch of erasure coding (linearizable).
+    Erasure,
+    /// Turns erasure coding on or off.
+    SetErasure {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        enabled: bool,
+    },
+    /// Raises the replication factor. The planner then gives the groups their further voters.
+    SetReplicas {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        replicas: u8,
+    },
 }
 
 /// The reason why the root group rejects a request.
@@ -173,6 +188,8 @@ pub enum RootRefusal {
     Feed(FeedRefusal),
     #[error(transparent)]
     Replication(ReplicationRefusal),
+    #[error(transparent)]
+    Erasure(ErasureRefusal),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.
